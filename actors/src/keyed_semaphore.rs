@@ -22,8 +22,9 @@ impl<K: Hash + Eq + Clone> KeyedSemaphore<K> {
         }
     }
 
-    /// The semaphore of a key. Callers keep it while they wait for a permit or hold one, since a new one
-    /// is made when nobody has it.
+    /// The semaphore of a key. Callers must keep it while they wait for a permit or hold one, because an unreferenced
+    /// semaphore is replaced.
+    // RENAME of for_key
     pub(crate) fn of(&self, key: &K) -> Arc<Semaphore> {
         let mut semaphores = self.semaphores.lock();
         if let Some(semaphore) = semaphores.get(key).and_then(Weak::upgrade) {
@@ -42,7 +43,7 @@ mod tests {
     use orama_proto::ContentId;
 
     #[test]
-    fn each_key_has_its_own_permits_and_is_forgotten() {
+    fn keys_have_separate_permits_and_unused_keys_are_removed() {
         let semaphores = KeyedSemaphore::new(1);
         let (a, b) = (ContentId::of(b"a"), ContentId::of(b"b"));
         let first = semaphores.of(&a);

@@ -6,19 +6,22 @@ use orama_proto::journal::Used;
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::Mutex;
 
-/// Uses that wait until the journal writes them, which it does every minute. Further ones are not noted.
+/// The maximum number of entries that wait for the journal, which writes them every minute. Further entries are
+/// dropped.
 const WAITING_MAX: usize = 50_000;
 
-/// The uses of the last minute, by what was used. Recording a use costs a map insert, not a disk write.
+/// The last-use times of the past minute. Recording a use costs a map insert, not a disk write.
 #[derive(Default)]
+// RENAME Uses LastUses
 pub(crate) struct Uses(Mutex<HashMap<(Namespace, Used), Timestamp>>);
 
 impl Uses {
+    // RENAME note record
     pub(crate) fn note(&self, namespace: &Namespace, used: Used) {
-        self.note_at(namespace, used, Timestamp::now());
+        self.record_at(namespace, used, Timestamp::now());
     }
 
-    pub(crate) fn note_at(&self, namespace: &Namespace, used: Used, at: Timestamp) {
+    pub(crate) fn record_at(&self, namespace: &Namespace, used: Used, at: Timestamp) {
         let mut waiting = self.0.lock();
         let is_full = waiting.len() >= WAITING_MAX;
         let key = (namespace.clone(), used);
@@ -31,7 +34,7 @@ impl Uses {
         }
     }
 
-    /// What waits to be written.
+    /// The entries that are not written yet.
     pub(crate) fn waiting(&self) -> Vec<(Namespace, Used, Timestamp)> {
         let waiting = self.0.lock();
         let rows = waiting.iter();
@@ -39,7 +42,7 @@ impl Uses {
             .collect()
     }
 
-    /// Forgets what was written. What was used again meanwhile waits for the next time.
+    /// Removes written entries, unless they were updated in the meantime.
     pub(crate) fn written(&self, rows: Vec<(Namespace, Used, Timestamp)>) {
         let mut waiting = self.0.lock();
         for (namespace, used, at) in rows {

@@ -13,7 +13,7 @@ pub mod deploy;
 mod errors;
 pub mod events;
 #[cfg(test)]
-#[allow(dead_code, reason = "what is sealed here is never written twice alike")]
+#[allow(dead_code, reason = "sealed values have no fixed bytes")]
 #[path = "../../proto/src/golden.rs"]
 mod golden;
 pub mod hostfn;

@@ -14,7 +14,8 @@ const WELL_KNOWN_JSON: &[&str] = &[
     "webauthn",
 ];
 
-/// The type that a file's name or its extension stands for.
+/// The media type for a file's name or extension.
+// RENAME of_name from_file_name
 pub(crate) fn of_name(name: &str) -> &'static str {
     if WELL_KNOWN_JSON.contains(&name.trim_start_matches(".well-known/")) {
         return "application/json";
@@ -23,7 +24,7 @@ pub(crate) fn of_name(name: &str) -> &'static str {
     found.unwrap_or("application/octet-stream")
 }
 
-/// A type without parameters, in lower case. A list is none: browsers would take its last entry.
+/// Parses a type without parameters, in lower case. A list is rejected, because browsers would use its last entry.
 pub(crate) fn parse(text: &str) -> Option<String> {
     let is_name = |name: &str| {
         let is_letter = |b: u8| b.is_ascii_alphanumeric() || b"+-._".contains(&b);
@@ -34,7 +35,7 @@ pub(crate) fn parse(text: &str) -> Option<String> {
     valid.then(|| text.to_ascii_lowercase())
 }
 
-/// The value of `Content-Type`. Texts are taken to be UTF-8.
+/// The value of `Content-Type`. Text is assumed to be UTF-8.
 pub fn header(kind: &str) -> String {
     match kind.starts_with("text/") {
         true => format!("{kind}; charset=utf-8"),
@@ -50,7 +51,7 @@ pub fn is_passive(kind: &str) -> bool {
         || matches!(kind, "text/plain" | "application/json" | "application/pdf")
 }
 
-/// Whether files of this type are usually not compressed in themselves.
+/// Whether files of this type usually benefit from compression.
 pub(crate) fn is_compressible(kind: &str) -> bool {
     let endings = ["json", "xml", "javascript", "wasm", "ttf", "otf", "icon"];
     kind.starts_with("text/") || endings.iter().any(|ending| kind.ends_with(ending))
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_have_scripts_is_not_passive() {
+    fn scriptable_types_are_not_passive() {
         for name in ["a.html", "a.svg", "a.SVGZ", "a.xhtml", "a.xml", "a.js", "a"] {
             assert!(!is_passive(of_name(name)), "{name}");
         }
@@ -71,9 +72,9 @@ mod tests {
     }
 
     #[test]
-    fn a_type_is_one_type() {
+    fn lists_parameters_and_malformed_types_are_rejected() {
         assert_eq!(parse("Image/SVG+xml").as_deref(), Some("image/svg+xml"));
-        for wrong in [
+        for invalid in [
             "",
             "png",
             "image/",
@@ -81,7 +82,7 @@ mod tests {
             "a/b; c=d",
             "a/b\r\nX: y",
         ] {
-            assert_eq!(parse(wrong), None, "{wrong}");
+            assert_eq!(parse(invalid), None, "{invalid}");
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! This test has a process of its own, because it measures that process.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 
 const MIB: usize = 1 << 20;
-const PLACES: usize = 64;
+const SLOTS: usize = 64;
 const WARM: usize = 16 * MIB;
-/// Memory that does not belong to functions: stacks, records of the pool, the test itself.
-const BESIDES: usize = 16 * MIB;
+/// The memory that does not belong to functions: stacks, the pool's bookkeeping and the test itself.
+const OVERHEAD: usize = 16 * MIB;
 
 /// Writes to each page of 8 MiB, then sleeps for some milliseconds.
-fn toucher(number: usize, sleep: usize) -> Bytes {
+fn page_touching_module(number: usize, sleep: usize) -> Bytes {
     let wat = format!(
         r#"(module
   (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))
@@ -89,29 +89,29 @@ fn gauge(registry: &prometheus::Registry, name: &str) -> usize {
 }
 
 #[tokio::test]
-async fn many_functions_leave_no_more_than_they_may() {
+async fn resident_memory_stays_within_the_warm_limit() {
     let dir = tempfile::tempdir().unwrap();
     let registry = prometheus::Registry::new();
     let options = RuntimeOptions {
         compiled_dir: dir.path().to_owned(),
         compiler: Compiler::Here,
-        max_instances: PLACES as u32,
+        max_instances: SLOTS as u32,
         warm_memory: WARM,
         max_loaded_modules: 1_000,
         memory: MemoryBudget::register(1 << 30, &registry).unwrap(),
     };
     let runtime = Runtime::new(options, ImportTable::default(), &registry).unwrap();
     let mut modules = Vec::new();
-    for number in 0..2 * PLACES {
-        modules.push(prepare(&runtime, toucher(number, 0)).await);
+    for number in 0..2 * SLOTS {
+        modules.push(prepare(&runtime, page_touching_module(number, 0)).await);
     }
-    let slow = prepare(&runtime, toucher(0, 300)).await;
+    let slow = prepare(&runtime, page_touching_module(0, 300)).await;
     let before = resident();
-    let check = |when: &str, least: usize| {
+    let check = |when: &str, min: usize| {
         let grown = resident().saturating_sub(before);
-        assert!(grown < WARM + BESIDES, "{when}: {} MiB", grown / MIB);
+        assert!(grown < WARM + OVERHEAD, "{when}: {} MiB", grown / MIB);
         let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
-        assert!((least..=WARM).contains(&warm), "{when}: {warm} bytes");
+        assert!((min..=WARM).contains(&warm), "{when}: {warm} bytes");
     };
     for module in &modules {
         run(&runtime, module).await;
@@ -119,25 +119,25 @@ async fn many_functions_leave_no_more_than_they_may() {
     let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
     assert_eq!(warm, 0, "functions that were called once keep nothing");
     let grown = resident().saturating_sub(before);
-    assert!(grown < BESIDES, "called once: {} MiB", grown / MIB);
+    assert!(grown < OVERHEAD, "called once: {} MiB", grown / MIB);
     let twice = async |module| {
         run(&runtime, module).await;
         run(&runtime, module).await;
     };
     twice(&modules[0]).await;
     let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
-    // A kernel that cannot say which pages were used has each slot keep little.
+    // If the kernel cannot report which pages were used, each slot keeps only a little memory.
     let scans = warm > 64 * 1024;
     assert!(
-        !scans || warm >= 2 * WARM / PLACES,
+        !scans || warm >= 2 * WARM / SLOTS,
         "one function alone has more than an equal share: {warm}"
     );
     for module in &modules {
         twice(module).await;
     }
     check("one after the other", if scans { WARM / 2 } else { 1 });
-    // All places at once: while they run they have what they touch.
-    futures::future::join_all((0..PLACES).map(|_| run(&runtime, &slow))).await;
+    // Use all slots concurrently. Running guests keep every page that they touch.
+    futures::future::join_all((0..SLOTS).map(|_| run(&runtime, &slow))).await;
     check("all at once", if scans { WARM / 4 } else { 1 });
     let limit = gauge(&registry, "orama_runtime_warm_memory_limit_bytes");
     assert_eq!(limit, WARM);

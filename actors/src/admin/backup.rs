@@ -16,7 +16,7 @@ use crate::errors;
 use crate::secrets::vault::{KEY_BYTES, Purpose, unwrap_key, wrap};
 use crate::secrets::{self, MasterKeys};
 
-/// Hashed under the cluster's keys, this tells clusters with other keys apart. No credential is spelt like this.
+/// The keyed hash of this text identifies the cluster's keys. It cannot collide with a credential.
 const ISSUER: &str = "\0issuer of API keys";
 
 impl Admin {
@@ -31,7 +31,7 @@ impl Admin {
         encode(&wrapped.map_err(|error| secrets::api_error(&error))?)
     }
 
-    /// All that the metadata have of a namespace, its data key wrapped by the backup's key.
+    /// All metadata of a namespace, with its data key wrapped by the backup key.
     pub async fn backup_namespace(
         &self,
         namespace: &Namespace,
@@ -43,13 +43,13 @@ impl Admin {
             record.ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
         self.back_up_defaults(&mut record)?;
         encode(&NamespaceRecord {
-            data_key: self.wrapped_for(backup, namespace, &record.data_key)?,
+            data_key: self.wrap_for_backup(backup, namespace, &record.data_key)?,
             key_issuer: self.key_issuer(),
             ..record
         })
     }
 
-    /// A namespace's database with the tables that the platform keeps in it, as of one moment.
+    /// A consistent snapshot of a namespace's database, including the platform's tables.
     pub async fn backup_database(&self, caller: SqlCaller<'_>) -> Result<Export, ApiError> {
         self.meta.require(Release::BACKUPS)?;
         let export = self.sql.export_whole(caller).await;
@@ -78,7 +78,7 @@ impl Admin {
         })
     }
 
-    fn wrapped_for(
+    fn wrap_for_backup(
         &self,
         backup: &MasterKeys,
         namespace: &Namespace,
@@ -90,7 +90,7 @@ impl Admin {
         wrapped.map_err(|error| secrets::api_error(&error))
     }
 
-    /// Equal on clusters that accept the same API keys.
+    /// A fingerprint that is equal on clusters that accept the same API keys.
     pub(super) fn key_issuer(&self) -> [u8; 32] {
         self.auth.credentials.now().hash(ISSUER)
     }

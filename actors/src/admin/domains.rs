@@ -11,7 +11,7 @@ use super::Admin;
 use crate::errors;
 
 impl Admin {
-    /// Leads a domain to the site of a namespace.
+    /// Points a custom domain at the site of a namespace.
     ///
     /// # Errors
     /// An error for the client; `CONFLICT` when another namespace has the domain.
@@ -22,7 +22,7 @@ impl Admin {
         namespace: &Namespace,
     ) -> Result<(), ApiError> {
         self.meta.catch_up().await?;
-        // Older members would store the setting, and not know the domain.
+        // Older members would store the setting, but would not serve the domain.
         self.meta.require(Release::STATIC_ASSETS)?;
         match self.meta.domain(domain.as_str()) {
             None => {}
@@ -33,12 +33,12 @@ impl Admin {
             }
         }
         let all = self.meta.domains();
-        if all.iter().filter(|(_, of)| of == namespace).count() >= DOMAINS_PER_NAMESPACE {
-            let refusal = MetaRefusal::LimitReached {
+        if all.iter().filter(|(_, owner)| owner == namespace).count() >= DOMAINS_PER_NAMESPACE {
+            let rejection = MetaRefusal::LimitReached {
                 what: "domains of a namespace".into(),
                 limit: DOMAINS_PER_NAMESPACE as u64,
             };
-            return Err(errors::propose(refusal.into()));
+            return Err(errors::propose(rejection.into()));
         }
         let command = MetaCommand::PutSetting {
             namespace: namespace.clone(),

@@ -25,7 +25,7 @@ impl Admin {
         let deadline = Instant::now() + LIST_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let history = self.cluster.data().history(&database, deadline).await;
-        history.map_err(|error| failed(error, Timestamp::now(), read_failed))
+        history.map_err(|error| history_error(error, Timestamp::now(), read_failed))
     }
 
     /// Runs a query on the database as of `at`. The inner error is the statement's.
@@ -40,7 +40,7 @@ impl Admin {
         let database = self.existing_database(namespace, deadline).await?;
         let data = self.cluster.data();
         let response = data.query_at(&database, at, vec![query], deadline).await;
-        let mut response = response.map_err(|error| failed(error, at, read_failed))?;
+        let mut response = response.map_err(|error| history_error(error, at, read_failed))?;
         response.results.pop().ok_or_else(internal)
     }
 
@@ -53,24 +53,25 @@ impl Admin {
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let export = self.cluster.data().export_at(&database, at, deadline).await;
-        export.map_err(|error| failed(error, at, read_failed))
+        export.map_err(|error| history_error(error, at, read_failed))
     }
 
-    /// Restores `tables`, or without any the whole database. Returns the time that undoes this.
+    /// Restores `tables`, or the whole database if the list is empty. Returns the time to restore to in order to undo
+    /// this.
     pub async fn restore_at(
         &self,
         namespace: &Namespace,
         at: Timestamp,
         tables: Vec<String>,
     ) -> Result<Timestamp, ApiError> {
-        // An older member would issue ids again.
+        // An older member would reuse ids that were already issued.
         self.meta.require(Release::CHECKED_RESTORES)?;
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let (data, limits) = (self.cluster.data(), self.sql.limits_of(namespace));
         match data.restore(&database, at, tables, limits, deadline).await {
             Ok(restored) => Ok(restored.undo_at),
-            Err(error) => Err(failed(error, at, write_failed)),
+            Err(error) => Err(history_error(error, at, write_failed)),
         }
     }
 
@@ -84,7 +85,11 @@ impl Admin {
     }
 }
 
-fn failed(error: HistoryError, at: Timestamp, explain: fn(DataError) -> SqlError) -> ApiError {
+fn history_error(
+    error: HistoryError,
+    at: Timestamp,
+    explain: fn(DataError) -> SqlError,
+) -> ApiError {
     match error {
         HistoryError::Future => ApiError::validation(format!(
             "{at} is in the future; the cluster's time is {}",

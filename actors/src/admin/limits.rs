@@ -11,8 +11,8 @@ use orama_proto::sealed::SealedValue;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, SecretName};
 
 use super::Admin;
-use super::usage::RESPONSE_TIMEOUT;
 use crate::database::SqlCaller;
+use crate::reports::storage_usage::RESPONSE_TIMEOUT;
 
 /// In a backup, each namespace's record has the defaults as this setting. It is never stored in a cluster.
 const DEFAULTS_IN_BACKUP: &str = "default-limits";
@@ -29,8 +29,8 @@ impl Admin {
             let mut source = effective[limit].map(|_| own[limit].map_or("default", |_| "override"));
             let mut used = uses
                 .iter()
-                .find(|of| of.limit == limit)
-                .and_then(|of| of.used);
+                .find(|usage| usage.limit == limit)
+                .and_then(|usage| usage.used);
             if let Some((ceiling, _)) = self.ceiling(limit) {
                 if quota.is_none_or(|quota| quota.amount > ceiling) {
                     (quota, source) = (Some(size(ceiling)), Some("node"));
@@ -48,7 +48,7 @@ impl Admin {
                 name: limit.to_string(),
                 value: quota.map_or_else(|| UNLIMITED.to_owned(), |quota| limit.show(quota)),
                 source: source.map(str::to_owned),
-                used: used.map(|(used, quota)| show_use(limit, used.round() as u64, quota)),
+                used: used.map(|(used, quota)| format_usage(limit, used.round() as u64, quota)),
                 utilization: used.map(|(used, quota)| used / quota.amount as f64),
             });
         }
@@ -64,10 +64,10 @@ impl Admin {
         &self,
         request_id: &RequestId,
         namespace: Option<&Namespace>,
-        asked: &SetLimitsRequest,
+        request: &SetLimitsRequest,
     ) -> Result<(), ApiError> {
         let mut changes = Vec::new();
-        for (name, text) in &asked.limits {
+        for (name, text) in &request.limits {
             let limit = Limit::named(name)?;
             let value = (text != REMOVE_LIMIT).then(|| limit.parse(text));
             changes.push((limit, value.transpose()?));
@@ -87,14 +87,14 @@ impl Admin {
             // Removing an override makes the default apply.
             let defaults = namespace.map_or_else(Default::default, |_| self.meta.default_limits());
             if let Some(quota) = changed().or(defaults).quota(*limit) {
-                let checked = self.check_size(request_id, namespace, *limit, quota, asked.force);
+                let checked = self.check_size(request_id, namespace, *limit, quota, request.force);
                 checked.await?;
             }
         }
         let limits = changed();
         let command = match namespace {
             Some(namespace) => {
-                let value = (!limits.is_empty()).then(|| plain(limits));
+                let value = (!limits.is_empty()).then(|| unencrypted(limits));
                 setting(namespace, LIMITS_SETTING, value)?
             }
             None => MetaCommand::SetDefaultLimits {
@@ -119,18 +119,18 @@ impl Admin {
         self.meta.change(request_id, command).await
     }
 
-    /// Adds the defaults to the record of a backup, whose format has no place for settings of the cluster.
+    /// Adds the default limits to a namespace's record, because the backup format has no cluster-wide settings.
     pub(super) fn back_up_defaults(&self, record: &mut NamespaceRecord) -> Result<(), ApiError> {
         let defaults = self.meta.default_limits();
         if !defaults.is_empty() {
             let name = SecretName::parse(DEFAULTS_IN_BACKUP)?;
-            record.settings.push((name, plain(defaults)));
+            record.settings.push((name, unencrypted(defaults)));
         }
         Ok(())
     }
 
-    /// Takes the defaults out of a record. They are restored only with a whole backup into an empty cluster, which has
-    /// adopted the backup's keys by now, and only if that has no defaults of its own.
+    /// Removes the default limits from a record. They are restored only when a whole backup goes into an empty cluster
+    /// that has no defaults of its own. Such a cluster has adopted the backup's keys by now.
     pub(super) async fn restore_defaults(
         &self,
         request_id: &RequestId,
@@ -139,10 +139,10 @@ impl Admin {
         let found = record
             .settings
             .pop_if(|(name, _)| name.as_str() == DEFAULTS_IN_BACKUP);
-        let is_wanted = record.key_issuer == self.key_issuer()
+        let should_restore = record.key_issuer == self.key_issuer()
             && self.meta.namespace_entries().is_empty()
             && self.meta.default_limits().is_empty();
-        let Some((_, value)) = found.filter(|_| is_wanted) else {
+        let Some((_, value)) = found.filter(|_| should_restore) else {
             return Ok(());
         };
         let limits = NamespaceLimits::read(&value.ciphertext).text();
@@ -177,7 +177,7 @@ impl Admin {
         Some(own.map(|replica| replica.bytes).max().unwrap_or(0))
     }
 
-    /// Rejects a size limit above the node's setting, and without `force` one below what a namespace stores.
+    /// Rejects a size limit above the node's setting. Without `force`, also rejects a limit below the current usage.
     async fn check_size(
         &self,
         request_id: &RequestId,
@@ -199,7 +199,7 @@ impl Admin {
         if force {
             return Ok(());
         }
-        let (stored, _) = self.stored(request_id).await;
+        let (stored, _) = self.storage_usage.measure(request_id).await;
         for usage in stored {
             let name = usage.id.namespace;
             let applies = match namespace {
@@ -214,7 +214,7 @@ impl Admin {
                 let message = format!(
                     "a {limit} limit of {value} is below the {} that namespace {name} uses; with --force, its data \
                      is kept but cannot grow",
-                    show_use(limit, stored, quota)
+                    format_usage(limit, stored, quota)
                 );
                 return Err(ApiError::new(ErrorCode::Conflict, message));
             }
@@ -231,7 +231,7 @@ fn size(amount: u64) -> Quota {
 }
 
 /// An amount in the notation of its quota. Sizes are rounded up to a readable unit.
-fn show_use(limit: Limit, used: u64, quota: Quota) -> String {
+fn format_usage(limit: Limit, used: u64, quota: Quota) -> String {
     let is_size = matches!(limit, Limit::DatabaseBytes | Limit::FileBytes);
     let unit = [MIB as u64, KIB as u64]
         .into_iter()
@@ -240,8 +240,8 @@ fn show_use(limit: Limit, used: u64, quota: Quota) -> String {
     limit.show(Quota { amount, ..quota })
 }
 
-/// A value without a nonce is not encrypted, and a restore takes it as it is.
-fn plain(limits: NamespaceLimits) -> SealedValue {
+/// A value without a nonce is not encrypted, so a restore copies it unchanged.
+fn unencrypted(limits: NamespaceLimits) -> SealedValue {
     SealedValue {
         ciphertext: limits.text().into_bytes(),
         ..SealedValue::flag()

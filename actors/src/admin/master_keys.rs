@@ -15,7 +15,7 @@ use crate::errors;
 use crate::secrets::vault::{KEY_BYTES, Purpose, VaultError, unwrap_key, wrap, wrapped_by};
 use crate::secrets::{self, MasterKeys};
 
-/// Checks that the given master keys can open everything that is wrapped.
+/// Checks that the given master keys can unwrap every stored key.
 ///
 /// # Errors
 /// When a key cannot be opened. The error names the master key's id.
@@ -50,7 +50,7 @@ impl Admin {
     /// Which master keys are still in use.
     pub fn master_key_status(&self) -> MasterKeyStatus {
         let masters = self.vaults.masters();
-        // One that opens with no key that this node has is shown by the id of then.
+        // A key that this node cannot unwrap is listed under the id that was stored with it.
         let id = |purpose: Purpose<'_>, wrapped: &WrappedKey| {
             let id = wrapped_by(masters, purpose, wrapped).unwrap_or(&wrapped.master_key_id);
             id.to_owned()
@@ -72,13 +72,13 @@ impl Admin {
         }
     }
 
-    /// Wraps every key again that the active master key does not wrap, by one command each. After an
-    /// interruption, calling this again goes on.
+    /// Rewraps every key that the active master key does not wrap yet, with one command each. After an interruption,
+    /// another call resumes the rotation.
     pub async fn rotate_master_key(
         &self,
         request_id: &RequestId,
     ) -> Result<MasterKeyStatus, ApiError> {
-        let Ok(_only) = self.rotation.try_acquire() else {
+        let Ok(_permit) = self.rotation.try_acquire() else {
             let text = "a rotation of the master key is running already";
             return Err(ApiError::new(ErrorCode::Conflict, text));
         };
@@ -86,8 +86,8 @@ impl Admin {
         let mut count = 0;
         if let Some(old) = self.meta.platform_keys() {
             // The length of pepper and seed together.
-            const BOTH: usize = 2 * KEY_BYTES;
-            let new = rewrapped::<BOTH>(masters, Purpose::Platform, &old);
+            const PLATFORM_KEYS_BYTES: usize = 2 * KEY_BYTES;
+            let new = rewrapped::<PLATFORM_KEYS_BYTES>(masters, Purpose::Platform, &old);
             if let Some(sealed) = new.map_err(|e| secrets::api_error(&e))? {
                 let replaces = (*old).clone();
                 let command = MetaCommand::RewrapPlatformKeys { replaces, sealed };
@@ -118,8 +118,7 @@ impl Admin {
         Ok(status)
     }
 
-    /// Returns how many keys were wrapped again: 0 when somebody else was faster or the key does not exist any
-    /// more.
+    /// Returns the number of rewrapped keys: 0 if the key was rewrapped or deleted concurrently.
     async fn rewrap(&self, request_id: &RequestId, command: MetaCommand) -> Result<u64, ApiError> {
         match self.meta.propose(request_id, command).await {
             Ok(_) => {
@@ -155,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_or_wrong_master_key_is_named() {
+    fn error_names_a_missing_or_wrong_master_key() {
         let (one, two) = (MasterKeys::generate(), MasterKeys::generate());
         let old = masters(&[("old", &one)]);
         let entries = [entry(&old, "aa"), entry(&old, "bb")];
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn re_wrapping_keeps_the_key_and_is_done_once() {
+    fn rewrapping_preserves_the_key_and_is_idempotent() {
         let (one, two) = (MasterKeys::generate(), MasterKeys::generate());
         let old = entry(&masters(&[("old", &one)]), "aa");
         let both = masters(&[("new", &two), ("old", &one)]);
@@ -193,20 +192,20 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_known_by_what_it_is_and_not_by_its_name() {
+    fn master_key_is_identified_by_value_not_by_name() {
         let (first, second, third) = (
             MasterKeys::generate(),
             MasterKeys::generate(),
             MasterKeys::generate(),
         );
-        // The first change of keys, from one without a name, as docs/operations/key-rotation.md prints it.
+        // The first rotation, from an unnamed key, as docs/operations/key-rotation.md describes it.
         let entry = entry(&masters(&[("ignored", &first)]), "aa");
         let purpose = Purpose::DataKey(&entry.name);
         let year_1 = masters(&[("new", &second), ("old", &first)]);
         let wrapped = rewrapped::<32>(&year_1, purpose, &entry.data_key);
         let wrapped = wrapped.unwrap().unwrap();
         assert_eq!(wrapped_by(&year_1, purpose, &wrapped), Some("new"));
-        // The next one: what was new is old now.
+        // In the second rotation, the key called "new" is renamed to "old".
         let year_2 = masters(&[("new", &third), ("old", &second)]);
         assert_eq!(wrapped_by(&year_2, purpose, &wrapped), Some("old"));
         let again = rewrapped::<32>(&year_2, purpose, &wrapped);

@@ -19,9 +19,9 @@ const PLATFORM_KEYS: &str = "_orama/";
 
 /// Timeout for a member's status response.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a call waits until a member has left. The member leaves anyway.
+/// How long a request waits for a member to leave. The removal continues after the timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a call waits for new data groups. They are set up anyway.
+/// How long a request waits for new data groups. Their setup continues after the timeout.
 const GROW_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a group may take to change its leader.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,35 +47,35 @@ impl Admin {
         node: &str,
         undo: bool,
     ) -> Result<(), ApiError> {
-        let done = self.cluster.drain(request_id, node, undo).await;
-        done.map_err(errors::operation)?;
+        let result = self.cluster.drain(request_id, node, undo).await;
+        result.map_err(errors::operation)?;
         self.meta.settle().await;
         Ok(())
     }
 
-    /// Moves everything away from a member and removes it. Returns the member, as the confirmed topology has
-    /// it, and whether it is gone already.
+    /// Moves all replicas off a member and removes it. Returns the member's entry in the confirmed topology, and
+    /// whether the removal is complete.
     pub async fn remove_member(
         &self,
         request_id: &RequestId,
         node: &str,
     ) -> Result<Departure, ApiError> {
         let deadline = Instant::now() + LEAVE_TIMEOUT;
-        let done = self.cluster.leave(request_id, node, deadline).await;
-        let departure = done.map_err(errors::operation)?;
+        let result = self.cluster.leave(request_id, node, deadline).await;
+        let departure = result.map_err(errors::operation)?;
         self.meta.settle().await;
         Ok(departure)
     }
 
-    /// Raises the number of data groups. Returns whether the new ones get namespaces already.
+    /// Raises the number of data groups. Returns whether the new groups already accept namespaces.
     pub async fn grow_data_groups(
         &self,
         request_id: &RequestId,
         count: u32,
     ) -> Result<bool, ApiError> {
         let deadline = Instant::now() + GROW_TIMEOUT;
-        let done = self.cluster.grow_data_groups(request_id, count, deadline);
-        done.await.map_err(errors::operation)
+        let result = self.cluster.grow_data_groups(request_id, count, deadline);
+        result.await.map_err(errors::operation)
     }
 
     /// Makes a node lead a group.
@@ -86,19 +86,19 @@ impl Admin {
         node: &str,
     ) -> Result<(), ApiError> {
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
-        let done = self.cluster.transfer(request_id, group, node, deadline);
-        done.await.map_err(errors::operation)
+        let result = self.cluster.transfer(request_id, group, node, deadline);
+        result.await.map_err(errors::operation)
     }
 
     /// The namespaces' databases in a data group, on every replica that responds.
     pub async fn databases(&self, group: GroupId) -> Result<Vec<DatabaseStatus>, ApiError> {
         let found = self.cluster.data().databases(group, STATUS_TIMEOUT).await;
         let mut found = found.map_err(errors::data)?;
-        found.retain(|one| !one.database.is_platform());
+        found.retain(|replica| !replica.database.is_platform());
         Ok(found)
     }
 
-    /// What the statements of a namespace's database took on all members, those that took most first.
+    /// The cost of a namespace's SQL statements on all members, most expensive first.
     pub async fn statements(&self, namespace: &Namespace) -> Result<Vec<StatementUse>, ApiError> {
         let deadline = Instant::now() + STATUS_TIMEOUT;
         let database = self.sql.database(namespace, deadline).await;
@@ -138,20 +138,20 @@ impl Admin {
         let (value, expect) = parse_register(value)?;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let data = self.cluster.data();
-        let done = data.set_register(group, key, &value, expect, deadline);
-        done.await.map_err(errors::data)
+        let result = data.set_register(group, key, &value, expect, deadline);
+        result.await.map_err(errors::data)
     }
 }
 
 /// The new value of a register, and the condition for setting it.
-fn parse_register(asked: RegisterValue) -> Result<(String, Expect), ApiError> {
-    let value = asked
+fn parse_register(request: RegisterValue) -> Result<(String, Expect), ApiError> {
+    let value = request
         .value
         .ok_or_else(|| ApiError::validation("value required"))?;
-    let expect = match (asked.if_value, asked.if_absent) {
+    let expect = match (request.if_value, request.if_absent) {
         (None, false) => Expect::Anything,
         (None, true) => Expect::Absent,
-        (Some(present), false) => Expect::Value(present),
+        (Some(expected), false) => Expect::Value(expected),
         (Some(_), true) => {
             let text = "if_value and if_absent contradict each other";
             return Err(ApiError::validation(text));
@@ -174,29 +174,32 @@ mod tests {
     use orama_proto::api::ClusterNode;
 
     #[test]
-    fn conditions_of_a_register_are_told_apart() {
-        let ask = |value: Option<&str>, if_value: Option<&str>, if_absent| {
-            let asked = RegisterValue {
+    fn register_preconditions_are_parsed() {
+        let parse = |value: Option<&str>, if_value: Option<&str>, if_absent| {
+            let request = RegisterValue {
                 value: value.map(str::to_owned),
                 if_value: if_value.map(str::to_owned),
                 if_absent,
             };
-            parse_register(asked).map_err(|e| e.code.status())
+            parse_register(request).map_err(|e| e.code.status())
         };
         let v = "v".to_owned();
         assert_eq!(
-            ask(Some("v"), None, false),
+            parse(Some("v"), None, false),
             Ok((v.clone(), Expect::Anything))
         );
-        assert_eq!(ask(Some("v"), None, true), Ok((v.clone(), Expect::Absent)));
+        assert_eq!(
+            parse(Some("v"), None, true),
+            Ok((v.clone(), Expect::Absent))
+        );
         let old = Expect::Value("o".into());
-        assert_eq!(ask(Some("v"), Some("o"), false), Ok((v, old)));
-        assert_eq!(ask(Some("v"), Some("o"), true), Err(400));
-        assert_eq!(ask(None, None, false), Err(400));
+        assert_eq!(parse(Some("v"), Some("o"), false), Ok((v, old)));
+        assert_eq!(parse(Some("v"), Some("o"), true), Err(400));
+        assert_eq!(parse(None, None, false), Err(400));
     }
 
     #[test]
-    fn loads_find_their_nodes() {
+    fn load_reports_are_attached_to_their_nodes() {
         let node = |id: u64| ClusterNode {
             id: NodeId(id).to_string(),
             name: String::new(),

@@ -1,4 +1,4 @@
-//! What the operator does: namespaces, custom domains, members, master keys, usage, backup and restore.
+//! Administration by the operator: namespaces, custom domains, members, master keys, usage, backup and restore.
 
 mod backup;
 mod domains;
@@ -25,9 +25,9 @@ use crate::instrumentation::journal::{Gather, Journal};
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
 use crate::reports::platform_db::PlatformDb;
+use crate::reports::storage_usage::StorageUsage;
 use crate::secrets::vault::Vaults;
 use crate::storage::Storage;
-pub(crate) use usage::Stored;
 
 pub struct Admin {
     pub(crate) cluster: Cluster,
@@ -39,6 +39,7 @@ pub struct Admin {
     pub(crate) sql: Sql,
     pub(crate) platform_db: PlatformDb,
     pub(crate) storage: Storage,
+    pub(crate) storage_usage: StorageUsage,
     pub(crate) router: Router,
     pub(crate) quotas: Quotas,
     pub(crate) journal: Journal,

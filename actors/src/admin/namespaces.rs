@@ -17,8 +17,8 @@ use crate::{errors, secrets};
 const FIRST_KEY_LABEL: &str = "first key";
 
 impl Admin {
-    /// Makes a namespace that nobody has a key of yet.
-    pub(super) async fn make_namespace(
+    /// Creates a namespace without an API key.
+    pub(super) async fn create_without_key(
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
@@ -32,8 +32,8 @@ impl Admin {
             data_key: data_key.map_err(|e| secrets::api_error(&e))?,
         };
         // This need not wait until it is visible everywhere, because creating the key does.
-        let made = self.meta.propose(request_id, command).await;
-        made.map(drop).map_err(errors::propose)
+        let result = self.meta.propose(request_id, command).await;
+        result.map(drop).map_err(errors::propose)
     }
 
     /// Creates a namespace and its first API key, which is returned.
@@ -42,7 +42,7 @@ impl Admin {
         request_id: &RequestId,
         namespace: &Namespace,
     ) -> Result<Zeroizing<String>, ApiError> {
-        self.make_namespace(request_id, namespace).await?;
+        self.create_without_key(request_id, namespace).await?;
         match self
             .auth
             .create_key(request_id, namespace, FIRST_KEY_LABEL, KeyLimits::NONE)
@@ -71,13 +71,13 @@ impl Admin {
         };
         self.meta.change(request_id, command).await?;
         tracing::info!(%request_id, %namespace, "namespace deleted");
-        self.forget(namespace).await;
+        self.remove_local_data(namespace).await;
         Ok(())
     }
 
     /// Deletes the data that this node keeps of a deleted namespace. A failure is only logged, because
     /// `platform/erasure.rs` removes the records too.
-    pub(super) async fn forget(&self, namespace: &Namespace) {
+    pub(super) async fn remove_local_data(&self, namespace: &Namespace) {
         self.vaults.close(namespace);
         self.journal.flush(FLUSH_TIMEOUT).await;
         let (store, name) = (self.journal_store.clone(), namespace.clone());
@@ -96,14 +96,13 @@ impl Admin {
     }
 }
 
-/// The pause after a change of the metadata before deleted namespaces are looked for, so that several changes
-/// cause one search.
-const NAMESPACES_DELAY: Duration = Duration::from_millis(200);
+/// Debounces the search for deleted namespaces after a change of the metadata.
+const DEBOUNCE_DELAY: Duration = Duration::from_millis(200);
 
-/// Deletes the data of namespaces that were deleted through other nodes. Deletions that a node missed while it
-/// was away are handled by the namespace's age when records are read (`Admin::logs`), and by `platform/erasure.rs`.
-pub(crate) async fn forget_deleted(weak: Weak<Admin>) {
-    let Some(mut changes) = weak.upgrade().map(|p| p.meta.changes()) else {
+/// Deletes the local data of namespaces that were deleted through other nodes. If this node was offline during a
+/// deletion, `LogReader::query` hides the old records and `platform/erasure.rs` removes them.
+pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
+    let Some(mut changes) = weak.upgrade().map(|admin| admin.meta.changes()) else {
         return;
     };
     let mut known = HashSet::new();
@@ -113,13 +112,13 @@ pub(crate) async fn forget_deleted(weak: Weak<Admin>) {
             return;
         };
         let entries = admin.meta.namespace_entries();
-        let now: HashSet<Namespace> = entries.iter().map(|e| e.name.clone()).collect();
-        for gone in known.difference(&now) {
-            admin.forget(gone).await;
+        let current: HashSet<Namespace> = entries.iter().map(|e| e.name.clone()).collect();
+        for deleted in known.difference(&current) {
+            admin.remove_local_data(deleted).await;
         }
-        known = now;
+        known = current;
         drop((entries, admin));
-        tokio::time::sleep(NAMESPACES_DELAY).await;
+        tokio::time::sleep(DEBOUNCE_DELAY).await;
         if changes.changed().await.is_err() {
             return;
         }

@@ -26,16 +26,16 @@ use crate::metadata::NamespaceFlag;
 use crate::secrets::vault::{DataKey, Purpose, open, unwrap_key};
 use crate::secrets::{self, MasterKeys};
 
-/// How long a quorum of the voters has to hold a module.
-const SPREAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for replicating a module to a quorum of the voters.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a transaction of rows may take.
 const ROWS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Label of a key that stands in for those that are not valid here.
+/// The label of the API key that is created if the backup's keys are not valid in this cluster.
 const NEW_KEY_LABEL: &str = "after a restore";
 
 impl Admin {
-    /// Gives an empty cluster the keys of the one that was backed up, so that the API keys of that one are valid
-    /// here. A cluster with a namespace keeps its own. Returns whether the API keys are valid.
+    /// Replaces the platform keys of an empty cluster with the backup's, so that the backed-up API keys stay valid. A
+    /// cluster that has a namespace keeps its own keys. Returns whether the backed-up API keys are valid.
     pub async fn restore_keys(
         &self,
         request_id: &RequestId,
@@ -44,12 +44,12 @@ impl Admin {
     ) -> Result<bool, ApiError> {
         self.meta.require(Release::BACKUPS)?;
         self.meta.catch_up().await?;
-        let keys = PlatformKeys::unwrap(backup, wrapped).map_err(|_| not_its_key())?;
+        let keys = PlatformKeys::unwrap(backup, wrapped).map_err(|_| wrong_backup_key())?;
         let masters = self.vaults.masters();
-        let Some(present) = self.meta.platform_keys() else {
+        let Some(current) = self.meta.platform_keys() else {
             return Err(errors::unexpected("the cluster has no keys"));
         };
-        let own = PlatformKeys::unwrap(masters, &present).map_err(|e| secrets::api_error(&e))?;
+        let own = PlatformKeys::unwrap(masters, &current).map_err(|e| secrets::api_error(&e))?;
         if own.pepper() == keys.pepper() {
             return Ok(true);
         }
@@ -57,7 +57,7 @@ impl Admin {
             return Ok(false);
         }
         let command = MetaCommand::RewrapPlatformKeys {
-            replaces: (*present).clone(),
+            replaces: (*current).clone(),
             sealed: keys.wrap(masters).map_err(|e| secrets::api_error(&e))?,
         };
         self.meta.change(request_id, command).await?;
@@ -82,7 +82,7 @@ impl Admin {
         let blobs = &self.blobs;
         let stored = blobs.store().put(module.clone()).await;
         let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
-        // Compiling is slow, so imports are checked only beside older nodes. An archive of assets does not compile.
+        // Compiling is slow, so imports are checked only while older nodes exist. An asset archive does not compile.
         let own = Release::of(env!("CARGO_PKG_VERSION"));
         if !self.meta.topology().everyone_knows(own)
             && let Ok(module) = self.runtime.prepare(id, module).await
@@ -90,13 +90,13 @@ impl Admin {
             self.meta
                 .require_everywhere(self.runtime.release_needed(&module))?;
         }
-        let spread = blobs.spread(id, Instant::now() + SPREAD_TIMEOUT).await;
+        let spread = blobs.spread(id, Instant::now() + REPLICATION_TIMEOUT).await;
         spread.map_err(|error| errors::too_few(&error))?;
         Ok(id)
     }
 
-    /// Makes a namespace of what the metadata of another cluster had of one. Its modules must be here. Returns a new
-    /// API key, unless the old ones are valid.
+    /// Creates a namespace from its backup record. Its modules must be uploaded first. Returns a new API key, unless
+    /// the old keys are valid.
     ///
     /// # Errors
     /// A partly restored namespace remains, in the state `restoring`.
@@ -109,40 +109,40 @@ impl Admin {
     ) -> Result<Option<Zeroizing<String>>, ApiError> {
         self.meta.require(Release::BACKUPS)?;
         let key = unwrap_key(backup, Purpose::DataKey(&record.name), &record.data_key);
-        let key = key.map_err(|_| not_its_key())?;
+        let key = key.map_err(|_| wrong_backup_key())?;
         let is_copy = record.name != *namespace;
         if is_copy {
             self.meta.require(Release::OFFLINE_COPIES)?;
         }
-        self.have_modules(&record.functions).await?;
+        self.ensure_modules(&record.functions).await?;
         self.restore_defaults(request_id, &mut record).await?;
-        self.make_namespace(request_id, namespace).await?;
+        self.create_without_key(request_id, namespace).await?;
         self.set_flag(NamespaceFlag::RESTORING, namespace).await?;
         if is_copy {
             self.set_flag(NamespaceFlag::OFFLINE, namespace).await?;
         }
         let entry = self.meta.existing_namespace(namespace)?;
         if !is_copy && self.platform_db.is_available() {
-            let (born, original) = (entry.created_at, record.created_at);
-            // Its data matters more than its history.
+            let (created_at, original) = (entry.created_at, record.created_at);
+            // Losing the usage and audit history must not fail the restore.
             if let Err(error) = self
                 .platform_db
-                .link_restored(namespace, born, original)
+                .link_restored(namespace, created_at, original)
                 .await
             {
                 tracing::warn!(%namespace, %error, "a restored namespace will not see its earlier usage and audit log");
             }
         }
-        let sealed = Sealed {
+        let resealer = Resealer {
             admin: self,
             key,
-            of: &record.name,
+            source: &record.name,
             entry: &entry,
         };
         for (name, value) in record.secrets {
             let command = MetaCommand::PutSecret {
                 namespace: namespace.clone(),
-                value: sealed.again(&name, &value).await?,
+                value: resealer.reseal(&name, &value).await?,
                 name,
             };
             self.restore(request_id, command).await?;
@@ -158,7 +158,7 @@ impl Admin {
                 value: match value.nonce.is_empty() {
                     // A flag has no value to encrypt.
                     true => value,
-                    false => sealed.again(&name, &value).await?,
+                    false => resealer.reseal(&name, &value).await?,
                 },
                 name,
             };
@@ -176,8 +176,8 @@ impl Admin {
             self.restore(request_id, MetaCommand::AddTrigger { trigger })
                 .await?;
         }
-        let same = !is_copy && record.key_issuer == self.key_issuer();
-        let new = match same {
+        let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
+        let new = match keys_are_valid {
             true => {
                 for key in record.api_keys {
                     self.restore(request_id, MetaCommand::CreateApiKey { key })
@@ -196,7 +196,7 @@ impl Admin {
         Ok(new)
     }
 
-    /// Checks that a namespace is being restored: only then it takes what a backup has.
+    /// Checks that a namespace is being restored, the only state in which it accepts data from a backup.
     pub async fn must_be_restoring(&self, namespace: &Namespace) -> Result<(), ApiError> {
         self.meta.catch_up().await?;
         match self.meta.namespace_state(namespace) {
@@ -221,10 +221,10 @@ impl Admin {
             })?;
             ops.push(op);
         }
-        let until = Instant::now() + ROWS_TIMEOUT;
+        let deadline = Instant::now() + ROWS_TIMEOUT;
         let written = self
             .sql
-            .execute_own(caller, ops, Headroom::None, until)
+            .execute_own(caller, ops, Headroom::None, deadline)
             .await;
         match written
             .map_err(|error| database::api_error(&error))?
@@ -235,7 +235,7 @@ impl Admin {
         }
     }
 
-    /// Ends a restore. The namespace is whole, and stays paused.
+    /// Completes a restore. The namespace stays paused.
     pub async fn end_restore(
         &self,
         request_id: &RequestId,
@@ -256,7 +256,7 @@ impl Admin {
         Ok(())
     }
 
-    /// Lets them start functions again, and brings a restored copy online.
+    /// Undoes [`Self::pause`], and brings a restored copy online.
     pub async fn resume(
         &self,
         request_id: &RequestId,
@@ -278,10 +278,10 @@ impl Admin {
             .await
     }
 
-    /// Makes a change of which there are many: the other nodes are waited for once, at the end.
+    /// Proposes one command of a restore. The caller waits for the other nodes once, after the last command.
     async fn restore(&self, request_id: &RequestId, command: MetaCommand) -> Result<(), ApiError> {
-        let made = self.meta.propose(request_id, command).await;
-        made.map(drop).map_err(errors::propose)
+        let result = self.meta.propose(request_id, command).await;
+        result.map(drop).map_err(errors::propose)
     }
 
     async fn restore_function(
@@ -303,7 +303,7 @@ impl Admin {
         Ok(())
     }
 
-    async fn have_modules(&self, functions: &[FunctionRecord]) -> Result<(), ApiError> {
+    async fn ensure_modules(&self, functions: &[FunctionRecord]) -> Result<(), ApiError> {
         let versions = functions.iter().flat_map(|function| &function.versions);
         let blobs = versions.flat_map(|version| version.blobs());
         let modules: BTreeSet<ContentId> = blobs.map(|(cid, _)| cid).collect();
@@ -340,24 +340,29 @@ impl Admin {
     }
 }
 
-fn not_its_key() -> ApiError {
+fn wrong_backup_key() -> ApiError {
     ApiError::validation(
         "the backup cannot be decrypted: ORAMA_BACKUP_KEY belongs to another backup",
     )
 }
 
-/// Values that were sealed in another namespace or cluster.
-struct Sealed<'a> {
+/// Re-encrypts values that were sealed in another namespace or cluster.
+struct Resealer<'a> {
     admin: &'a Admin,
     key: DataKey,
-    of: &'a Namespace,
+    source: &'a Namespace,
     entry: &'a std::sync::Arc<NamespaceEntry>,
 }
 
-impl Sealed<'_> {
+impl Resealer<'_> {
     /// Seals a value for the namespace that is being restored.
-    async fn again(&self, name: &SecretName, value: &SealedValue) -> Result<SealedValue, ApiError> {
-        let value = open(&self.key, self.of, name, value).map_err(|e| secrets::api_error(&e))?;
+    async fn reseal(
+        &self,
+        name: &SecretName,
+        value: &SealedValue,
+    ) -> Result<SealedValue, ApiError> {
+        let value =
+            open(&self.key, self.source, name, value).map_err(|e| secrets::api_error(&e))?;
         let sealed = self.admin.vaults.seal(self.entry, name, &value).await;
         sealed.map_err(|error| secrets::api_error(&error))
     }

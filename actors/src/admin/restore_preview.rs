@@ -41,32 +41,32 @@ fn tables(rows: Result<Rows, SqlError>) -> Result<Vec<Table>, ApiError> {
 }
 
 impl Admin {
-    /// The effects of restoring `named`, or without any the whole database.
+    /// The effects of restoring the `named` tables, or the whole database if the list is empty.
     pub async fn preview_restore(
         &self,
         (namespace, request_id): (&Namespace, &RequestId),
         at: Timestamp,
         named: &[String],
     ) -> Result<DatabaseRestorePreview, ApiError> {
-        let then = tables(self.query_at(namespace, at, schema_query()).await?)?;
+        let past_tables = tables(self.query_at(namespace, at, schema_query()).await?)?;
         let caller = SqlCaller::new(namespace, request_id);
         let (read, deadline) = (ReadOptions::default(), Instant::now() + SCHEMA_TIMEOUT);
         let now = self.sql.query(caller, vec![schema_query()], read, deadline);
         let mut now = now.await.map_err(|error| api_error(&error))?;
         let now = tables(now.results.pop().ok_or_else(internal)?)?;
-        Ok(compare(&then, &now, named))
+        Ok(compare(&past_tables, &now, named))
     }
 }
 
-fn compare(then: &[Table], now: &[Table], named: &[String]) -> DatabaseRestorePreview {
+fn compare(past_tables: &[Table], now: &[Table], named: &[String]) -> DatabaseRestorePreview {
     let names = |tables: &[Table]| tables.iter().map(|table| table.name.clone()).collect();
-    let (past, current): (BTreeSet<String>, BTreeSet<String>) = (names(then), names(now));
+    let (past, current): (BTreeSet<String>, BTreeSet<String>) = (names(past_tables), names(now));
     let restored: BTreeSet<String> = match named {
         [] => &past | &current,
         _ => named.iter().map(|name| name.to_ascii_lowercase()).collect(),
     };
     let mut reached = restored.clone();
-    while let Some(child) = then.iter().find(|table| {
+    while let Some(child) = past_tables.iter().find(|table| {
         let has_parent = |parent| reached.contains(parent);
         !reached.contains(&table.name) && table.parent.as_ref().is_some_and(has_parent)
     }) {

@@ -13,8 +13,8 @@ use crate::errors::internal;
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Admin {
-    /// Rewrites the database without its deleted rows and gives up its history. Returns the time within which this
-    /// node erases them from its other files.
+    /// Rewrites the database without its deleted rows and discards its history. Returns the time within which this node
+    /// erases the rows from its other files.
     pub async fn scrub_database(
         &self,
         request_id: &RequestId,
@@ -25,7 +25,7 @@ impl Admin {
         let database = self.sql.database(namespace, deadline).await;
         let database = database.map_err(|error| api_error(&error))?;
         let (cluster, request_id) = (self.cluster.clone(), request_id.clone());
-        // It has two steps, and the client may go away between them.
+        // A scrub has two steps. A separate task completes both even if the client disconnects.
         let scrub =
             tokio::spawn(async move { cluster.scrub(&database, &request_id, deadline).await });
         match scrub.await.map_err(|_| internal())? {

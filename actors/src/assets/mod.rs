@@ -14,6 +14,7 @@ use flate2::write::GzEncoder;
 use orama_cluster::BlobNet;
 use orama_proto::asset_archive::{self, AssetArchive};
 use orama_proto::asset_rules::AssetRules;
+use orama_proto::metrics::Metric;
 use orama_proto::{ApiError, ContentId, ErrorCode};
 use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
@@ -24,7 +25,7 @@ use crate::budget::{Holder, MemoryBudget, Reservation};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::{errors, media_type};
 
-/// Archives that are kept have at most 1/8 of the budget together, unless there is only one.
+/// Cached archives use at most 1/8 of the budget, unless there is only one.
 const SHARE_OF_BUDGET: usize = 8;
 /// Smaller files gain nothing by compression.
 const COMPRESSED_MIN_BYTES: usize = 256;
@@ -33,14 +34,14 @@ const COMPRESSED_MIN_BYTES: usize = 256;
 pub struct Asset {
     pub content: Bytes,
     pub media_type: &'static str,
-    /// Differs when the content does.
+    /// A hash of the content.
     pub hash: u128,
     gzip: OnceCell<Option<Bytes>>,
     memory: Arc<Holder>,
 }
 
 impl Asset {
-    /// The content in gzip, if that is worth it and the node has memory for it. It is compressed once.
+    /// The gzipped content, if it is smaller and the node has memory for it. It is compressed only once.
     pub async fn gzip(&self) -> Option<Bytes> {
         if self.content.len() < COMPRESSED_MIN_BYTES
             || !media_type::is_compressible(self.media_type)
@@ -50,15 +51,15 @@ impl Asset {
         let compress = async || {
             let reserved = self.memory.reserve(self.content.len()).ok_or(())?;
             let content = self.content.clone();
-            let packed = tokio::task::spawn_blocking(move || {
+            let compressed = tokio::task::spawn_blocking(move || {
                 let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
                 encoder.write_all(&content).and_then(|()| encoder.finish())
             });
-            let mut packed = packed.await.map_err(drop)?.map_err(drop)?;
-            packed.shrink_to_fit();
-            let memory = reserved.split(packed.len());
-            let is_smaller = packed.len() < self.content.len();
-            Ok::<_, ()>(is_smaller.then(|| counted(packed.into(), memory)))
+            let mut compressed = compressed.await.map_err(drop)?.map_err(drop)?;
+            compressed.shrink_to_fit();
+            let memory = reserved.split(compressed.len());
+            let is_smaller = compressed.len() < self.content.len();
+            Ok::<_, ()>(is_smaller.then(|| with_reservation(compressed.into(), memory)))
         };
         self.gzip.get_or_try_init(compress).await.ok()?.clone()
     }
@@ -73,35 +74,35 @@ pub struct Assets {
 }
 
 /// Bytes that keep their reservation until the last response has sent its slice of them.
-fn counted(bytes: Bytes, memory: Reservation) -> Bytes {
-    struct Counted {
+fn with_reservation(bytes: Bytes, memory: Reservation) -> Bytes {
+    struct ReservedBytes {
         bytes: Bytes,
         _memory: Reservation,
     }
-    impl AsRef<[u8]> for Counted {
+    impl AsRef<[u8]> for ReservedBytes {
         fn as_ref(&self) -> &[u8] {
             &self.bytes
         }
     }
-    Bytes::from_owner(Counted {
+    Bytes::from_owner(ReservedBytes {
         bytes,
         _memory: memory,
     })
 }
 
 struct CachedArchive {
-    pages: Arc<Assets>,
+    assets: Arc<Assets>,
     bytes: usize,
-    used: Instant,
+    last_used: Instant,
 }
 
 /// The archives that this node has in memory.
 pub struct AssetCache {
     blobs: BlobNet,
     memory: Arc<Holder>,
-    kept: Mutex<HashMap<ContentId, CachedArchive>>,
+    archives: Mutex<HashMap<ContentId, CachedArchive>>,
     loading: KeyedSemaphore<ContentId>,
-    kept_bytes: IntGauge,
+    cached_bytes: IntGauge,
 }
 
 impl AssetCache {
@@ -111,65 +112,65 @@ impl AssetCache {
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         let help = "Static asset archives cached in this node's memory.";
-        let kept_bytes = IntGauge::new("orama_pages_bytes", help)?;
-        registry.register(Box::new(kept_bytes.clone()))?;
+        let cached_bytes = IntGauge::register(registry, "orama_pages_bytes", help, ())?;
         Ok(Self {
             blobs,
             memory: Arc::clone(&budget.bodies),
-            kept: Mutex::default(),
+            archives: Mutex::default(),
             loading: KeyedSemaphore::new(1),
-            kept_bytes,
+            cached_bytes,
         })
     }
 
     pub async fn get(&self, archive: AssetArchive) -> Result<Arc<Assets>, ApiError> {
-        if let Some(pages) = self.cached(archive.cid) {
-            return Ok(pages);
+        if let Some(assets) = self.cached(archive.cid) {
+            return Ok(assets);
         }
-        let turn = self.loading.of(&archive.cid);
-        let _turn = turn.acquire().await;
-        // The request before may have loaded it meanwhile.
-        if let Some(pages) = self.cached(archive.cid) {
-            return Ok(pages);
+        let lock = self.loading.of(&archive.cid);
+        let _permit = lock.acquire().await;
+        // A concurrent request may have loaded it in the meantime.
+        if let Some(assets) = self.cached(archive.cid) {
+            return Ok(assets);
         }
         let bytes = usize::try_from(archive.bytes).unwrap_or(usize::MAX);
-        self.make_room(&mut self.kept.lock(), bytes);
-        let pages = Arc::new(self.load(archive.cid, bytes).await?);
-        let bytes = bytes.saturating_add(pages.rules.memory());
+        self.make_room(&mut self.archives.lock(), bytes);
+        let assets = Arc::new(self.load(archive.cid, bytes).await?);
+        let bytes = bytes.saturating_add(assets.rules.memory());
         let entry = CachedArchive {
-            pages: Arc::clone(&pages),
+            assets: Arc::clone(&assets),
             bytes,
-            used: Instant::now(),
+            last_used: Instant::now(),
         };
-        let mut kept = self.kept.lock();
+        let mut archives = self.archives.lock();
         // Other archives may have been loaded meanwhile.
-        self.make_room(&mut kept, bytes);
-        kept.insert(archive.cid, entry);
-        self.kept_bytes.add((bytes as u64).cast_signed());
-        Ok(pages)
+        self.make_room(&mut archives, bytes);
+        archives.insert(archive.cid, entry);
+        self.cached_bytes.add((bytes as u64).cast_signed());
+        Ok(assets)
     }
 
     fn cached(&self, cid: ContentId) -> Option<Arc<Assets>> {
-        let mut kept = self.kept.lock();
-        let found = kept.get_mut(&cid)?;
-        found.used = Instant::now();
-        Some(Arc::clone(&found.pages))
+        let mut archives = self.archives.lock();
+        let found = archives.get_mut(&cid)?;
+        found.last_used = Instant::now();
+        Some(Arc::clone(&found.assets))
     }
 
-    fn make_room(&self, kept: &mut HashMap<ContentId, CachedArchive>, bytes: usize) {
+    fn make_room(&self, archives: &mut HashMap<ContentId, CachedArchive>, bytes: usize) {
         let room = (self.memory.most() / SHARE_OF_BUDGET).saturating_sub(bytes);
-        let mut all: usize = kept.values().map(|one| one.bytes).sum();
-        while all > room
-            && let Some((&oldest, _)) = kept.iter().min_by_key(|(_, one)| one.used)
-            && let Some(gone) = kept.remove(&oldest)
+        let mut total: usize = archives.values().map(|entry| entry.bytes).sum();
+        while total > room
+            && let Some((&oldest, _)) = archives.iter().min_by_key(|(_, entry)| entry.last_used)
+            && let Some(evicted) = archives.remove(&oldest)
         {
-            all -= gone.bytes;
+            total -= evicted.bytes;
         }
-        self.kept_bytes.set((all as u64).cast_signed());
+        self.cached_bytes.set((total as u64).cast_signed());
     }
 
     async fn load(&self, cid: ContentId, bytes: usize) -> Result<Assets, ApiError> {
-        let unavailable = |why| ApiError::new(ErrorCode::ServiceUnavailable, why).after(1.0);
+        let unavailable =
+            |message| ApiError::new(ErrorCode::ServiceUnavailable, message).after(1.0);
         let Some(reserved) = self.memory.reserve(bytes) else {
             self.memory.refused();
             return Err(unavailable(
@@ -180,21 +181,24 @@ impl AssetCache {
             tracing::warn!(%cid, %error, "a static asset archive cannot be read");
             unavailable("the static assets cannot be read on this node right now")
         })?;
-        let (archive, memory) = (counted(archive, reserved), Arc::clone(&self.memory));
+        let (archive, memory) = (
+            with_reservation(archive, reserved),
+            Arc::clone(&self.memory),
+        );
         let read = tokio::task::spawn_blocking(move || {
             let index = asset_archive::index(&archive)?;
             // Only a version that does not apply the rules can be deployed with invalid ones.
             let rules = AssetRules::read(&archive, &index).unwrap_or_default();
-            let files = index.into_iter().map(|(path, place)| {
-                let content = archive.slice(place);
-                let page = Asset {
+            let files = index.into_iter().map(|(path, range)| {
+                let content = archive.slice(range);
+                let asset = Asset {
                     hash: xxh3_128(&content),
                     content,
                     media_type: media_type::of_name(&path),
                     gzip: OnceCell::new(),
                     memory: Arc::clone(&memory),
                 };
-                (path, page)
+                (path, asset)
             });
             let files = files.collect();
             Ok(Assets { files, rules })

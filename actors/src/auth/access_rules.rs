@@ -18,18 +18,18 @@ use crate::secrets::vault::hex;
 
 /// A kind of rule.
 pub(super) trait Rule: Serialize + DeserializeOwned {
-    /// How the names of its settings begin.
+    /// The prefix of its settings' names.
     const PREFIX: &str;
-    /// What such rules are called in errors.
+    /// The name of these rules in error messages.
     const PLURAL: &str;
-    /// Most rules of this kind in a namespace.
+    /// The maximum number of these rules in a namespace.
     const MAX: usize;
 
-    /// What tells the rule from the others of its kind.
+    /// Identifies the rule among the rules of its kind.
     fn key(&self) -> &str;
 }
 
-/// The rules of one kind, in the order of their keys. One that this release cannot read allows nothing.
+/// The rules of one kind, sorted by key. A rule that this release cannot parse is skipped, and so grants nothing.
 pub(super) fn rules<R: Rule>(meta: &MetaStore, namespace: &Namespace) -> Vec<R> {
     let values = meta.settings_with_prefix(namespace, R::PREFIX);
     let read = values.iter();
@@ -53,8 +53,8 @@ impl Auth {
         rule: &R,
     ) -> Result<(), ApiError> {
         self.meta.require(Release::END_USER_AUTH)?;
-        let present = rules::<R>(&self.meta, namespace);
-        let others = present.iter().filter(|other| other.key() != rule.key());
+        let existing = rules::<R>(&self.meta, namespace);
+        let others = existing.iter().filter(|other| other.key() != rule.key());
         if others.count() >= R::MAX {
             let text = format!("a namespace may have {} {}", R::MAX, R::PLURAL);
             return Err(ApiError::new(ErrorCode::PayloadTooLarge, text));
@@ -64,7 +64,7 @@ impl Auth {
         let command = MetaCommand::PutSetting {
             namespace: namespace.clone(),
             name: setting_name::<R>(rule.key())?,
-            // A value without a nonce is not encrypted, and a restore takes it as it is.
+            // A value without a nonce is not encrypted, so a restore copies it unchanged.
             value: SealedValue {
                 ciphertext: json,
                 ..SealedValue::flag()
@@ -73,7 +73,7 @@ impl Auth {
         self.meta.change(request_id, command).await
     }
 
-    /// Removes a rule. A key that no rule has is an error, since a typing mistake must not look like a closed door.
+    /// Removes a rule. An unknown key is an error, so that a typo does not look like revoked access.
     pub(super) async fn delete_rule<R: Rule>(
         &self,
         request_id: &RequestId,

@@ -15,7 +15,7 @@ use super::identity::{TokenBinding, new_key, new_key_id};
 const LABEL_MAX_CHARS: usize = 128;
 
 impl Auth {
-    /// Creates an API key without limits. Returns the record and the key.
+    /// Creates an API key with the given limits. Returns the record and the key.
     pub async fn create_key(
         &self,
         request_id: &RequestId,
@@ -42,7 +42,7 @@ impl Auth {
         &self,
         namespace: &Namespace,
         key_id: &str,
-        life: Duration,
+        ttl: Duration,
     ) -> Result<Zeroizing<String>, ApiError> {
         let binding = TokenBinding {
             born: self.meta.existing_namespace(namespace)?.created_at,
@@ -54,7 +54,7 @@ impl Auth {
             claims.insert(KEY_CLAIM.to_owned(), key_id.to_owned());
         }
         let identity = self.credentials.now();
-        identity.mint(namespace, binding, subject, claims, life)
+        identity.mint(namespace, binding, subject, claims, ttl)
     }
 
     pub async fn revoke_key(
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_short_and_plain() {
+    fn long_labels_and_control_characters_are_rejected() {
         assert!(check_label("").is_ok() && check_label(&"é".repeat(128)).is_ok());
         assert!(check_label(&"x".repeat(129)).is_err() && check_label("a\nb").is_err());
     }

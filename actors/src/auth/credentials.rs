@@ -1,6 +1,5 @@
-//! The identity with which this node checks and issues credentials. It is made from the cluster's keys, which can
-//! change while the node runs: a restore into an empty cluster replaces them by those of the backup, so that the API
-//! keys of the lost cluster are valid again.
+//! The identity with which this node checks and issues credentials. It is derived from the cluster's keys, which can
+//! change at runtime: a restore into an empty cluster installs the backup's keys, so that the old API keys work again.
 
 use std::sync::{Arc, Weak};
 
@@ -13,52 +12,53 @@ use super::Auth;
 use super::identity::{Identity, PlatformKeys};
 use crate::secrets::MasterKeys;
 
-/// What all credentials are checked with now.
+/// Holds the current identity.
 pub(crate) struct Credentials {
     identity: ArcSwap<Identity>,
-    /// The keys that it was made from, as they are replicated.
-    made_from: Mutex<Option<Arc<WrappedKey>>>,
+    /// The wrapped keys from which the identity was derived.
+    source_keys: Mutex<Option<Arc<WrappedKey>>>,
     admin_token: Zeroizing<String>,
 }
 
 impl Credentials {
-    /// From the cluster's keys and the operator's token.
+    /// Derives the identity from the cluster's keys and the admin token.
     pub(crate) fn new(keys: &PlatformKeys, admin_token: Zeroizing<String>) -> Result<Self, String> {
         Ok(Self {
             identity: ArcSwap::from_pointee(Identity::new(keys, &admin_token)?),
-            made_from: Mutex::new(None),
+            source_keys: Mutex::new(None),
             admin_token,
         })
     }
 
+    // RENAME now current
     pub(crate) fn now(&self) -> Guard<Arc<Identity>> {
         self.identity.load()
     }
 
-    /// Takes over the cluster's keys if they are others than before.
+    /// Switches to the cluster's keys if they have changed.
     pub(crate) fn adopt(
         &self,
         masters: &MasterKeys,
         wrapped: Option<Arc<WrappedKey>>,
     ) -> Result<(), String> {
-        let mut made_from = self.made_from.lock();
+        let mut source_keys = self.source_keys.lock();
         let same =
             |known: &Arc<WrappedKey>| wrapped.as_ref().is_some_and(|w| Arc::ptr_eq(w, known));
         let Some(wrapped) = wrapped
             .as_ref()
-            .filter(|_| !made_from.as_ref().is_some_and(same))
+            .filter(|_| !source_keys.as_ref().is_some_and(same))
         else {
             return Ok(());
         };
         let keys = PlatformKeys::unwrap(masters, wrapped).map_err(|error| error.to_string())?;
         let identity = Identity::new(&keys, &self.admin_token)?;
         self.identity.store(Arc::new(identity));
-        *made_from = Some(Arc::clone(wrapped));
+        *source_keys = Some(Arc::clone(wrapped));
         Ok(())
     }
 }
 
-/// Follows the cluster's keys for as long as the platform runs.
+/// Watches the cluster's keys until the platform stops.
 pub(crate) async fn follow(auth: Weak<Auth>) {
     let Some(mut changes) = auth.upgrade().map(|auth| auth.meta.changes()) else {
         return;
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_of_the_new_keys_are_accepted_and_those_of_the_old_ones_are_not() {
+    fn credential_hashes_follow_the_adopted_keys() {
         let masters = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let (old, new) = (PlatformKeys::generate(), PlatformKeys::generate());
         let credentials = Credentials::new(&old, Zeroizing::new("operator".into())).unwrap();

@@ -1,7 +1,7 @@
 //! Fetches the JWKS of OIDC providers, and caches them in memory.
 //!
 //! Anyone can send a token with an unknown key id. A provider's keys are therefore fetched by one task at a time, with
-//! a minimum interval, however many requests ask for them.
+//! a minimum interval, however many requests need them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,19 +20,19 @@ use tokio::sync::watch;
 use super::identity::IssuerKey;
 use crate::outbound::{Outbound, Request};
 
-/// Keys are fetched again after this time, so that one which the issuer has withdrawn ends.
+/// Keys are fetched again after this time, so that a withdrawn key stops being accepted.
 const FRESH_FOR: Duration = Duration::from_secs(10 * 60);
 /// While the provider is unreachable, its keys are used until they are this old.
 const USABLE_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// The least time from the begin of one fetch to that of the next.
+/// The minimum time between the starts of two fetches.
 const FETCH_INTERVAL: Duration = FETCH_TIMEOUT;
 
 pub(super) type Keys = Arc<[IssuerKey]>;
-/// A namespace, and the address of keys.
+/// A namespace and a JWKS URL.
 type Source = (Namespace, String);
 
-/// The keys by namespace and address. Namespaces share none, so that each pays for its own requests.
+/// The keys by namespace and URL. Namespaces share no entries, so that each pays for its own requests.
 #[derive(Clone)]
 pub(super) struct IssuerKeys {
     outbound: Arc<Outbound>,
@@ -42,10 +42,10 @@ pub(super) struct IssuerKeys {
 
 struct Entry {
     /// The keys, and when they were fetched.
-    known: Option<(Keys, Instant)>,
-    /// The newest fetch, which may have ended, and when it began.
+    cached: Option<(Keys, Instant)>,
+    /// The latest fetch, which may have finished, and its start time.
     fetch: Shared<BoxFuture<'static, ()>>,
-    began: Instant,
+    started_at: Instant,
 }
 
 impl IssuerKeys {
@@ -62,43 +62,44 @@ impl IssuerKeys {
         self.withdrawals.subscribe()
     }
 
-    /// The keys that are known, and whether it is time to fetch them again.
-    pub(super) fn known(&self, namespace: &Namespace, address: &str) -> Option<(Keys, bool)> {
+    /// The cached keys, and whether they are due for a refresh.
+    pub(super) fn cached(&self, namespace: &Namespace, address: &str) -> Option<(Keys, bool)> {
         let entries = self.entries.lock();
         let entry = entries.get(&(namespace.clone(), address.to_owned()))?;
         let (keys, at) = entry
-            .known
+            .cached
             .as_ref()
             .filter(|(_, at)| at.elapsed() < USABLE_FOR)?;
-        // While an issuer is away, a few requests wait for it and the others use what is known.
-        let is_due = at.elapsed() > FRESH_FOR && entry.began.elapsed() > FRESH_FOR / 10;
+        // While an issuer is unreachable, only a few requests wait for it, and the rest use the cached keys.
+        let is_due = at.elapsed() > FRESH_FOR && entry.started_at.elapsed() > FRESH_FOR / 10;
         Some((Arc::clone(keys), is_due))
     }
 
-    /// Fetches the keys, or waits for a fetch that has begun a moment ago. `issuers` are all of the namespace.
+    /// Fetches the keys, or joins a recent fetch. `issuers` are all issuers of the namespace.
     pub(super) async fn refresh(&self, namespace: &Namespace, address: &str, issuers: &[Issuer]) {
         let id = (namespace.clone(), address.to_owned());
         let fetch = {
             let mut entries = self.entries.lock();
             match entries.get(&id) {
-                Some(entry) if entry.began.elapsed() < FETCH_INTERVAL => entry.fetch.clone(),
+                Some(entry) if entry.started_at.elapsed() < FETCH_INTERVAL => entry.fetch.clone(),
                 _ => {
-                    let known = entries.remove(&id).and_then(|entry| entry.known);
-                    let is_named = |address: &String| {
+                    let cached = entries.remove(&id).and_then(|entry| entry.cached);
+                    let is_configured = |address: &String| {
                         issuers
                             .iter()
-                            .any(|one| one.jwks_uri.as_ref() == Some(address))
+                            .any(|issuer| issuer.jwks_uri.as_ref() == Some(address))
                     };
-                    entries.retain(|(of, address), entry| {
-                        entry.began.elapsed() < USABLE_FOR && (of != namespace || is_named(address))
+                    entries.retain(|(owner, address), entry| {
+                        entry.started_at.elapsed() < USABLE_FOR
+                            && (owner != namespace || is_configured(address))
                     });
-                    // A task of its own ends also when the client that caused it leaves.
+                    // A separate task completes the fetch even if the client disconnects.
                     let task = tokio::spawn(self.clone().store(id.clone()));
                     let fetch = task.map(drop).boxed().shared();
                     let entry = Entry {
-                        known,
+                        cached,
                         fetch: fetch.clone(),
-                        began: Instant::now(),
+                        started_at: Instant::now(),
                     };
                     entries.insert(id, entry);
                     fetch
@@ -117,7 +118,7 @@ impl IssuerKeys {
                 let mut entries = self.entries.lock();
                 let before = entries
                     .get_mut(&id)
-                    .and_then(|entry| entry.known.replace(fetched));
+                    .and_then(|entry| entry.cached.replace(fetched));
                 let is_kept =
                     |old: &IssuerKey| keys.iter().any(|new| new.fingerprint == old.fingerprint);
                 if before.is_some_and(|(before, _)| !before.iter().all(is_kept)) {
@@ -131,7 +132,7 @@ impl IssuerKeys {
         }
     }
 
-    /// The keys at an address, now.
+    /// Fetches the keys at a URL, bypassing the cache.
     pub(super) async fn fetch(&self, namespace: &Namespace, address: &str) -> Result<Keys, String> {
         let keys = IssuerKey::read_set(&self.get(namespace, address).await?);
         match keys.is_empty() {
@@ -140,7 +141,7 @@ impl IssuerKeys {
         }
     }
 
-    /// Asks an issuer where its keys are, by OpenID Connect Discovery.
+    /// Finds an issuer's JWKS URL by OpenID Connect Discovery.
     pub(super) async fn discover(
         &self,
         namespace: &Namespace,

@@ -17,7 +17,7 @@ use super::access_rules::{Rule, rules};
 use super::identity::{OidcRejection, OidcToken, is_expiry};
 
 const NAME_MAX_BYTES: usize = 32;
-/// Most bytes of an issuer's URL, its audience, and the address of its keys.
+/// The maximum size of an issuer's URL, audience and JWKS URL.
 const TEXT_MAX_BYTES: usize = 1024;
 /// The shortest and the longest pause between two checks of the token behind an open connection.
 const RECHECK_MIN: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ impl Auth {
         rules(&self.meta, namespace)
     }
 
-    /// Adds an issuer, or replaces the one of its name. Its keys are fetched once, so that a mistake shows now.
+    /// Adds an issuer, or replaces the issuer with the same name. Its keys are fetched once, to detect mistakes early.
     pub async fn put_issuer(
         &self,
         request_id: &RequestId,
@@ -65,15 +65,15 @@ impl Auth {
             Some(address) => address,
             None => {
                 let found = self.issuer_keys.discover(namespace, &issuer.issuer).await;
-                found.map_err(|why| {
-                    ApiError::validation(format!("the issuer's keys cannot be found: {why}"))
+                found.map_err(|reason| {
+                    ApiError::validation(format!("the issuer's keys cannot be found: {reason}"))
                 })?
             }
         };
         check_length("jwks_uri", &address)?;
         let keys = self.issuer_keys.fetch(namespace, &address).await;
-        keys.map_err(|why| {
-            ApiError::validation(format!("the issuer's keys cannot be used: {why}"))
+        keys.map_err(|reason| {
+            ApiError::validation(format!("the issuer's keys cannot be used: {reason}"))
         })?;
         issuer.jwks_uri = Some(address);
         self.put_rule(request_id, namespace, &issuer).await
@@ -110,25 +110,25 @@ impl Auth {
         let issuers = self.issuers(namespace);
         let (issuer, address) = issuer_of(&token, &issuers, namespace)?;
         let keys = &self.issuer_keys;
-        let (known, is_due) = keys.known(namespace, address).unwrap_or_default();
-        let mut verdict = token.verify(issuer, &known, Timestamp::now().secs());
+        let (cached, is_due) = keys.cached(namespace, address).unwrap_or_default();
+        let mut result = token.verify(issuer, &cached, Timestamp::now().secs());
         // If tokens have no `kid`, a wrong signature is the only sign of a new key.
         let may_be_new = matches!(
-            verdict,
+            result,
             Err(OidcRejection::UnknownKey | OidcRejection::Signature)
         );
-        if may_be_new || (is_due && verdict.is_ok()) {
+        if may_be_new || (is_due && result.is_ok()) {
             keys.refresh(namespace, address, &issuers).await;
-            let (known, _) = keys.known(namespace, address).ok_or_else(|| {
+            let (cached, _) = keys.cached(namespace, address).ok_or_else(|| {
                 let text = format!(
                     "the keys of the issuer {} cannot be fetched now",
                     issuer.name
                 );
                 ApiError::new(ErrorCode::ServiceUnavailable, text)
             })?;
-            verdict = token.verify(issuer, &known, Timestamp::now().secs());
+            result = token.verify(issuer, &cached, Timestamp::now().secs());
         }
-        match verdict {
+        match result {
             Ok((subject, claims)) => Ok(Principal::Jwt {
                 namespace: namespace.clone(),
                 subject,
@@ -192,13 +192,13 @@ impl Auth {
     ) -> Option<(Issuer, Vec<u8>)> {
         let (token, issuers) = (OidcToken::parse(credential)?, self.issuers(namespace));
         let (issuer, address) = issuer_of(&token, &issuers, namespace).ok()?;
-        let (keys, is_due) = self.issuer_keys.known(namespace, address)?;
+        let (keys, is_due) = self.issuer_keys.cached(namespace, address)?;
         let key = token.key(&keys).ok().filter(|_| !is_due)?;
         Some((issuer.clone(), key.fingerprint.clone()))
     }
 }
 
-/// The issuer that a token names, and the address of its keys. One service may be there with several audiences.
+/// The issuer that a token names, and its JWKS URL. One provider may be configured with several audiences.
 fn issuer_of<'a>(
     token: &OidcToken<'_>,
     issuers: &'a [Issuer],

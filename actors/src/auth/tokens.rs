@@ -15,8 +15,8 @@ use super::host::SlowHash;
 use super::identity::{Passwords, TokenBinding};
 use crate::errors;
 
-/// How long a token is valid when nobody says.
-const TOKEN_LIFE: Duration = Duration::from_secs(15 * 60);
+/// The lifetime of a token whose request does not set one.
+const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(15 * 60);
 
 pub(crate) struct NodeEndUsers {
     pub(crate) credentials: Arc<Credentials>,
@@ -28,9 +28,9 @@ impl EndUsers for NodeEndUsers {
     fn issue(
         &self,
         namespace: &Namespace,
-        asked: CreateTokenRequest,
+        request: CreateTokenRequest,
     ) -> Result<TokenResponse, String> {
-        let issued = issue(&self.credentials, &self.meta, namespace, asked);
+        let issued = issue(&self.credentials, &self.meta, namespace, request);
         issued.map_err(|error| error.message)
     }
 
@@ -65,9 +65,9 @@ pub(super) fn issue(
     credentials: &Credentials,
     meta: &MetaStore,
     namespace: &Namespace,
-    asked: CreateTokenRequest,
+    request: CreateTokenRequest,
 ) -> Result<TokenResponse, ApiError> {
-    if asked.subject == namespace.as_str() {
+    if request.subject == namespace.as_str() {
         return Err(ApiError::validation(
             "subject must not be the name of the namespace: such a token stands for its API key",
         ));
@@ -78,13 +78,15 @@ pub(super) fn issue(
         born: entry.created_at,
         key_id: None,
     };
-    let life = asked.expires_in.map_or(TOKEN_LIFE, Duration::from_secs);
+    let ttl = request
+        .expires_in
+        .map_or(DEFAULT_TOKEN_TTL, Duration::from_secs);
     let identity = credentials.now();
-    let token = identity.mint(namespace, binding, &asked.subject, asked.custom, life)?;
+    let token = identity.mint(namespace, binding, &request.subject, request.custom, ttl)?;
     Ok(TokenResponse {
         access_token: token.as_str().to_owned(),
         token_type: "Bearer".into(),
-        expires_in: life.as_secs(),
+        expires_in: ttl.as_secs(),
         namespace: namespace.to_string(),
     })
 }

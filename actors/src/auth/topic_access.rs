@@ -8,13 +8,13 @@ use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Scope, Topic, Topic
 use super::Auth;
 use super::access_rules::{Rule, rules};
 
-/// Stands for the end user's subject in a pattern.
+/// The placeholder for the end user's subject in a pattern.
 const USER: &str = "{user}";
 
-/// What somebody does with a topic.
+/// An operation on a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicUse {
-    /// Subscribes to it, or asks who is present.
+    /// Subscribing, or reading the presence list.
     Listen,
     Publish,
 }
@@ -29,7 +29,7 @@ impl Rule for OpenTopic {
     }
 }
 
-/// Whether a pattern opens a topic to an end user. Wildcards in the subject stand for themselves.
+/// Whether a pattern opens a topic to an end user. Wildcards in the subject are matched literally.
 fn opens(pattern: &str, subject: &str, topic: &Topic) -> bool {
     let mut literal = String::with_capacity(subject.len());
     for c in subject.chars() {
@@ -39,7 +39,7 @@ fn opens(pattern: &str, subject: &str, topic: &Topic) -> bool {
         }
     }
     let pattern = TopicPattern::parse(&pattern.replace(USER, &literal));
-    // The platform's own topics tell of failed events and the like, which `**` is not meant to show.
+    // Reserved topics carry the platform's notices, such as failed events, which `**` must not expose.
     !topic.is_reserved() && pattern.is_ok_and(|pattern| pattern.matches(topic.as_str()))
 }
 
@@ -59,7 +59,7 @@ impl Auth {
         self.put_rule(request_id, namespace, open).await
     }
 
-    /// Takes a pattern back.
+    /// Removes a pattern, which closes its topics to end users.
     pub async fn close_topic(
         &self,
         request_id: &RequestId,
@@ -75,13 +75,13 @@ impl Auth {
         &self,
         principal: &Principal,
         topic: &Topic,
-        wanted: TopicUse,
+        operation: TopicUse,
     ) -> Result<(), ApiError> {
-        let (scope, verb, flag) = match wanted {
+        let (scope, verb, flag) = match operation {
             TopicUse::Listen => (Scope::Read, "listen to", ""),
             TopicUse::Publish => (Scope::Publish, "publish on", " --publish"),
         };
-        let refusal = match (principal.end_user(), principal.namespace()) {
+        let rejection = match (principal.end_user(), principal.namespace()) {
             (Some(subject), Some(namespace)) => {
                 let open = self.open_topics(namespace);
                 let mut open = open.iter().filter(|rule| rule.publish || flag.is_empty());
@@ -96,7 +96,7 @@ impl Auth {
             _ if principal.has_scope(scope) => return Ok(()),
             _ => format!("to {verb} a topic, an API key needs the scope {scope}"),
         };
-        Err(ApiError::new(ErrorCode::Forbidden, refusal))
+        Err(ApiError::new(ErrorCode::Forbidden, rejection))
     }
 }
 

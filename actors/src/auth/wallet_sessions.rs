@@ -15,12 +15,12 @@ use super::identity::RefreshToken;
 use crate::database::{self, Sql, SqlCaller, read_rows};
 use crate::errors;
 
-/// A session ends when it was not refreshed for this long.
-const SESSION_LIFE_SECS: i64 = 30 * 24 * 60 * 60;
+/// A session expires if it is not refreshed for this long.
+const SESSION_TTL_SECS: i64 = 30 * 24 * 60 * 60;
 /// How long the previous refresh token is still accepted, for concurrent tabs and for retries after a lost response.
 const GRACE_SECS: i64 = 30;
-/// How long the row of an ended session is kept: far longer than a nonce lives.
-const ENDED_KEPT_SECS: i64 = 60 * 60;
+/// How long the row of a revoked session is kept. This is far longer than a nonce's TTL.
+const REVOKED_RETENTION_SECS: i64 = 60 * 60;
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const TABLE: [&str; 3] = [
@@ -29,7 +29,7 @@ const TABLE: [&str; 3] = [
     "CREATE INDEX IF NOT EXISTS orama_wallet_sessions_wallet ON orama_wallet_sessions(wallet)",
     "CREATE INDEX IF NOT EXISTS orama_wallet_sessions_end ON orama_wallet_sessions(expires_at)",
 ];
-/// Each sign-in removes more old rows than it adds, and never so many that it would take long.
+/// Each sign-in deletes a small batch of expired rows, which is more than it adds.
 const SWEEP: &str = "DELETE FROM orama_wallet_sessions WHERE id IN \
     (SELECT id FROM orama_wallet_sessions WHERE expires_at < ?1 ORDER BY expires_at, id LIMIT 16)";
 const BEGIN: &str = "INSERT INTO orama_wallet_sessions(id, wallet, generation, expires_at) \
@@ -45,9 +45,9 @@ const END_ONE: &str = "UPDATE orama_wallet_sessions SET generation = -1, expires
 const END_ALL: &str = "UPDATE orama_wallet_sessions SET generation = -1, expires_at = ?2 \
     WHERE wallet = ?1 AND generation >= 0";
 
-/// What a refresh token has done.
-pub(super) enum Refreshed {
-    /// The session of this wallet goes on with the next generation.
+/// The result of using a refresh token.
+pub(super) enum RefreshOutcome {
+    /// The session of this wallet continues with the next generation.
     Rotated(String),
     /// The token was reused outside the grace period, so two parties have it. The session has ended.
     Reused,
@@ -62,36 +62,37 @@ pub(super) struct Sessions<'a> {
 }
 
 impl Sessions<'_> {
-    /// Begins a session. Returns false when there has been one of this id.
+    /// Starts a session. Returns false if the id was used before.
     pub(super) async fn begin(&self, id: &str, wallet: &str) -> Result<bool, ApiError> {
         let begin = op(
             BEGIN,
-            vec![text(id), text(wallet), in_secs(SESSION_LIFE_SECS)],
+            vec![text(id), text(wallet), in_secs(SESSION_TTL_SECS)],
         );
         let done = self.write(vec![op(SWEEP, vec![in_secs(0)]), begin]).await?;
-        Ok(done.last().is_some_and(|begun| begun.rows_affected == 1))
+        Ok(done
+            .last()
+            .is_some_and(|inserted| inserted.rows_affected == 1))
     }
 
-    pub(super) async fn refresh(&self, token: &RefreshToken) -> Result<Refreshed, ApiError> {
+    pub(super) async fn refresh(&self, token: &RefreshToken) -> Result<RefreshOutcome, ApiError> {
         #[derive(Deserialize)]
         struct Row {
             wallet: String,
         }
-        let of_token = |times: &[i64]| {
-            let named = [
+        let args_with = |times: &[i64]| {
+            let key = [
                 text(&token.session),
                 SqlValue::Integer(token.generation.into()),
             ];
-            named
-                .into_iter()
+            key.into_iter()
                 .chain(times.iter().copied().map(in_secs))
                 .collect()
         };
         let end = op(
             END_IF_REUSED,
-            of_token(&[ENDED_KEPT_SECS, SESSION_LIFE_SECS - GRACE_SECS]),
+            args_with(&[REVOKED_RETENTION_SECS, SESSION_TTL_SECS - GRACE_SECS]),
         );
-        let rotate = op(ROTATE, of_token(&[0, SESSION_LIFE_SECS]));
+        let rotate = op(ROTATE, args_with(&[0, SESSION_TTL_SECS]));
         let done = self.write(vec![end, rotate]).await?;
         let [.., ended, rotated] = &done[..] else {
             return Err(errors::unexpected("a transaction has too few results"));
@@ -99,23 +100,23 @@ impl Sessions<'_> {
         let rows = rotated.rows.as_ref().map(read_rows::<Row>).transpose();
         let rows = rows.map_err(|error| database::api_error(&error))?;
         Ok(match rows.into_iter().flatten().next() {
-            Some(row) => Refreshed::Rotated(row.wallet),
-            None if ended.rows_affected > 0 => Refreshed::Reused,
-            None => Refreshed::Ended,
+            Some(row) => RefreshOutcome::Rotated(row.wallet),
+            None if ended.rows_affected > 0 => RefreshOutcome::Reused,
+            None => RefreshOutcome::Ended,
         })
     }
 
     pub(super) async fn end(&self, id: &str) -> Result<(), ApiError> {
-        let end = op(END_ONE, vec![text(id), in_secs(ENDED_KEPT_SECS)]);
+        let end = op(END_ONE, vec![text(id), in_secs(REVOKED_RETENTION_SECS)]);
         self.write(vec![end]).await.map(drop)
     }
 
     pub(super) async fn end_all(&self, wallet: &str) -> Result<(), ApiError> {
-        let end = op(END_ALL, vec![text(wallet), in_secs(ENDED_KEPT_SECS)]);
+        let end = op(END_ALL, vec![text(wallet), in_secs(REVOKED_RETENTION_SECS)]);
         self.write(vec![end]).await.map(drop)
     }
 
-    /// Commits statements, after those that make the table if it is missing.
+    /// Commits statements, and first creates the table if it is missing.
     async fn write(&self, ops: Vec<SqlOp>) -> Result<Vec<OpDone>, ApiError> {
         let table = TABLE.iter().map(|sql| op(sql, Vec::new()));
         let deadline = Instant::now() + DATABASE_TIMEOUT;
@@ -145,7 +146,7 @@ fn text(text: &str) -> SqlValue {
     SqlValue::Text(text.to_owned())
 }
 
-/// The Unix time in so many seconds.
+/// The Unix time `seconds` from now.
 fn in_secs(seconds: i64) -> SqlValue {
     SqlValue::Integer(Timestamp::now().secs().cast_signed() + seconds)
 }

@@ -19,15 +19,15 @@ use serde_json::json;
 use super::Auth;
 use super::access_rules::{Rule, rules};
 use super::identity::{RefreshToken, SignInMessage, Wallet};
-use super::wallet_sessions::{Refreshed, Sessions};
+use super::wallet_sessions::{RefreshOutcome, Sessions};
 use crate::database::SqlCaller;
 use crate::invoke::Invoke;
 
-const NONCE_LIFE_SECS: u64 = 5 * 60;
-/// Most domains of a namespace, and most bytes of one.
+const NONCE_TTL_SECS: u64 = 5 * 60;
+/// The maximum number of domains per namespace, and the maximum length of a domain.
 const DOMAINS_MAX: usize = 16;
 const DOMAIN_MAX_BYTES: usize = 260;
-/// The function that gives the claims of a wallet's tokens, if the namespace has one of this name.
+/// If the namespace has a function with this name, it provides the custom claims of a wallet's tokens.
 const CLAIMS_PROVIDER: &str = "auth-claims-provider";
 const CLAIMS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -47,7 +47,7 @@ pub struct SignInSite<'a> {
     pub namespace: Option<&'a Namespace>,
     /// The scheme and host of the page, as in `https://shop.example`, if a browser sends the request.
     pub origin: Option<&'a str>,
-    /// The host that was asked.
+    /// The request's host.
     pub host: &'a str,
 }
 
@@ -75,12 +75,12 @@ impl Auth {
     pub fn challenge(
         &self,
         site: &SignInSite<'_>,
-        asked: ChallengeRequest,
+        request: ChallengeRequest,
     ) -> Result<Challenge, ApiError> {
-        let namespace = site.namespace(asked.namespace.as_deref(), None)?;
+        let namespace = site.namespace(request.namespace.as_deref(), None)?;
         let settings = self.enabled_wallets(&namespace)?;
-        let wallet = wallet(&asked.wallet)?;
-        let chain_id = wallet.chain_id(asked.chain_id.as_ref()).ok_or_else(|| {
+        let wallet = wallet(&request.wallet)?;
+        let chain_id = wallet.chain_id(request.chain_id.as_ref()).ok_or_else(|| {
             ApiError::validation(
                 "chain_id must be a number for Ethereum, and mainnet, testnet, devnet or localnet for Solana",
             )
@@ -102,23 +102,26 @@ impl Auth {
         };
         let at = |seconds: u64| Timestamp(seconds * 1_000_000);
         let now = Timestamp::now().secs();
-        let ends = now + NONCE_LIFE_SECS;
-        let nonce = self.credentials.now().new_nonce(&namespace, &wallet, ends);
+        let expires_at = now + NONCE_TTL_SECS;
+        let nonce = self
+            .credentials
+            .now()
+            .new_nonce(&namespace, &wallet, expires_at);
         let message = SignInMessage {
             domain,
             wallet,
             nonce: &nonce,
             namespace: Some(namespace.clone()),
             not_before: None,
-            expires_at: Some(at(ends)),
+            expires_at: Some(at(expires_at)),
         };
         Ok(Challenge {
             message: message.text(scheme, &chain_id, at(now)),
-            wallet: asked.wallet,
+            wallet: request.wallet,
             namespace: namespace.into(),
             nonce,
-            purpose: asked.purpose.unwrap_or_default(),
-            expires_at: at(ends),
+            purpose: request.purpose.unwrap_or_default(),
+            expires_at: at(expires_at),
         })
     }
 
@@ -127,17 +130,17 @@ impl Auth {
         &self,
         request_id: &RequestId,
         site: &SignInSite<'_>,
-        asked: &VerifyRequest,
+        request: &VerifyRequest,
     ) -> Result<WalletSession, ApiError> {
-        let message = asked
+        let message = request
             .message
             .as_deref()
             .map(SignInMessage::parse)
             .transpose();
-        let message = message.map_err(|why| {
-            ApiError::validation(format!("message does not follow EIP-4361: {why}"))
+        let message = message.map_err(|reason| {
+            ApiError::validation(format!("message does not follow EIP-4361: {reason}"))
         })?;
-        let (wallet, nonce) = match (&message, &asked.wallet, &asked.nonce) {
+        let (wallet, nonce) = match (&message, &request.wallet, &request.nonce) {
             (Some(message), _, _) => (message.wallet, message.nonce),
             (None, Some(address), Some(nonce)) => (wallet(address)?, nonce.as_str()),
             _ => {
@@ -149,27 +152,30 @@ impl Auth {
         let in_message = message
             .as_ref()
             .and_then(|message| message.namespace.as_ref());
-        let namespace = site.namespace(asked.namespace.as_deref(), in_message)?;
+        let namespace = site.namespace(request.namespace.as_deref(), in_message)?;
         check_message(&self.enabled_wallets(&namespace)?, message.as_ref())?;
-        let read = self
+        let decoded = self
             .credentials
             .now()
             .read_nonce(&namespace, &wallet, nonce);
-        let read = read.ok_or_else(|| {
+        let decoded = decoded.ok_or_else(|| {
             unauthorized("the nonce was not issued for this wallet and namespace")
         })?;
-        if read.ends < Timestamp::now().secs() {
+        if decoded.expires_at < Timestamp::now().secs() {
             return Err(unauthorized(
                 "the nonce has expired: ask for a new challenge",
             ));
         }
-        if !wallet.has_signed(asked.message.as_deref().unwrap_or(nonce), &asked.signature) {
+        if !wallet.has_signed(
+            request.message.as_deref().unwrap_or(nonce),
+            &request.signature,
+        ) {
             return Err(unauthorized("the signature is not this wallet's"));
         }
         let subject = wallet.subject();
         if !self
             .sessions(request_id, &namespace)
-            .begin(&read.session, &subject)
+            .begin(&decoded.session, &subject)
             .await?
         {
             return Err(unauthorized(
@@ -178,7 +184,7 @@ impl Auth {
         }
         let first = RefreshToken {
             namespace,
-            session: read.session,
+            session: decoded.session,
             generation: 0,
         };
         Ok(WalletSession {
@@ -199,28 +205,28 @@ impl Auth {
             .refresh(&token)
             .await?
         {
-            Refreshed::Rotated(wallet) => {
+            RefreshOutcome::Rotated(wallet) => {
                 token.generation = token.generation.saturating_add(1);
                 self.session_tokens(request_id, &token, wallet).await
             }
-            Refreshed::Reused => Err(unauthorized(
+            RefreshOutcome::Reused => Err(unauthorized(
                 "the refresh token was used before, so its session has ended: sign in again",
             )),
-            Refreshed::Ended => Err(invalid_refresh_token()),
+            RefreshOutcome::Ended => Err(invalid_refresh_token()),
         }
     }
 
-    /// Ends one session, or all of the caller.
+    /// Revokes one session, or all sessions of the caller.
     pub async fn log_out(
         &self,
         request_id: &RequestId,
         principal: &Principal,
-        asked: &LogoutRequest,
+        request: &LogoutRequest,
     ) -> Result<(), ApiError> {
         match (
-            asked.all,
+            request.all,
             principal.namespace().zip(principal.end_user()),
-            &asked.refresh_token,
+            &request.refresh_token,
         ) {
             (true, Some((namespace, subject)), _) => {
                 self.enabled_wallets(namespace)?;
@@ -237,7 +243,7 @@ impl Auth {
         }
     }
 
-    /// The settings, if wallets are on. The refusal does not tell whether the namespace exists.
+    /// The settings, if wallet sign-in is enabled. The error does not reveal whether the namespace exists.
     fn enabled_wallets(&self, namespace: &Namespace) -> Result<WalletSettings, ApiError> {
         // These requests name their namespace in the body, where the gateway does not see it.
         self.invoker.quotas.check_suspended(namespace.as_str())?;
@@ -265,7 +271,7 @@ impl Auth {
         }
     }
 
-    /// The tokens of a session. A failure of the claims provider costs the claims, and keeps nobody out.
+    /// Issues the tokens of a session. If the claims provider fails, the sign-in succeeds without custom claims.
     async fn session_tokens(
         &self,
         request_id: &RequestId,
@@ -275,12 +281,12 @@ impl Auth {
         static FAILURES: LogLimiter = LogLimiter::new();
         let namespace = &refresh.namespace;
         let issue = |custom| {
-            let asked = CreateTokenRequest {
+            let request = CreateTokenRequest {
                 subject: subject.clone(),
                 custom,
                 expires_in: None,
             };
-            self.issue_token(namespace, asked)
+            self.issue_token(namespace, request)
         };
         let claims = self.provided_claims(request_id, namespace, &subject).await;
         let token = claims.and_then(issue).or_else(|error| {
@@ -361,13 +367,13 @@ impl SignInSite<'_> {
     }
 }
 
-/// Checks that what was signed is meant for the namespace's site, and for now. `None` is a bare nonce.
+/// Checks the site and the validity period of a signed message. `None` means that a bare nonce was signed.
 fn check_message(
     settings: &WalletSettings,
     message: Option<&SignInMessage<'_>>,
 ) -> Result<(), ApiError> {
     let now = Timestamp::now();
-    let refusal = match message {
+    let rejection = match message {
         None if !settings.domains.is_empty() => {
             "this namespace requires a signature of the challenge's message, not the bare nonce"
         }
@@ -382,7 +388,7 @@ fn check_message(
         }
         _ => return Ok(()),
     };
-    Err(unauthorized(refusal))
+    Err(unauthorized(rejection))
 }
 
 fn accepts(settings: &WalletSettings, domain: &str) -> bool {

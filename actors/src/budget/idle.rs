@@ -1,4 +1,4 @@
-//! The memory of idle instances. It is part of the budget, but any other demand takes it back.
+//! The memory of idle instances. It is part of the budget, but any other demand reclaims it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -36,7 +36,7 @@ impl Reservation {
 
 impl Drop for IdleMemory {
     fn drop(&mut self) {
-        // In this order, so that the memory never looks as if a holder had it.
+        // This order ensures that the memory is never attributed to a holder.
         self.shared.release(self.bytes);
         self.shared.idle.fetch_sub(self.bytes, Ordering::SeqCst);
     }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_holder_takes_back_as_much_idle_memory_as_it_needs() {
+    fn reservations_evict_only_as_much_idle_memory_as_needed() {
         let budget = MemoryBudget::register(800, &prometheus::Registry::new()).unwrap();
         let park = || budget.holder().reserve(50).unwrap().split_idle(50);
         let idle = Arc::new(Mutex::new(Vec::from([(); 14].map(|()| park()))));

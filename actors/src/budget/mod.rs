@@ -1,11 +1,11 @@
 //! The memory of this node that functions, compilers and the bodies of requests share.
 //!
-//! Whoever uses memory holds a [`Reservation`] for it, which is made before a function or compiler starts. A
-//! caller that holds none yet may wait for one. A caller that holds one and needs more gets it at once or is
-//! refused, because two holders that waited for more would wait for each other.
+//! All use of memory is covered by a [`Reservation`], which is made before a function or compiler starts. A caller
+//! without a reservation may wait for one. Growing a reservation succeeds or fails immediately, because two holders
+//! that waited for more memory could deadlock.
 //!
-//! No holder gets everything: its limit depends on what stays free for the others. One alone gets up to three
-//! quarters of the whole, two get three sevenths each, and the next one still finds some.
+//! A holder's limit depends on the memory that stays free for other holders. A single holder gets up to three quarters
+//! of the budget, two get three sevenths each, and some is always left for the next.
 
 mod idle;
 mod recent;
@@ -13,7 +13,7 @@ mod recent;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use orama_proto::metrics::Counters;
+use orama_proto::metrics::{Counters, Metric};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
@@ -22,14 +22,14 @@ use tokio::sync::{Mutex, Notify};
 pub(crate) use idle::IdleMemory;
 pub(crate) use recent::RecentPeak;
 
-/// When something starts, its holder has at most this many times the memory that stays free.
-const TIMES_FREE: usize = 3;
+/// A new reservation may leave its holder with at most this multiple of the remaining free memory.
+const FREE_MULTIPLE_MAX: usize = 3;
 
 /// The purpose of a demand for memory.
 #[derive(Debug, Clone, Copy)]
 enum Demand {
     Start,
-    /// A running function needs more. It gets whatever is free, because a refusal would end it.
+    /// A running function needs more. It may use any free memory, because a rejection would stop it.
     Growth,
 }
 
@@ -59,14 +59,14 @@ struct Shared {
     /// The part of `used` that idle instances hold.
     idle: AtomicUsize,
     evict: OnceLock<idle::Evict>,
-    /// How many holders wait for memory. Most reservations end while nobody waits, and then notify nobody.
+    /// The number of holders that wait for memory. It is usually zero, which lets a release skip the notification.
     waiting: AtomicUsize,
     freed: Notify,
-    refused: [IntCounter; 3],
+    rejected: [IntCounter; 3],
 }
 
 impl Shared {
-    /// The memory that holders have, which leaves out that of idle instances.
+    /// The memory that holders have reserved, excluding idle instances.
     fn held(&self) -> usize {
         let idle = self.idle.load(Ordering::SeqCst);
         self.used.load(Ordering::SeqCst).saturating_sub(idle)
@@ -90,7 +90,7 @@ pub struct MemoryBudget {
 
 impl MemoryBudget {
     pub fn register(total: usize, registry: &Registry) -> Result<Arc<Self>, prometheus::Error> {
-        let refused = Counters::register(
+        let rejected = Counters::register(
             registry,
             "orama_memory_refused_total",
             "Memory reservations rejected because the budget was exhausted: for functions (not started, or \
@@ -104,20 +104,21 @@ impl MemoryBudget {
             evict: OnceLock::new(),
             waiting: AtomicUsize::new(0),
             freed: Notify::new(),
-            refused: HolderKind::ALL.map(|kind| refused.with_label_values(&[kind.label()])),
+            rejected: HolderKind::ALL.map(|kind| rejected.with_label_values(&[kind.label()])),
         });
         let budget = Self {
             compilers: Holder::new(&shared, HolderKind::Compilers),
             bodies: Holder::new(&shared, HolderKind::Bodies),
             shared,
         };
-        registry.register(Box::new(Reserved::new(&budget)?))?;
-        let limit = IntGauge::new(
+        registry.register(Box::new(ReservedCollector::new(&budget)?))?;
+        let limit = IntGauge::register(
+            registry,
             "orama_memory_budget_bytes",
             "Memory budget that functions, compilers and request bodies share on this node.",
+            (),
         )?;
         limit.set(gauge(total));
-        registry.register(Box::new(limit))?;
         Ok(Arc::new(budget))
     }
 
@@ -127,13 +128,13 @@ impl MemoryBudget {
     }
 }
 
-/// A namespace, the compilers or the bodies of requests, which reserve memory.
+/// An owner of reservations: a namespace, the compilers or the request bodies.
 pub(crate) struct Holder {
     shared: Arc<Shared>,
     kind: HolderKind,
     used: AtomicUsize,
     /// Held by the first caller that waits; the others queue behind it.
-    turn: Mutex<()>,
+    wait_queue: Mutex<()>,
 }
 
 impl Holder {
@@ -142,18 +143,18 @@ impl Holder {
             shared: Arc::clone(shared),
             kind,
             used: AtomicUsize::new(0),
-            turn: Mutex::new(()),
+            wait_queue: Mutex::new(()),
         })
     }
 
-    /// The most memory that the holder can ever have.
+    /// The maximum memory that the holder can reserve.
+    // RENAME most max_bytes
     pub(crate) fn most(&self) -> usize {
         self.shared.total / 8 * 7
     }
 
-    /// Reserves memory for something that is to start, if it is free now. Demands for more than five eighths of
-    /// everything count as that much, so that they can start on a small node too, where hardly anything else is
-    /// used.
+    /// Reserves memory for new work, if it is free now. The size is capped at five eighths of the budget, so that a
+    /// large function can still start on a small, mostly idle node.
     pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         let bytes = bytes.min(self.shared.total / 8 * 5);
         self.take(bytes, Demand::Start).then(|| Reservation {
@@ -167,8 +168,8 @@ impl Holder {
     /// Waits until memory can be reserved, for callers that hold none yet. Callers of one holder are served in
     /// order.
     pub(crate) async fn wait_for(self: &Arc<Self>, bytes: usize) -> Reservation {
-        let _first = self.turn.lock().await;
-        let _waiting = Waiting::new(&self.shared.waiting);
+        let _first = self.wait_queue.lock().await;
+        let _waiting = WaiterGuard::new(&self.shared.waiting);
         loop {
             let freed = self.shared.freed.notified();
             tokio::pin!(freed);
@@ -181,34 +182,35 @@ impl Holder {
         }
     }
 
-    /// Whether the holder could have this much if it had nothing else.
+    /// Whether the reservation would fit if the holder released its other reservations.
     pub(crate) fn is_blocked_by_own_usage(&self, bytes: usize) -> bool {
         let own = self.used.load(Ordering::Relaxed);
         let others = self.shared.held().saturating_sub(own);
         own > 0 && self.fits(others, 0, bytes, Demand::Start)
     }
 
-    /// Counts a demand that was refused for good.
+    /// Counts a final rejection in the metrics.
+    // RENAME refused count_rejection
     pub(crate) fn refused(&self) {
-        self.shared.refused[self.kind as usize].inc();
+        self.shared.rejected[self.kind as usize].inc();
     }
 
     fn fits(&self, used: usize, own: usize, more: usize, demand: Demand) -> bool {
         let Some(free) = self.shared.total.checked_sub(used.saturating_add(more)) else {
             return false;
         };
-        let most = match demand {
-            Demand::Start => free.saturating_mul(TIMES_FREE),
+        let limit = match demand {
+            Demand::Start => free.saturating_mul(FREE_MULTIPLE_MAX),
             Demand::Growth => self.most(),
         };
-        own.saturating_add(more) <= most
+        own.saturating_add(more) <= limit
     }
 
     fn take(&self, more: usize, demand: Demand) -> bool {
         if more == 0 {
             return true;
         }
-        // Two at the same moment may get a little more than their part, but never more than there is.
+        // Concurrent calls may slightly exceed the holder's share, but never the total.
         let own = self.used.load(Ordering::Relaxed);
         let shared = &*self.shared;
         let try_take = || {
@@ -234,32 +236,32 @@ impl Holder {
         taken
     }
 
-    fn give_back(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
         self.shared.release(bytes);
     }
 }
 
-struct Waiting<'a>(&'a AtomicUsize);
+struct WaiterGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Waiting<'a> {
+impl<'a> WaiterGuard<'a> {
     fn new(count: &'a AtomicUsize) -> Self {
         count.fetch_add(1, Ordering::SeqCst);
         Self(count)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
-/// Reserved memory, which is given back when this is dropped.
+/// Reserved memory, which is released when this is dropped.
 pub struct Reservation {
     holder: Arc<Holder>,
     bytes: AtomicUsize,
-    /// The most memory that was ever asked for.
+    /// The largest size that was requested.
     needed: AtomicUsize,
     /// The recent peak of the function that this is for.
     recent: OnceLock<Arc<RecentPeak>>,
@@ -272,7 +274,8 @@ impl std::fmt::Debug for Reservation {
 }
 
 impl Reservation {
-    /// The most to which this reservation can ever grow.
+    /// The maximum size to which this reservation can grow.
+    // RENAME most max_bytes
     pub(crate) fn most(&self) -> usize {
         self.holder.most()
     }
@@ -299,20 +302,20 @@ impl Reservation {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Lets the next call of the function know how much this one needed, refusals included.
+    /// Records the requested sizes, including rejected ones, for the function's next invocation.
     pub(crate) fn record_peak_in(&self, recent: &Arc<RecentPeak>) {
-        // Set once: it is for one function.
+        // A reservation belongs to one function, so this is set only once.
         let _ = self.recent.set(Arc::clone(recent));
     }
 
-    /// Grows the reservation to this size, at once or not at all. A refusal is counted, since the caller has to
-    /// end.
+    /// Grows the reservation to this size without waiting. A failure is counted, since it stops the caller.
+    // RENAME cover grow_to
     pub(crate) fn cover(&self, bytes: usize) -> bool {
         // Only the user of the memory calls this.
         if bytes > self.needed.load(Ordering::Relaxed) {
             self.needed.store(bytes, Ordering::Relaxed);
             if let Some(recent) = self.recent.get() {
-                recent.rise(bytes);
+                recent.raise(bytes);
             }
         }
         let more = bytes.saturating_sub(self.bytes());
@@ -332,34 +335,34 @@ impl Drop for Reservation {
     fn drop(&mut self) {
         let needed = *self.needed.get_mut();
         if let (Some(recent), 1..) = (self.recent.get(), needed) {
-            recent.note(needed);
+            recent.record(needed);
         }
-        self.holder.give_back(*self.bytes.get_mut());
+        self.holder.release(*self.bytes.get_mut());
     }
 }
 
 /// Metrics of reserved memory by kind, computed when they are read.
-struct Reserved {
+struct ReservedCollector {
     gauges: IntGaugeVec,
     shared: Arc<Shared>,
     others: [Arc<Holder>; 2],
 }
 
-impl Reserved {
+impl ReservedCollector {
     fn new(budget: &MemoryBudget) -> Result<Self, prometheus::Error> {
-        let about = Opts::new(
+        let options = Opts::new(
             "orama_memory_reserved_bytes",
             "Currently reserved part of the memory budget.",
         );
         Ok(Self {
-            gauges: IntGaugeVec::new(about, &["of"])?,
+            gauges: IntGaugeVec::new(options, &["of"])?,
             shared: Arc::clone(&budget.shared),
             others: [Arc::clone(&budget.compilers), Arc::clone(&budget.bodies)],
         })
     }
 }
 
-impl Collector for Reserved {
+impl Collector for ReservedCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.gauges.desc()
     }
@@ -397,22 +400,22 @@ mod tests {
     }
 
     #[test]
-    fn nobody_takes_everything() {
+    fn one_holder_cannot_exhaust_the_budget() {
         let budget = budget(800);
         let [greedy, second, third] = [(); 3].map(|()| budget.holder());
         let held: Vec<_> = std::iter::from_fn(|| greedy.reserve(100)).collect();
         assert_eq!(held.len(), 6, "three quarters");
-        let theirs: Vec<_> = std::iter::from_fn(|| second.reserve(10)).collect();
-        assert_eq!(theirs.len(), 15, "three quarters of the rest");
+        let second_held: Vec<_> = std::iter::from_fn(|| second.reserve(10)).collect();
+        assert_eq!(second_held.len(), 15, "three quarters of the rest");
         assert!(third.reserve(30).is_some(), "and there is something left");
-        drop((held, theirs));
+        drop((held, second_held));
         assert_eq!(used(&budget), 0);
-        // More than it can have is as much as it can have.
+        // An oversized request is capped.
         assert!(greedy.reserve(10_000).is_some());
     }
 
     #[test]
-    fn what_runs_gets_free_memory_at_once_or_is_refused() {
+    fn growth_succeeds_or_fails_without_waiting() {
         let budget = budget(800);
         let holder = budget.holder();
         let (guest, other) = (holder.reserve(500).unwrap(), holder.reserve(100));
@@ -420,14 +423,14 @@ mod tests {
         assert!(guest.cover(400) && guest.cover(600));
         assert_eq!((used(&budget), guest.most()), (700, 700));
         assert!(!guest.cover(601));
-        assert_eq!(used(&budget), 700, "a refusal takes nothing");
-        assert_eq!(budget.shared.refused[0].get(), 1);
+        assert_eq!(used(&budget), 700, "a rejection reserves nothing");
+        assert_eq!(budget.shared.rejected[0].get(), 1);
         drop((guest, other));
         assert_eq!(used(&budget), 0);
     }
 
     #[tokio::test]
-    async fn who_waits_gets_what_is_given_back_and_leaves_nothing_behind() {
+    async fn waiters_get_released_memory_and_cancellation_leaks_nothing() {
         let budget = budget(800);
         let (greedy, modest) = (budget.holder(), budget.holder());
         let first = (greedy.reserve(500).unwrap(), greedy.reserve(100).unwrap());
@@ -439,15 +442,15 @@ mod tests {
         drop(first);
         let second = later.await;
         assert!(futures::poll!(&mut last).is_ready());
-        let mut gone = Box::pin(greedy.wait_for(600));
-        assert!(futures::poll!(&mut gone).is_pending());
-        drop((gone, second));
+        let mut cancelled = Box::pin(greedy.wait_for(600));
+        assert!(futures::poll!(&mut cancelled).is_pending());
+        drop((cancelled, second));
         assert_eq!(used(&budget), 0);
         assert_eq!(budget.shared.waiting.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn nothing_is_lost_or_given_twice_under_contention() {
+    async fn accounting_stays_exact_under_contention() {
         let budget = budget(1_000);
         let holders: Vec<_> = (0..4).map(|_| budget.holder()).collect();
         let tasks: Vec<_> = (0..400_usize)
@@ -468,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn the_metrics_say_who_has_what() {
+    fn metrics_report_reserved_bytes_by_holder_kind() {
         let registry = Registry::new();
         let budget = MemoryBudget::register(800, &registry).unwrap();
         let _held = (budget.holder().reserve(30), budget.bodies.reserve(20));

@@ -1,9 +1,9 @@
-//! How much memory the calls of a function took recently. The next call reserves that much before it starts.
+//! The recent peak memory of a function's invocations. The next invocation reserves that much before it starts.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A call that takes less lowers the peak by this fraction of the difference.
-const SINKS_BY: usize = 8;
+/// An invocation that uses less lowers the peak by this fraction of the difference.
+const DECAY_DIVISOR: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct RecentPeak(AtomicUsize);
@@ -18,22 +18,21 @@ impl RecentPeak {
     }
 
     /// Raises the peak while a call is still running, for calls that start meanwhile.
-    pub(super) fn rise(&self, bytes: usize) {
+    pub(super) fn raise(&self, bytes: usize) {
         if bytes > self.get() {
             self.0.fetch_max(bytes, Ordering::Relaxed);
         }
     }
 
-    /// Records what a finished call took in all. A higher value counts at once, a lower one after several
-    /// calls.
-    pub(super) fn note(&self, bytes: usize) {
-        let known = self.get();
-        let next = match known.checked_sub(bytes) {
-            Some(less) => known - less.div_ceil(SINKS_BY),
+    /// Records the peak of a finished invocation. A higher value applies immediately, and a lower value gradually.
+    pub(super) fn record(&self, bytes: usize) {
+        let current = self.get();
+        let next = match current.checked_sub(bytes) {
+            Some(difference) => current - difference.div_ceil(DECAY_DIVISOR),
             None => bytes,
         };
         // Most calls take as much as the one before, so nothing is written and the cache line stays shared.
-        if next != known {
+        if next != current {
             self.0.store(next, Ordering::Relaxed);
         }
     }
@@ -44,16 +43,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peak_is_known_at_once_and_forgotten_slowly() {
+    fn peak_rises_immediately_and_decays_slowly() {
         let peak = RecentPeak::new(100);
-        peak.rise(50);
-        peak.rise(900);
+        peak.raise(50);
+        peak.raise(900);
         assert_eq!(peak.get(), 900);
-        peak.note(900);
-        peak.note(100);
+        peak.record(900);
+        peak.record(100);
         assert_eq!(peak.get(), 800);
         for _ in 0..100 {
-            peak.note(100);
+            peak.record(100);
         }
         assert_eq!(peak.get(), 100);
     }

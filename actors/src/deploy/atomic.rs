@@ -28,17 +28,17 @@ impl Deployer {
         let _request = self.invoker.admission.begin();
         check_size(wasm.len())?;
         self.meta.namespace_confirmed(namespace).await?;
-        let own = self.namespace_permits.of(namespace);
-        let _turn = self.deploy_turn(&own).await?;
+        let namespace_semaphore = self.namespace_permits.of(namespace);
+        let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_module(wasm, None).await?;
-        self.prepare_everywhere(&Preparation::of_module(cid)).await;
+        self.prepare_everywhere(&Preparation::for_module(cid)).await;
         Ok(StoredModule {
             cid,
             proof: Some(self.proof(namespace, cid)),
         })
     }
 
-    /// The same for a static asset archive.
+    /// Like [`Self::upload_module`], for a static asset archive.
     pub async fn upload_assets(
         &self,
         namespace: &Namespace,
@@ -46,8 +46,8 @@ impl Deployer {
     ) -> Result<StoredModule, ApiError> {
         let _request = self.invoker.admission.begin();
         self.meta.namespace_confirmed(namespace).await?;
-        let own = self.namespace_permits.of(namespace);
-        let _turn = self.deploy_turn(&own).await?;
+        let namespace_semaphore = self.namespace_permits.of(namespace);
+        let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_assets(archive, false).await?.cid;
         Ok(StoredModule {
             cid,
@@ -55,8 +55,7 @@ impl Deployer {
         })
     }
 
-    /// Publishes versions by one command. Functions that would stay the same keep their version, and are returned
-    /// apart.
+    /// Publishes versions with one command. Unchanged functions keep their version, and are returned separately.
     ///
     /// # Errors
     /// An error for the client. Then nothing was published.
@@ -68,9 +67,9 @@ impl Deployer {
         publications: Vec<Publication>,
     ) -> Result<(AtomicDeployment, Vec<FunctionVersion>), ApiError> {
         let _request = self.invoker.admission.begin();
-        let own = self.namespace_permits.of(namespace);
+        let namespace_semaphore = self.namespace_permits.of(namespace);
         // Held to the end, so that no module is deleted meanwhile.
-        let _turn = self.deploy_turn(&own).await?;
+        let _permits = self.acquire_permits(&namespace_semaphore).await?;
         self.meta.catch_up().await?;
         self.meta.existing_namespace(namespace)?;
         let (mut names, mut preparations) = (BTreeSet::new(), Vec::new());
@@ -83,24 +82,24 @@ impl Deployer {
         {
             let name = function.name.clone();
             if !names.insert(name.clone()) {
-                let twice = format!("function {name} is named twice");
-                return Err(ApiError::validation(twice));
+                let message = format!("function {name} is named twice");
+                return Err(ApiError::validation(message));
             }
-            self.may_publish(namespace, &module)?;
-            if let Some(pages) = pages {
-                self.may_publish(namespace, &pages)?;
-                let archive = self.stored(pages.cid).await?;
+            self.check_ownership(namespace, &module)?;
+            if let Some(assets) = pages {
+                self.check_ownership(namespace, &assets)?;
+                let archive = self.read_blob(assets.cid).await?;
                 let has_rules = function.spec.options.asset_rules;
-                let pages = self.store_assets(archive, has_rules).await?;
-                function.spec.options = function.spec.options.with_assets(pages);
+                let assets = self.store_assets(archive, has_rules).await?;
+                function.spec.options = function.spec.options.with_assets(assets);
             }
             expected.extend(function.replaces.map(|newest| (name.clone(), newest)));
-            if let Some(same) = self.same(namespace, &function, module.cid) {
-                unchanged.push(same);
+            if let Some(equivalent) = self.equivalent_version(namespace, &function, module.cid) {
+                unchanged.push(equivalent);
                 continue;
             }
             preparations.push(Preparation::new(module.cid, &name, &function.spec));
-            let command = self.changed(namespace, principal, function, module.cid);
+            let command = self.version_command(namespace, principal, function, module.cid);
             let command = command.await.map_err(|mut error| {
                 error.message = format!("{name}: {}", error.message);
                 error
@@ -119,15 +118,19 @@ impl Deployer {
         Ok((published.await?, unchanged))
     }
 
-    /// What shows that a namespace has a module. Without it, whoever knows the content id of another tenant's module
-    /// could run and read that one.
+    /// Proves that a namespace has uploaded a module. Without it, anyone who knows the content id of another tenant's
+    /// module could run and read that module.
     fn proof(&self, namespace: &Namespace, module: ContentId) -> String {
-        // No credential has a line end, so that this is the hash of none.
+        // Credentials contain no newline, so this hash cannot collide with a credential's.
         let text = format!("module\n{namespace}\n{module}");
         hex(&self.auth.credentials.now().hash(&text))
     }
 
-    fn may_publish(&self, namespace: &Namespace, module: &StoredModule) -> Result<(), ApiError> {
+    fn check_ownership(
+        &self,
+        namespace: &Namespace,
+        module: &StoredModule,
+    ) -> Result<(), ApiError> {
         let proof = self.proof(namespace, module.cid);
         let given = module.proof.as_deref().unwrap_or_default();
         if proof.as_bytes().ct_eq(given.as_bytes()).into()
@@ -142,31 +145,31 @@ impl Deployer {
         )))
     }
 
-    /// The newest version of a function, if the new one would do the same.
-    fn same(
+    /// The newest version of a function, if it is equivalent to the version being deployed.
+    fn equivalent_version(
         &self,
         namespace: &Namespace,
         function: &FunctionSettings,
         module: ContentId,
     ) -> Option<FunctionVersion> {
         let newest = self.meta.function(namespace, &function.name, None)?;
-        let present = self.meta.triggers(namespace, Some(&function.name));
+        let existing = self.meta.triggers(namespace, Some(&function.name));
         let has = |wanted: &Option<Vec<String>>, is_topic: bool| {
             let Some(wanted) = wanted else { return true };
-            let sources = present.iter().map(|trigger| &trigger.record.source);
+            let sources = existing.iter().map(|trigger| &trigger.record.source);
             let of_kind = sources.filter(|s| matches!(s, TriggerSource::Topic(_)) == is_topic);
-            let present: BTreeSet<&str> = of_kind.map(TriggerSource::as_str).collect();
-            wanted.iter().map(String::as_str).collect::<BTreeSet<_>>() == present
+            let existing: BTreeSet<&str> = of_kind.map(TriggerSource::as_str).collect();
+            wanted.iter().map(String::as_str).collect::<BTreeSet<_>>() == existing
         };
-        let same = newest.wasm_cid == module
+        let equivalent = newest.wasm_cid == module
             && newest.spec.works_like(&function.spec)
             && has(&function.triggers.topics, true)
             && has(&function.triggers.schedules, false);
-        same.then(|| FunctionVersion::clone(&newest))
+        equivalent.then(|| FunctionVersion::clone(&newest))
     }
 
     /// The bytes of a module or of a static asset archive that is to be published.
-    async fn stored(&self, module: ContentId) -> Result<Bytes, ApiError> {
+    async fn read_blob(&self, module: ContentId) -> Result<Bytes, ApiError> {
         self.blobs.get(module).await.map_err(|error| {
             tracing::warn!(%module, %error, "a module that is to be published cannot be read");
             ApiError::new(
@@ -176,14 +179,14 @@ impl Deployer {
         })
     }
 
-    async fn changed(
+    async fn version_command(
         &self,
         namespace: &Namespace,
         principal: &Principal,
         function: FunctionSettings,
         module: ContentId,
     ) -> Result<MetaCommand, ApiError> {
-        let wasm = self.stored(module).await?;
+        let wasm = self.read_blob(module).await?;
         let bytes = wasm.len() as u64;
         self.store_module(wasm, Some(&function.spec)).await?;
         self.new_version(namespace, principal, function, module, bytes)

@@ -4,7 +4,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use super::Deployer;
-use super::publish::DEPLOYS_AT_ONCE;
+use super::publish::CONCURRENT_DEPLOYS_MAX;
 
 /// How often unused blobs and compiled modules are deleted.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -26,8 +26,11 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
 impl Deployer {
     /// Like [`Self::sweep`], for an erasure: it reports failures, also deletes damaged blobs, and keeps idle scripts.
     pub(crate) async fn erase(&self, min_age: Duration) -> Result<(), String> {
-        let turns = self.permits.acquire_many(DEPLOYS_AT_ONCE as u32).await;
-        let _turns = turns.map_err(|_| "the node is stopping")?;
+        let permits = self
+            .permits
+            .acquire_many(CONCURRENT_DEPLOYS_MAX as u32)
+            .await;
+        let _permits = permits.map_err(|_| "the node is stopping")?;
         self.meta.catch_up().await.map_err(|error| error.message)?;
         let keep = self.meta.referenced_blobs();
         let compiled = self.runtime.erase(keep.clone()).await;
@@ -43,7 +46,11 @@ impl Deployer {
         if self.cluster.orphan_cleanup_paused() {
             return;
         }
-        let Ok(_turns) = self.permits.acquire_many(DEPLOYS_AT_ONCE as u32).await else {
+        let Ok(_permits) = self
+            .permits
+            .acquire_many(CONCURRENT_DEPLOYS_MAX as u32)
+            .await
+        else {
             return;
         };
         // A node that was cut off may not know of a version whose blob it holds.

@@ -38,6 +38,15 @@ use crate::runtime::Runtime;
 /// Loaded modules that are kept in memory.
 pub(crate) const LOADED_MODULES_MAX: usize = 512;
 
+orama_proto::metrics! {
+    struct Metrics {
+        /// Finished deploys, by result.
+        deploys: Counters("orama_deploys_total", &[("result", &["ok", "refused", "failed"])]),
+        /// Modules fetched before their first invocation, by result.
+        prefetched: Counters("orama_modules_prefetched_total", &[("result", &["loaded", "stored", "failed"])]),
+    }
+}
+
 pub struct Deployer {
     cluster: Cluster,
     meta: Metadata,
@@ -52,8 +61,7 @@ pub struct Deployer {
     namespace_permits: KeyedSemaphore<Namespace>,
     /// Whether all modules that should be loaded in advance are loaded.
     warm: watch::Sender<bool>,
-    deploys_total: Counters,
-    prefetched_total: Counters,
+    metrics: Metrics,
 }
 
 impl Deployer {
@@ -76,21 +84,10 @@ impl Deployer {
             invoker,
             events,
             auth,
-            permits: Semaphore::new(publish::DEPLOYS_AT_ONCE),
+            permits: Semaphore::new(publish::CONCURRENT_DEPLOYS_MAX),
             namespace_permits: KeyedSemaphore::new(1),
             warm: watch::Sender::new(cluster.is_worker()),
-            deploys_total: Counters::register(
-                registry,
-                "orama_deploys_total",
-                "Finished deploys, by result.",
-                &[("result", &["ok", "refused", "failed"])],
-            )?,
-            prefetched_total: Counters::register(
-                registry,
-                "orama_modules_prefetched_total",
-                "Modules fetched before their first invocation, by result.",
-                &[("result", &["loaded", "stored", "failed"])],
-            )?,
+            metrics: Metrics::register(registry)?,
         });
         prepare::serve(&deployer);
         Ok(deployer)
@@ -121,12 +118,13 @@ pub struct Deploy {
     pub function: FunctionSettings,
     pub wasm: Bytes,
     /// The archive of its static assets.
+    // RENAME pages assets
     pub pages: Option<Bytes>,
-    /// Who deploys.
+    /// The deploying caller.
     pub principal: Arc<Principal>,
 }
 
-/// What a deploy says of a function, besides its module.
+/// The parts of a deploy besides the module and the static assets.
 #[derive(Debug)]
 pub struct FunctionSettings {
     pub name: FunctionName,
@@ -134,7 +132,7 @@ pub struct FunctionSettings {
     pub spec: FunctionSpec,
     /// The triggers that the function has after the deploy.
     pub triggers: Triggers,
-    /// The version that must be the newest until then; 0 for a function that must not exist. `None` replaces any.
+    /// The expected newest version, or 0 if the function must not exist. `None` skips the check.
     pub replaces: Option<u64>,
 }
 
@@ -142,14 +140,15 @@ pub struct FunctionSettings {
 pub struct Publication {
     pub function: FunctionSettings,
     pub module: StoredModule,
-    /// The archive of its static assets, which was stored as a module is.
+    /// The archive of its static assets, which is uploaded like a module.
+    // RENAME pages assets
     pub pages: Option<StoredModule>,
 }
 
 /// A module that a namespace has stored.
 pub struct StoredModule {
     pub cid: ContentId,
-    /// What `upload_module` returned. A namespace needs none for the modules of its functions.
+    /// The proof from `upload_module`. It is not needed for a module that the namespace's functions already use.
     pub proof: Option<String>,
 }
 

@@ -19,21 +19,20 @@ use crate::runtime::wants_snapshot;
 /// Modules that are loaded in advance. The rest are only stored, and load with their first invocation.
 const WARM_MAX: usize = LOADED_MODULES_MAX / 2;
 /// Modules that are fetched and compiled at once.
-const AT_ONCE: usize = 2;
+const CONCURRENCY: usize = 2;
 /// How long a starting node loads modules before it reports that it is ready anyway.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same for a node without peers, which nobody stands in for. It is enough for what is compiled already.
-const ALONE_WARM_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause after a change of the metadata before it is searched for new modules, so that several changes
-/// cause one search.
+/// The timeout for a single node, which has no peer to serve in the meantime. It suffices for compiled modules.
+const SINGLE_NODE_WARM_UP_TIMEOUT: Duration = Duration::from_secs(1);
+/// Debounces the search for new modules after a change of the metadata.
 const CHANGES_DELAY: Duration = Duration::from_millis(20);
 /// At most 1/20 of the time is spent on searching the metadata.
-const LOOK_SHARE: u32 = 20;
-/// The first and the longest pause before a module is tried again that failed.
+const SCAN_PAUSE_FACTOR: u32 = 20;
+/// The minimum and maximum backoff of a failed module.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 const LONGEST_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// A module that failed this often is logged.
-const WORTH_SAYING: u32 = 5;
+/// A warning is logged after this many failures of a module.
+const WARN_AFTER_FAILURES: u32 = 5;
 
 /// A module to fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,9 +44,9 @@ struct Job {
 
 /// Runs until the platform is dropped.
 pub(super) async fn run(deployer: Weak<Deployer>) {
-    let Some((mut changes, alone, warm)) = deployer.upgrade().map(|p| {
-        let alone = p.cluster.mesh().is_none();
-        (p.meta.changes(), alone, p.warm.clone())
+    let Some((mut changes, is_single_node, warm)) = deployer.upgrade().map(|p| {
+        let is_single_node = p.cluster.mesh().is_none();
+        (p.meta.changes(), is_single_node, p.warm.clone())
     }) else {
         return;
     };
@@ -55,24 +54,24 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
     let mut plan = Plan::default();
     let mut running = JoinSet::new();
     let mut snapshots = JoinSet::new();
-    let mut look = true;
+    let mut should_scan = true;
     let mut first = true;
     loop {
-        if look {
+        if should_scan {
             changes.borrow_and_update();
             let Some(deployer) = deployer.upgrade() else {
                 return;
             };
             let since = Instant::now();
-            plan.want(needed_modules(&deployer.meta, alone), since);
+            plan.set_jobs(needed_modules(&deployer.meta, is_single_node), since);
             drop(deployer);
-            look = false;
-            tokio::time::sleep(CHANGES_DELAY.max(since.elapsed() * LOOK_SHARE)).await;
+            should_scan = false;
+            tokio::time::sleep(CHANGES_DELAY.max(since.elapsed() * SCAN_PAUSE_FACTOR)).await;
         }
-        while running.len() < AT_ONCE
+        while running.len() < CONCURRENCY
             && let Some(job) = plan.next(Instant::now())
         {
-            running.spawn(work(deployer.clone(), job));
+            running.spawn(run_job(deployer.clone(), job));
         }
         warm.send_replace(running.is_empty());
         if first && running.is_empty() {
@@ -86,31 +85,31 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
         {
             snapshots.spawn(snapshot(deployer.clone(), function));
         }
-        let again = plan.next_try();
+        let retry_at = plan.next_retry();
         tokio::select! {
             changed = changes.changed() => match changed {
-                Ok(()) => look = true,
+                Ok(()) => should_scan = true,
                 Err(_) => return,
             },
             Some(ended) = running.join_next() => match ended {
                 Ok((job, None)) => plan.done(job),
-                Ok((job, Some(error))) => plan.failed(job, &error, alone, Instant::now()),
+                Ok((job, Some(error))) => plan.failed(job, &error, is_single_node, Instant::now()),
                 Err(error) => tracing::error!(%error, "prefetching a module was interrupted"),
             },
             Some(_) = snapshots.join_next() => {}
-            () = until(again) => {}
+            () = sleep_until(retry_at) => {}
         }
     }
 }
 
-async fn until(at: Option<Instant>) {
+async fn sleep_until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at.into()).await,
         None => std::future::pending().await,
     }
 }
 
-/// Makes the snapshot of a function whose module is loaded, if nobody has asked for that yet.
+/// Builds the snapshot of a function whose module is loaded, unless it was already requested.
 async fn snapshot(deployer: Weak<Deployer>, function: Arc<FunctionVersion>) {
     if let Some(deployer) = deployer.upgrade()
         && let Some(module) = deployer.runtime.loaded(&function.wasm_cid)
@@ -123,7 +122,7 @@ async fn snapshot(deployer: Weak<Deployer>, function: Arc<FunctionVersion>) {
 }
 
 /// Returns why the job failed, if it did.
-async fn work(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
+async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
     let Some(deployer) = deployer.upgrade() else {
         return (job, None);
     };
@@ -135,7 +134,7 @@ async fn work(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
             let loaded = deployer.modules.get(job.cid).await;
             let module = loaded.map_err(|error| error.to_string())?;
             for function in &job.warm {
-                // What was made before a restart is used from the first call.
+                // Load a snapshot from before the restart, so that the first invocation can use it.
                 let program = Program::from(&**function);
                 if wants_snapshot(&function.spec) && deployer.runtime.has_snapshot(&program) {
                     deployer.take_snapshot(module.clone(), program).await;
@@ -153,17 +152,17 @@ async fn work(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
         (None, false) => "stored",
         (Some(_), _) => "failed",
     };
-    let counter = deployer.prefetched_total.with_label_values(&[label]);
+    let counter = deployer.metrics.prefetched.with_label_values(&[label]);
     counter.inc();
     (job, error)
 }
 
 /// The modules that this node should have, the most important first. A node without peers has nowhere to fetch
 /// a module from.
-fn needed_modules(meta: &MetaStore, alone: bool) -> Vec<Job> {
-    let warm = worth_warming(meta.active_functions(), WARM_MAX);
+fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
+    let warm = modules_to_warm(meta.active_functions(), WARM_MAX);
     let seen: HashSet<_> = warm.iter().map(|job| job.cid).collect();
-    let rest = if alone {
+    let rest = if is_single_node {
         HashSet::new()
     } else {
         meta.referenced_blobs()
@@ -177,7 +176,7 @@ fn needed_modules(meta: &MetaStore, alone: bool) -> Vec<Job> {
 }
 
 /// The modules that invocations without a version would run, newest first, each once.
-fn worth_warming(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
+fn modules_to_warm(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
     let mut latest: HashMap<(Namespace, FunctionName), Arc<FunctionVersion>> = HashMap::new();
     for function in all {
         let key = (function.namespace.clone(), function.name.clone());
@@ -191,13 +190,13 @@ fn worth_warming(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
     let mut latest: Vec<_> = latest.into_values().collect();
     latest.sort_by_key(|f| (std::cmp::Reverse(f.created_at), f.wasm_cid));
     let mut jobs: Vec<Job> = Vec::new();
-    let mut places = HashMap::new();
+    let mut positions = HashMap::new();
     for function in latest {
         let cid = function.wasm_cid;
-        let place = *places.entry(cid).or_insert(jobs.len());
-        if let Some(job) = jobs.get_mut(place) {
+        let position = *positions.entry(cid).or_insert(jobs.len());
+        if let Some(job) = jobs.get_mut(position) {
             job.warm.push(function);
-        } else if place < limit {
+        } else if position < limit {
             let warm = vec![function];
             jobs.push(Job { cid, warm });
         }
@@ -206,16 +205,16 @@ fn worth_warming(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
 }
 
 impl Deployer {
-    /// Waits until the modules that calls are likely to need are loaded, but not for long, since calls of the
-    /// others go to other nodes, or wait for their module.
+    /// Waits briefly until the modules that are likely to be invoked are loaded. Invocations of other modules are
+    /// forwarded, or wait for their module.
     pub async fn warmed_up(&self) {
-        let within = match self.cluster.mesh() {
+        let timeout = match self.cluster.mesh() {
             Some(_) => WARM_UP_TIMEOUT,
-            None => ALONE_WARM_UP_TIMEOUT,
+            None => SINGLE_NODE_WARM_UP_TIMEOUT,
         };
         let mut warm = self.warm.subscribe();
         // The node serves after this, even if some modules are missing.
-        let _ = tokio::time::timeout(within, warm.wait_for(|warm| *warm)).await;
+        let _ = tokio::time::timeout(timeout, warm.wait_for(|warm| *warm)).await;
     }
 }
 
@@ -234,17 +233,17 @@ struct Plan {
 }
 
 impl Plan {
-    fn want(&mut self, wanted: Vec<Job>, now: Instant) {
+    fn set_jobs(&mut self, wanted: Vec<Job>, now: Instant) {
         let cids: HashSet<_> = wanted.iter().map(|job| job.cid).collect();
         self.done.retain(|cid, _| cids.contains(cid));
         self.failed.retain(|cid, _| cids.contains(cid));
         self.snapshots
             .retain(|function| cids.contains(&function.wasm_cid));
         self.wanted = wanted;
-        self.queue_up(now);
+        self.refill_queue(now);
     }
 
-    fn queue_up(&mut self, now: Instant) {
+    fn refill_queue(&mut self, now: Instant) {
         let due = |job: &&Job| {
             let done = self
                 .done
@@ -257,8 +256,8 @@ impl Plan {
     }
 
     fn next(&mut self, now: Instant) -> Option<Job> {
-        if self.queue.is_empty() && self.next_try().is_some_and(|at| at <= now) {
-            self.queue_up(now);
+        if self.queue.is_empty() && self.next_retry().is_some_and(|at| at <= now) {
+            self.refill_queue(now);
         }
         let job = self.queue.pop_front()?;
         self.running.insert(job.cid);
@@ -266,7 +265,7 @@ impl Plan {
     }
 
     /// When the next failed module is tried again.
-    fn next_try(&self) -> Option<Instant> {
+    fn next_retry(&self) -> Option<Instant> {
         let waiting = self
             .failed
             .iter()
@@ -289,10 +288,10 @@ impl Plan {
         self.snapshots.pop_front()
     }
 
-    fn failed(&mut self, job: Job, error: &str, alone: bool, now: Instant) {
+    fn failed(&mut self, job: Job, error: &str, is_single_node: bool, now: Instant) {
         let Job { cid, .. } = job;
         self.running.remove(&cid);
-        if alone {
+        if is_single_node {
             // An invocation will log this as an error with the function's name.
             tracing::warn!(%cid, error, "a module was not warmed up");
             self.done.insert(cid, true);
@@ -303,7 +302,7 @@ impl Plan {
         *times += 1;
         *at = now + pause.min(LONGEST_RETRY_DELAY);
         match *times {
-            WORTH_SAYING => {
+            WARN_AFTER_FAILURES => {
                 tracing::warn!(%cid, error, "a module cannot be fetched; retrying until it succeeds");
             }
             _ => tracing::debug!(%cid, error, times, "a module cannot be fetched yet"),
@@ -339,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_come_first_and_each_module_once() {
+    fn modules_are_warmed_newest_first_without_duplicates() {
         let all = vec![
             function("a", 1, 10, b"a1"),
             function("a", 2, 20, b"a2"),
@@ -350,8 +349,8 @@ mod tests {
             cid: all[functions[0]].wasm_cid,
             warm: functions.iter().map(|at| all[*at].clone()).collect(),
         };
-        assert_eq!(worth_warming(all.clone(), 9), [job(&[2, 3]), job(&[1])]);
-        assert_eq!(worth_warming(all.clone(), 1), [job(&[2, 3])]);
+        assert_eq!(modules_to_warm(all.clone(), 9), [job(&[2, 3]), job(&[1])]);
+        assert_eq!(modules_to_warm(all.clone(), 1), [job(&[2, 3])]);
     }
 
     fn job(name: &str, warm: bool) -> Job {
@@ -363,13 +362,13 @@ mod tests {
     }
 
     #[test]
-    fn each_is_done_once_and_what_changes_is_taken_up() {
+    fn plan_runs_each_job_once_and_follows_changes() {
         let now = Instant::now();
         let mut plan = Plan::default();
-        plan.want(vec![job("a", true), job("b", false)], now);
+        plan.set_jobs(vec![job("a", true), job("b", false)], now);
         assert_eq!(plan.next(now), Some(job("a", true)));
-        // While it is being done it is not begun again.
-        plan.want(vec![job("c", true), job("a", true), job("b", false)], now);
+        // A running job is not started again.
+        plan.set_jobs(vec![job("c", true), job("a", true), job("b", false)], now);
         assert_eq!(plan.next(now), Some(job("c", true)));
         assert_eq!(plan.next(now), Some(job("b", false)));
         assert_eq!(plan.next(now), None);
@@ -377,39 +376,39 @@ mod tests {
             plan.done(done);
         }
         assert_eq!(plan.warm(), 2);
-        // Stored before, now to be loaded; the other way round there is nothing to do.
-        plan.want(vec![job("b", true), job("a", false)], now);
+        // A stored module still needs loading, but a loaded module is already stored.
+        plan.set_jobs(vec![job("b", true), job("a", false)], now);
         assert_eq!(plan.next(now), Some(job("b", true)));
         assert_eq!(plan.next(now), None);
-        // What is not wanted any more is forgotten.
+        // Modules that are no longer needed are dropped from the plan.
         plan.done(job("b", true));
-        plan.want(Vec::new(), now);
-        assert!(plan.done.is_empty() && plan.next_try().is_none());
+        plan.set_jobs(Vec::new(), now);
+        assert!(plan.done.is_empty() && plan.next_retry().is_none());
     }
 
     #[test]
-    fn what_fails_is_tried_again_later_and_later() {
+    fn failed_job_is_retried_with_exponential_backoff() {
         let mut now = Instant::now();
         let mut plan = Plan::default();
-        plan.want(vec![job("a", true)], now);
+        plan.set_jobs(vec![job("a", true)], now);
         let mut pauses = Vec::new();
         for _ in 0..10 {
-            let taken = plan.next(now).unwrap();
-            plan.failed(taken, "nobody has it", false, now);
+            let started = plan.next(now).unwrap();
+            plan.failed(started, "nobody has it", false, now);
             assert_eq!(plan.next(now), None);
-            let at = plan.next_try().unwrap();
+            let at = plan.next_retry().unwrap();
             pauses.push((at - now).as_millis());
             now = at;
         }
         assert_eq!(pauses[..4], [500, 1_000, 2_000, 4_000]);
         assert_eq!(pauses[9], 60_000);
-        let taken = plan.next(now).unwrap();
-        plan.done(taken);
-        assert_eq!(plan.next_try(), None);
-        // Alone there is no hope.
-        plan.want(vec![job("b", true)], now);
-        let taken = plan.next(now).unwrap();
-        plan.failed(taken, "it is not here", true, now);
-        assert_eq!((plan.next(now), plan.next_try()), (None, None));
+        let started = plan.next(now).unwrap();
+        plan.done(started);
+        assert_eq!(plan.next_retry(), None);
+        // A node without peers does not retry.
+        plan.set_jobs(vec![job("b", true)], now);
+        let started = plan.next(now).unwrap();
+        plan.failed(started, "it is not here", true, now);
+        assert_eq!((plan.next(now), plan.next_retry()), (None, None));
     }
 }

@@ -34,7 +34,7 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the members that have prepared a module may take to learn that it is published.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the nodes need before a version can serve requests.
+/// The module and snapshot that nodes need before a version can serve requests.
 #[derive(Debug, Clone)]
 pub(super) struct Preparation {
     module: ContentId,
@@ -49,12 +49,12 @@ impl Preparation {
     }
 
     /// For a version that exists.
-    pub(super) fn of(version: &FunctionVersion) -> Self {
+    pub(super) fn for_version(version: &FunctionVersion) -> Self {
         Self::new(version.wasm_cid, &version.name, &version.spec)
     }
 
     /// For a module that no function is known to run yet.
-    pub(super) fn of_module(module: ContentId) -> Self {
+    pub(super) fn for_module(module: ContentId) -> Self {
         let snapshot = None;
         Self { module, snapshot }
     }
@@ -81,7 +81,7 @@ pub struct Published {
 /// Versions that became the current ones at the same moment.
 #[derive(Debug, Default)]
 pub struct AtomicDeployment {
-    /// Each with the version that was current before.
+    /// Each new version, with the number of the version that it replaces.
     pub functions: Vec<(FunctionVersion, Option<u64>)>,
     /// The names of the nodes that have the new versions ready.
     pub ready_nodes: Vec<String>,
@@ -94,8 +94,8 @@ impl AtomicDeployment {
     /// The only version of a command that creates one.
     ///
     /// # Errors
-    /// An internal one, when there is none.
-    pub(super) fn only(mut self) -> Result<Published, ApiError> {
+    /// An internal error if there is no version.
+    pub(super) fn into_single(mut self) -> Result<Published, ApiError> {
         let missing = || errors::unexpected("publishing returned no version");
         let (function, replaces) = self.functions.pop().ok_or_else(missing)?;
         Ok(Published {
@@ -116,19 +116,19 @@ impl Deployer {
         preparations: &[Preparation],
         command: MetaCommand,
     ) -> Result<AtomicDeployment, ApiError> {
-        let mut nodes: Vec<Node> = Vec::new();
+        let mut nodes: Vec<NodeResult> = Vec::new();
         for preparation in preparations {
             let prepared = self.prepare_everywhere(preparation).await;
             // A node is ready when it has all modules. Members that joined or left meanwhile do not count.
             nodes = match nodes.is_empty() {
                 true => prepared,
-                false => merged(nodes, prepared),
+                false => merge_results(nodes, prepared),
             };
         }
         let functions = self.publish(request_id, command).await?;
         self.await_applied(&mut nodes).await;
         let (mut ready_nodes, mut late_nodes) = (Vec::new(), Vec::new());
-        for Node { name, prepared, .. } in nodes {
+        for NodeResult { name, prepared, .. } in nodes {
             match prepared {
                 Ok(()) => ready_nodes.push(name),
                 Err(reason) => late_nodes.push(LateNode { name, reason }),
@@ -158,22 +158,22 @@ impl Deployer {
     }
 
     /// The version that was current before this one was created.
-    fn version_before(&self, made: &FunctionVersion) -> Option<u64> {
-        let versions = self.meta.versions(&made.namespace, &made.name)?;
+    fn version_before(&self, created: &FunctionVersion) -> Option<u64> {
+        let versions = self.meta.versions(&created.namespace, &created.name)?;
         let older = versions.iter().map(|known| known.version);
-        older.filter(|version| *version < made.version).max()
+        older.filter(|version| *version < created.version).max()
     }
 
     /// Has all members prepare a version at once, this node included.
-    pub(super) async fn prepare_everywhere(&self, preparation: &Preparation) -> Vec<Node> {
+    pub(super) async fn prepare_everywhere(&self, preparation: &Preparation) -> Vec<NodeResult> {
         let deadline = Instant::now() + PREPARE_TIMEOUT;
-        let here = async {
+        let local = async {
             let prepared = self.load_module(preparation.module).await;
             if let Some(program) = preparation.program() {
                 // The version is published without a snapshot that is late.
                 let _ = timeout_at(deadline.into(), self.prepare_snapshot(program)).await;
             }
-            Node {
+            NodeResult {
                 id: self.cluster.node_id(),
                 name: self.cluster.name().to_owned(),
                 prepared,
@@ -181,14 +181,14 @@ impl Deployer {
         };
         let members = self.cluster.others().into_iter();
         let members = members.map(|member| async move {
-            Node {
+            NodeResult {
                 prepared: self.prepare_on(&member, preparation, deadline).await,
                 id: member.id,
                 name: member.name,
             }
         });
-        let (here, mut nodes) = tokio::join!(here, futures::future::join_all(members));
-        nodes.push(here);
+        let (local, mut nodes) = tokio::join!(local, futures::future::join_all(members));
+        nodes.push(local);
         nodes.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         nodes
     }
@@ -206,18 +206,18 @@ impl Deployer {
                 "it runs release {version}, which does not prepare versions"
             ));
         }
-        let ask = async |request: Result<Vec<u8>, RecordError>| {
+        let call = async |request: Result<Vec<u8>, RecordError>| {
             let request = Bytes::from(request.map_err(|error| error.to_string())?);
-            let answer = mesh.call(member.id, Lane::Calls, Service::Prepare, request, deadline);
-            answer.await.map(drop).map_err(reason)
+            let response = mesh.call(member.id, Lane::Calls, Service::Prepare, request, deadline);
+            response.await.map(drop).map_err(reason)
         };
         let module = preparation.module;
-        ask(record::encode(GATHER_VERSION, &PrepareRequest { module })).await?;
+        call(record::encode(GATHER_VERSION, &PrepareRequest { module })).await?;
         if let Some(program) = preparation.program()
             && Release::of(&member.version) >= Release::EARLY_SNAPSHOTS
-            && let Err(why) = ask(record::encode(SNAPSHOT_VERSION, &program)).await
+            && let Err(why) = call(record::encode(SNAPSHOT_VERSION, &program)).await
         {
-            // The member is ready all the same: its calls start from the beginning.
+            // The member is still ready: its invocations start without a snapshot.
             tracing::debug!(node = member.name, why, "a snapshot was not waited for");
         }
         Ok(())
@@ -241,7 +241,7 @@ impl Deployer {
     }
 
     /// Waits until the nodes that are ready have applied the metadata as far as this node.
-    async fn await_applied(&self, nodes: &mut [Node]) {
+    async fn await_applied(&self, nodes: &mut [NodeResult]) {
         let (own, index) = (self.cluster.node_id(), self.meta.applied_index());
         let deadline = Instant::now() + APPLY_TIMEOUT;
         let others = nodes.iter_mut().filter(|node| node.id != own);
@@ -254,25 +254,25 @@ impl Deployer {
     }
 }
 
-/// A node that was asked to prepare a module.
-pub(super) struct Node {
+/// The result of preparing a module on one node.
+pub(super) struct NodeResult {
     id: NodeId,
     name: String,
     /// The error says why the node could not prepare the module.
     prepared: Result<(), String>,
 }
 
-/// Nodes that were asked twice, with the first reason why one is not ready.
-fn merged(first: Vec<Node>, second: Vec<Node>) -> Vec<Node> {
-    let also = |node: Node| {
-        let again = second.iter().find(|again| again.id == node.id);
-        let again = again.map_or(Ok(()), |again| again.prepared.clone());
-        Node {
-            prepared: node.prepared.and(again),
+/// Merges the results for two modules, and keeps each node's first error.
+fn merge_results(first: Vec<NodeResult>, second: Vec<NodeResult>) -> Vec<NodeResult> {
+    let merge = |node: NodeResult| {
+        let other = second.iter().find(|other| other.id == node.id);
+        let other = other.map_or(Ok(()), |other| other.prepared.clone());
+        NodeResult {
+            prepared: node.prepared.and(other),
             ..node
         }
     };
-    first.into_iter().map(also).collect()
+    first.into_iter().map(merge).collect()
 }
 
 /// Explains to the author of a deploy why a member has not prepared the module.

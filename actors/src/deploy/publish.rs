@@ -19,11 +19,11 @@ use super::{Deploy, Deployer, FunctionSettings, Published};
 use crate::errors;
 use crate::runtime::is_script;
 
-/// Deploys of different namespaces at once. Each holds a module in memory, and waits for other nodes most of
-/// the time.
-pub(super) const DEPLOYS_AT_ONCE: usize = 8;
-/// How long it may take until a quorum of the voters has the module.
-const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of concurrent deploys, each of a different namespace. A deploy holds a module in memory, and
+/// mostly waits for other nodes.
+pub(super) const CONCURRENT_DEPLOYS_MAX: usize = 8;
+/// The timeout for replicating a module to a quorum of the voters.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a deploy waits for others of its namespace and for a permit.
 const DEPLOY_PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -40,7 +40,7 @@ impl Deployer {
             Err(error) if error.code.status() < 500 => "refused",
             Err(_) => "failed",
         };
-        self.deploys_total.with_label_values(&[label]).inc();
+        self.metrics.deploys.with_label_values(&[label]).inc();
         result
     }
 
@@ -61,16 +61,15 @@ impl Deployer {
         function.spec.validate()?;
         check_size(wasm.len())?;
         self.meta.namespace_confirmed(&namespace).await?;
-        // The deploys of a namespace share one permit, so that many slow ones of one tenant do not delay the
-        // others.
-        let own = self.namespace_permits.of(&namespace);
+        // The deploys of a namespace share one permit, so that one tenant's slow deploys do not delay other tenants.
+        let namespace_semaphore = self.namespace_permits.of(&namespace);
         // Held to the end, because deleting unused modules takes all permits. So it cannot happen between
         // storing a module and referring to it.
-        let _turn = self.deploy_turn(&own).await?;
-        if let Some(pages) = pages {
+        let _permits = self.acquire_permits(&namespace_semaphore).await?;
+        if let Some(assets) = pages {
             let has_rules = function.spec.options.asset_rules;
-            let pages = self.store_assets(pages, has_rules).await?;
-            function.spec.options = function.spec.options.with_assets(pages);
+            let assets = self.store_assets(assets, has_rules).await?;
+            function.spec.options = function.spec.options.with_assets(assets);
         }
         let wasm_bytes = wasm.len() as u64;
         let module = self.store_module(wasm, Some(&function.spec)).await?;
@@ -89,7 +88,7 @@ impl Deployer {
         };
         self.publish_prepared(request_id, &[preparation], command)
             .await?
-            .only()
+            .into_single()
     }
 
     /// Compiles a module and stores it on a quorum of the nodes.
@@ -138,13 +137,13 @@ impl Deployer {
     async fn store_blob(&self, blob: Bytes) -> Result<ContentId, ApiError> {
         let stored = self.blobs.store().put(blob).await;
         let cid = stored.map_err(|e| errors::blob_at_deploy(&e))?;
-        // The current voters count, and a node that was cut off may know older ones.
+        // The quorum is that of the current voters, and a node that was partitioned may have a stale list.
         if self.cluster.mesh().is_some() {
             self.meta.catch_up().await?;
         }
         // The blob must outlive any single node before the version is announced.
         self.blobs
-            .spread(cid, Instant::now() + SPREAD_TIMEOUT)
+            .spread(cid, Instant::now() + REPLICATION_TIMEOUT)
             .await
             .map_err(|error| errors::too_few(&error))?;
         Ok(cid)
@@ -196,14 +195,18 @@ impl Deployer {
         })
     }
 
-    pub(super) async fn deploy_turn<'a>(
+    pub(super) async fn acquire_permits<'a>(
         &'a self,
-        own: &'a Semaphore,
+        namespace_semaphore: &'a Semaphore,
     ) -> Result<[SemaphorePermit<'a>; 2], ApiError> {
-        let turn =
-            async { Ok::<_, AcquireError>([own.acquire().await?, self.permits.acquire().await?]) };
-        match tokio::time::timeout(DEPLOY_PERMIT_TIMEOUT, turn).await {
-            Ok(Ok(turn)) => Ok(turn),
+        let permits = async {
+            Ok::<_, AcquireError>([
+                namespace_semaphore.acquire().await?,
+                self.permits.acquire().await?,
+            ])
+        };
+        match tokio::time::timeout(DEPLOY_PERMIT_TIMEOUT, permits).await {
+            Ok(Ok(permits)) => Ok(permits),
             Ok(Err(_)) => Err(ApiError::new(
                 ErrorCode::ServiceUnavailable,
                 "this node is shutting down",
@@ -211,7 +214,7 @@ impl Deployer {
             Err(_) => Err(ApiError::new(
                 ErrorCode::ServiceUnavailable,
                 format!(
-                    "other deploys are running: a node takes {DEPLOYS_AT_ONCE} at once, one of each namespace; try again"
+                    "other deploys are running: a node takes {CONCURRENT_DEPLOYS_MAX} at once, one of each namespace; try again"
                 ),
             )
             .after(5.0)),
@@ -265,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modules_have_one_byte_to_32_mib() {
+    fn module_size_must_be_1_byte_to_32_mib() {
         let status = |bytes| check_size(bytes).map_err(|e| e.code.status());
         assert_eq!(status(0), Err(400));
         assert_eq!(status(WASM_MAX_BYTES), Ok(()));

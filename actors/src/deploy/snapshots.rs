@@ -13,17 +13,18 @@ use super::Deployer;
 use crate::runtime::{Order, PreparedModule, Start};
 
 impl Deployer {
-    /// How calls of a version start on this node.
+    /// Whether invocations of a version start from a snapshot on this node, and if not, why.
+    // RENAME start_of start_info
     pub fn start_of(&self, function: &FunctionVersion) -> StartInfo {
-        let plainly = |reason: String| StartInfo {
+        let without_snapshot = |reason: String| StartInfo {
             snapshot: false,
             micros: None,
             reason: Some(reason),
         };
         let module = self.runtime.loaded(&function.wasm_cid);
         if let Some(script) = module.as_ref().and_then(|module| module.script.as_ref()) {
-            let configured = self.configured(&function.namespace, &function.spec);
-            let read = script.description.env_reads.first_of(configured);
+            let env_names = self.env_names(&function.namespace, &function.spec);
+            let read = script.description.env_reads.first_of(env_names);
             return StartInfo {
                 snapshot: read.is_none(),
                 micros: None,
@@ -33,20 +34,22 @@ impl Deployer {
         let start = module.and_then(|module| module.starts.get(&function.name));
         match start {
             _ if function.spec.options.snapshot == Some(false) => {
-                plainly("it is deployed with `snapshot: false`".into())
+                without_snapshot("it is deployed with `snapshot: false`".into())
             }
             Some(Start::Snapshot(module, _)) if !module.fits(&function.spec) => {
-                plainly("the snapshot has more memory than this version may".into())
+                without_snapshot("the snapshot has more memory than this version may".into())
             }
-            Some(Start::Snapshot(_, took)) => StartInfo {
+            Some(Start::Snapshot(_, duration)) => StartInfo {
                 snapshot: true,
-                micros: u64::try_from(took.as_micros()).ok(),
+                micros: u64::try_from(duration.as_micros()).ok(),
                 reason: None,
             },
-            Some(Start::Ordered) => plainly("a snapshot is being made".into()),
-            Some(Start::Refused(why)) => plainly(why.to_string()),
-            Some(Start::Plain(_)) => plainly("a snapshot is put off until after more calls".into()),
-            None => plainly("a snapshot is made at its first call on this node".into()),
+            Some(Start::Ordered) => without_snapshot("a snapshot is being made".into()),
+            Some(Start::Refused(why)) => without_snapshot(why.to_string()),
+            Some(Start::Plain(_)) => {
+                without_snapshot("a snapshot is put off until after more calls".into())
+            }
+            None => without_snapshot("a snapshot is made at its first call on this node".into()),
         }
     }
 
@@ -61,7 +64,7 @@ impl Deployer {
             && let Some(script) = &module.script
             && let reads = &script.description.env_reads
             && let Some(failure) = reads.failure()
-            && reads.first_of(self.configured(namespace, spec)).is_none()
+            && reads.first_of(self.env_names(namespace, spec)).is_none()
         {
             return Err(ApiError::validation(failure));
         }
@@ -82,14 +85,14 @@ impl Deployer {
     }
 
     /// The names of a function's variables and secrets.
-    fn configured(&self, namespace: &Namespace, spec: &FunctionSpec) -> std::vec::IntoIter<String> {
+    fn env_names(&self, namespace: &Namespace, spec: &FunctionSpec) -> std::vec::IntoIter<String> {
         let mut names: Vec<String> = spec.env_vars.keys().cloned().collect();
         let secrets = self.meta.secrets(namespace);
         names.extend(secrets.iter().map(|name| name.as_str().to_owned()));
         names.into_iter()
     }
 
-    /// Makes a snapshot, or finds it on the disk. The work goes on when the caller stops waiting.
+    /// Builds a snapshot, or loads it from disk. The work continues if the caller is cancelled.
     pub(super) async fn take_snapshot(&self, module: Arc<PreparedModule>, program: Program) {
         let start = module.starts.get(&program.function);
         if start.is_some_and(|start| start.is_settled()) {
@@ -129,7 +132,7 @@ pub(super) async fn run(deployer: Weak<Deployer>, mut orders: mpsc::Receiver<Ord
         let (namespace, name) = (&order.function.namespace, &order.function.name);
         let newest = deployer.meta.function(namespace, name, None);
         if newest.is_some_and(|newest| newest.version != order.function.version) {
-            // Few calls use an old version. If it is called for long, it will be ordered again.
+            // Old versions are rarely invoked. If this one stays in use, its snapshot is requested again.
             deployer.runtime.forget_order(&order);
             continue;
         }

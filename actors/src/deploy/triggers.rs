@@ -1,7 +1,7 @@
-//! The triggers of a function, as deploys and rollbacks change them, and who deployed.
+//! Computes how deploys and rollbacks change a function's triggers, and records the origin of each version.
 //!
-//! Triggers belong to a function's name. Each version notes those that came with it, so that a rollback can tell
-//! them from those that were added by hand.
+//! Triggers belong to a function's name. Each version records the triggers that were deployed with it, so that a
+//! rollback can distinguish them from manually added triggers.
 
 use orama_proto::function::Origin;
 use orama_proto::invocation::Principal;
@@ -12,8 +12,7 @@ use super::{Deployer, Triggers};
 use crate::events::check_trigger;
 
 impl Deployer {
-    /// The triggers of a function after a deploy: those that the deploy names, and existing ones of kinds that
-    /// it does not mention.
+    /// The triggers of a function after a deploy. Existing triggers are kept if the deploy does not mention their kind.
     pub(super) fn wanted_triggers(
         &self,
         namespace: &Namespace,
@@ -23,9 +22,9 @@ impl Deployer {
         if wanted == Triggers::default() {
             return Ok(None);
         }
-        let present = self.meta.triggers(namespace, Some(function));
+        let existing = self.meta.triggers(namespace, Some(function));
         let kept = |is_topic: bool| {
-            let sources = present.iter().map(|trigger| trigger.record.source.clone());
+            let sources = existing.iter().map(|trigger| trigger.record.source.clone());
             sources.filter(move |s| matches!(s, TriggerSource::Topic(_)) == is_topic)
         };
         let mut sources: Vec<TriggerSource> = match wanted.topics {
@@ -36,13 +35,13 @@ impl Deployer {
             Some(schedules) => sources.extend(schedules.into_iter().map(TriggerSource::Schedule)),
             None => sources.extend(kept(false)),
         }
-        // Those that are there were checked by the rules of their time.
-        let new = |source: &&TriggerSource| !present.iter().any(|t| t.record.source == **source);
+        // Existing triggers are not validated again, because the rules may have become stricter.
+        let new = |source: &&TriggerSource| !existing.iter().any(|t| t.record.source == **source);
         sources.iter().filter(new).try_for_each(check_trigger)?;
         Ok(Some(sources.into_iter().map(new_trigger).collect()))
     }
 
-    /// Makes the namespace's queue, if a function is to have triggers.
+    /// Activates the namespace's queue if the function will have triggers.
     pub(super) async fn expect_events_of(
         &self,
         namespace: &Namespace,
@@ -50,12 +49,12 @@ impl Deployer {
     ) -> Result<(), ApiError> {
         match triggers {
             None | Some([]) => Ok(()),
-            Some(_) => self.events.expect_events(namespace).await,
+            Some(_) => self.events.queue().expect_events(namespace).await,
         }
     }
 
-    /// What is noted of a deploy in its version. Triggers that it leaves as they are count as those of the version
-    /// before, and where nothing is known of that one, as those that are there.
+    /// The origin to record in a new version. Triggers that the deploy does not mention are copied from the previous
+    /// version's origin or, if it has none, from the function's current triggers.
     pub(super) fn origin(
         &self,
         namespace: &Namespace,
@@ -66,9 +65,9 @@ impl Deployer {
         let before = self.meta.function(namespace, function, None);
         let before = before.and_then(|before| before.spec.options.origin.clone());
         let before = before.unwrap_or_else(|| {
-            let present = self.meta.triggers(namespace, Some(function));
+            let existing = self.meta.triggers(namespace, Some(function));
             let (mut topics, mut schedules) = (Vec::new(), Vec::new());
-            for trigger in present {
+            for trigger in existing {
                 match trigger.record.source.clone() {
                     TriggerSource::Topic(topic) => topics.push(topic),
                     TriggerSource::Schedule(schedule) => schedules.push(schedule),
@@ -109,26 +108,30 @@ pub(super) fn new_trigger(source: TriggerSource) -> NewTrigger {
     }
 }
 
-/// What a rollback does with a function's triggers.
+/// How a rollback changes a function's triggers.
 #[derive(Debug, Default, PartialEq, Eq)]
+// RENAME TriggersAfter TriggerChanges
 pub struct TriggersAfter {
-    /// Those that the version had, and the function has again.
+    /// Triggers of the target version that are restored.
+    // RENAME back restored
     pub back: Vec<TriggerSource>,
-    /// Those that came with the version that it replaces.
+    /// Triggers that are removed, because they came with the replaced version.
+    // RENAME gone removed
     pub gone: Vec<TriggerSource>,
-    /// All others: they were added by hand, or both versions have them.
+    /// Triggers that were added manually, or that both versions have.
+    // RENAME stay unchanged
     pub stay: Vec<TriggerSource>,
 }
 
-pub(super) fn triggers_after(
-    present: Vec<TriggerSource>,
+pub(super) fn trigger_changes(
+    existing: Vec<TriggerSource>,
     newest: &Origin,
     version: &Origin,
 ) -> TriggersAfter {
     let wanted: Vec<_> = version.triggers().collect();
-    let back = wanted.iter().filter(|source| !present.contains(source));
+    let back = wanted.iter().filter(|source| !existing.contains(source));
     let back = back.cloned().collect();
-    let (gone, stay) = present.into_iter().partition(|source| {
+    let (gone, stay) = existing.into_iter().partition(|source| {
         newest.triggers().any(|of_newest| of_newest == *source) && !wanted.contains(source)
     });
     TriggersAfter { back, gone, stay }
@@ -145,8 +148,8 @@ mod tests {
             topics: Some(topics.iter().map(|name| (*name).to_owned()).collect()),
             ..Origin::default()
         };
-        let present = vec![topic("new"), topic("both"), topic("by-hand")];
-        let after = triggers_after(present, &with(&["new", "both"]), &with(&["old", "both"]));
+        let existing = vec![topic("new"), topic("both"), topic("by-hand")];
+        let after = trigger_changes(existing, &with(&["new", "both"]), &with(&["old", "both"]));
         let expected = TriggersAfter {
             back: vec![topic("old")],
             gone: vec![topic("new")],

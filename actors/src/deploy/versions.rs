@@ -7,12 +7,12 @@ use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId};
 
 use super::prepare::Preparation;
-use super::triggers::{TriggersAfter, new_trigger, triggers_after};
+use super::triggers::{TriggersAfter, new_trigger, trigger_changes};
 use super::{Deployer, Published, Triggers};
 
 impl Deployer {
-    /// Publishes a copy of version `to` as the next version, with the triggers that came with it. `None` when
-    /// nothing is known of these, or a member of the cluster has a release that cannot bring them back.
+    /// Publishes a copy of version `to` as the next version, and restores its triggers. The trigger changes are `None`
+    /// if the version has no record of its triggers, or if a member is too old to restore them.
     pub async fn rollback(
         &self,
         request_id: &RequestId,
@@ -28,41 +28,41 @@ impl Deployer {
             created_by: principal.wallet().to_owned(),
         };
         // If there is no such version, nothing is prepared and the command returns the error.
-        let wanted = self.meta.function(namespace, name, Some(to));
-        let Some(wanted) =
-            wanted.filter(|_| self.meta.topology().all_know(Release::ATOMIC_DEPLOYS))
+        let target = self.meta.function(namespace, name, Some(to));
+        let Some(target) =
+            target.filter(|_| self.meta.topology().all_know(Release::ATOMIC_DEPLOYS))
         else {
             let version = self.meta.function(namespace, name, Some(to));
-            let preparation = version.as_deref().map(Preparation::of);
+            let preparation = version.as_deref().map(Preparation::for_version);
             let published = self
                 .publish_prepared(request_id, preparation.as_slice(), copy)
                 .await?;
-            return Ok((published.only()?, None));
+            return Ok((published.into_single()?, None));
         };
-        let options = &wanted.spec.options;
-        let after = options.origin.as_ref().map(|of_version| {
-            let present = self.meta.triggers(namespace, Some(name));
+        let options = &target.spec.options;
+        let changes = options.origin.as_ref().map(|target_origin| {
+            let existing = self.meta.triggers(namespace, Some(name));
             let newest = self.meta.function(namespace, name, None);
-            let of_newest = newest.and_then(|newest| newest.spec.options.origin.clone());
-            let present = present.iter().map(|trigger| trigger.record.source.clone());
-            triggers_after(
-                present.collect(),
-                &of_newest.unwrap_or_default(),
-                of_version,
+            let newest_origin = newest.and_then(|newest| newest.spec.options.origin.clone());
+            let existing = existing.iter().map(|trigger| trigger.record.source.clone());
+            trigger_changes(
+                existing.collect(),
+                &newest_origin.unwrap_or_default(),
+                target_origin,
             )
         });
-        let triggers = after.as_ref().map(|after| {
-            let all = after.back.iter().chain(&after.stay);
+        let triggers = changes.as_ref().map(|changes| {
+            let all = changes.back.iter().chain(&changes.stay);
             all.cloned().map(new_trigger).collect::<Vec<_>>()
         });
         self.expect_events_of(namespace, triggers.as_deref())
             .await?;
         let origin = match &options.origin {
-            Some(of_version) => Origin {
+            Some(target_origin) => Origin {
                 by: self.label(namespace, principal),
-                ..of_version.clone()
+                ..target_origin.clone()
             },
-            // The triggers stay as they are, and so are those of the copy.
+            // The triggers do not change, and are recorded as the copy's triggers.
             None => self.origin(namespace, name, principal, &Triggers::default()),
         };
         let command = MetaCommand::DeployFunctionWith {
@@ -71,9 +71,9 @@ impl Deployer {
             triggers,
         };
         let published = self
-            .publish_prepared(request_id, &[Preparation::of(&wanted)], command)
+            .publish_prepared(request_id, &[Preparation::for_version(&target)], command)
             .await?;
-        Ok((published.only()?, after))
+        Ok((published.into_single()?, changes))
     }
 
     /// Lets a disabled function run again. Returns how many events wait for it, if they can be counted.
@@ -84,10 +84,11 @@ impl Deployer {
         name: &FunctionName,
     ) -> Result<Option<u64>, ApiError> {
         if let Some(version) = self.meta.function(namespace, name, None) {
-            self.prepare_everywhere(&Preparation::of(&version)).await;
+            self.prepare_everywhere(&Preparation::for_version(&version))
+                .await;
         }
         // A function can be enabled while its database cannot be read.
-        let waiting = self.events.waiting(namespace, name).await.ok();
+        let waiting = self.events.queue().waiting(namespace, name).await.ok();
         let command = MetaCommand::SetFunctionEnabled {
             namespace: namespace.clone(),
             name: name.clone(),
@@ -97,8 +98,8 @@ impl Deployer {
         Ok(waiting)
     }
 
-    /// Disables a function. Returns how many events wait for it; `None` when its events are thrown away, because
-    /// that was asked for or a member of the cluster has a release that cannot do otherwise.
+    /// Disables a function, and returns how many events wait for it. Returns `None` if its events are discarded, either
+    /// on request or because a member is too old to hold them.
     pub async fn disable(
         &self,
         request_id: &RequestId,
@@ -107,7 +108,7 @@ impl Deployer {
         discard: bool,
     ) -> Result<Option<u64>, ApiError> {
         let (namespace, name) = (namespace.clone(), name.clone());
-        // Older members throw the events away, and cannot read the command that says otherwise.
+        // Older members always discard the events, and cannot decode `PauseFunction`.
         if discard || !self.meta.topology().all_know(Release::EVENT_COUNTS) {
             let command = MetaCommand::SetFunctionEnabled {
                 namespace,
@@ -121,10 +122,10 @@ impl Deployer {
             name: name.clone(),
         };
         self.meta.change(request_id, command).await?;
-        let waiting = self.events.waiting(&namespace, &name).await;
+        let waiting = self.events.queue().waiting(&namespace, &name).await;
         waiting.map(Some).map_err(|mut error| {
-            let known = "the function is disabled; its pending events could not be counted";
-            error.message = format!("{known}: {}", error.message);
+            let context = "the function is disabled; its pending events could not be counted";
+            error.message = format!("{context}: {}", error.message);
             error
         })
     }
@@ -137,7 +138,7 @@ impl Deployer {
         name: &FunctionName,
         version: Option<u64>,
     ) -> Result<(), ApiError> {
-        if let Some(next) = self.answers_without(namespace, name, version) {
+        if let Some(next) = self.successor_preparation(namespace, name, version) {
             self.prepare_everywhere(&next).await;
         }
         let command = MetaCommand::DeleteFunction {
@@ -146,12 +147,12 @@ impl Deployer {
             version,
         };
         self.meta.change(request_id, command).await?;
-        self.events.function_deleted(namespace);
+        self.events.workflows().function_deleted(namespace);
         Ok(())
     }
 
-    /// What the version needs that calls run after `version` is deleted, if it is the current one.
-    fn answers_without(
+    /// If `version` is the current version, returns the preparation of the version that takes over after its deletion.
+    fn successor_preparation(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
@@ -160,7 +161,9 @@ impl Deployer {
         // Versions are sorted newest first.
         let versions = self.meta.versions(namespace, name)?;
         match versions.as_slice() {
-            [latest, next, ..] if Some(latest.version) == version => Some(Preparation::of(next)),
+            [latest, next, ..] if Some(latest.version) == version => {
+                Some(Preparation::for_version(next))
+            }
             _ => None,
         }
     }

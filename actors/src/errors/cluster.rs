@@ -56,9 +56,9 @@ pub(crate) fn data(error: DataError) -> ApiError {
     match error {
         DataError::NoGroup(_) => ApiError::not_found(error.to_string()),
         DataError::Differs(None) => ApiError::new(ErrorCode::Conflict, "the register has no value"),
-        DataError::Differs(Some(present)) => ApiError::new(
+        DataError::Differs(Some(current)) => ApiError::new(
             ErrorCode::Conflict,
-            format!("the register's value is {present:?}"),
+            format!("the register's value is {current:?}"),
         ),
         DataError::Unavailable(_) => unavailable(format!("{error}; nothing was changed")),
         DataError::Unknown(group) => unavailable(format!(
@@ -69,7 +69,9 @@ pub(crate) fn data(error: DataError) -> ApiError {
         }
         DataError::Limit { .. } => ApiError::validation(error.to_string()),
         DataError::Stale(_) | DataError::Fenced(_) => unavailable(error.to_string()),
-        DataError::Busy(again) => unavailable(error.to_string()).after(again.as_secs_f64().ceil()),
+        DataError::Busy(retry_after) => {
+            unavailable(error.to_string()).after(retry_after.as_secs_f64().ceil())
+        }
         DataError::Full(_) => disk_full(),
         DataError::Stopped { group, why } => {
             tracing::error!(%group, why, "a data group has stopped");
@@ -85,10 +87,10 @@ pub(crate) fn live(error: &LiveError) -> ApiError {
     if *error == LiveError::TooLong {
         return ApiError::new(ErrorCode::PayloadTooLarge, error.to_string());
     }
-    let mut told = unavailable(error.to_string());
+    let mut api_error = unavailable(error.to_string());
     // Sending an increment again may count twice.
-    told.retryable = *error != LiveError::Unknown;
-    told
+    api_error.retryable = *error != LiveError::Unknown;
+    api_error
 }
 
 #[cfg(test)]
@@ -97,7 +99,7 @@ mod tests {
     use orama_proto::{ContentId, GroupId};
 
     #[test]
-    fn each_has_its_status_and_says_what_is_known() {
+    fn cluster_errors_map_to_their_status_and_message() {
         let status = |error: ApiError| error.code.status();
         let group = GroupId(2);
         assert_eq!(status(data(DataError::NoGroup(group))), 404);

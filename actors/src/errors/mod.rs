@@ -36,22 +36,24 @@ pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
 
 /// A guest failed: 504 when it timed out, 503 when none could be started, else 500.
 pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionName) -> ApiError {
-    let about = |cause: String| {
+    let describe = |cause: String| {
         format!("execution error for function '{name}' (request {request_id}): {cause}")
     };
     match error {
         GuestError::Timeout { after } => ApiError::new(
             ErrorCode::Timeout,
-            about(format!("{error} (limit {} s)", after.as_secs())),
+            describe(format!("{error} (limit {} s)", after.as_secs())),
         ),
         GuestError::Exit { .. }
         | GuestError::Trap(_)
         | GuestError::Memory { .. }
-        | GuestError::OutputTooLarge { .. } => {
-            ApiError::new(ErrorCode::FunctionExecutionFailed, about(error.to_string()))
-        }
+        | GuestError::OutputTooLarge { .. } => ApiError::new(
+            ErrorCode::FunctionExecutionFailed,
+            describe(error.to_string()),
+        ),
         GuestError::NodeMemory => {
-            let mut error = ApiError::new(ErrorCode::ServiceUnavailable, about(error.to_string()));
+            let mut error =
+                ApiError::new(ErrorCode::ServiceUnavailable, describe(error.to_string()));
             // Sending it again would run it twice.
             error.retryable = false;
             error
@@ -61,7 +63,9 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
             if LIMITER.due() {
                 tracing::warn!(%request_id, function = %name, cause, "failed to create an instance");
             }
-            unavailable(about("failed to create an instance; try again".to_owned()))
+            unavailable(describe(
+                "failed to create an instance; try again".to_owned(),
+            ))
         }
     }
 }
@@ -74,8 +78,8 @@ pub(crate) fn unconfirmed(missing: &ApiError) -> ApiError {
     ))
 }
 
-/// A node that was running an invocation does not answer any more. This is not retryable, because a second
-/// request may make it run twice.
+/// A node stopped responding while it ran an invocation. This is not retryable, because the function could run twice.
+// RENAME lost node_lost
 pub(crate) fn lost(node: &str, request_id: &RequestId, name: &FunctionName) -> ApiError {
     let mut error = ApiError::new(
         ErrorCode::ServiceUnavailable,
@@ -90,8 +94,8 @@ pub(crate) fn lost(node: &str, request_id: &RequestId, name: &FunctionName) -> A
 
 /// It is not known whether a change was made. This is not retryable, because a second request may make it
 /// twice.
-fn not_known(why: &str) -> ApiError {
-    let message = format!("{why}; whether this change was made is not known");
+fn outcome_unknown(reason: &str) -> ApiError {
+    let message = format!("{reason}; whether this change was made is not known");
     let mut error = ApiError::new(ErrorCode::ServiceUnavailable, message);
     error.retryable = false;
     error
@@ -100,7 +104,7 @@ fn not_known(why: &str) -> ApiError {
 /// A change of the metadata was not made, or may not have been.
 pub(crate) fn propose(error: ProposeError) -> ApiError {
     match error {
-        ProposeError::Refused(refusal) => refused(&refusal),
+        ProposeError::Refused(rejection) => rejected(&rejection),
         ProposeError::NoLeader => unavailable("the cluster has no leader now; nothing was changed"),
         ProposeError::Full => {
             tracing::error!("the disk that holds the Raft log is full");
@@ -108,11 +112,11 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
         }
         ProposeError::Stopped(cause) => {
             tracing::error!(cause, "the metadata group has stopped");
-            not_known("the node cannot write its metadata")
+            outcome_unknown("the node cannot write its metadata")
         }
         ProposeError::Unknown(cause) => {
             tracing::warn!(cause, "the outcome of a change is unknown");
-            not_known("the leader did not respond")
+            outcome_unknown("the leader did not respond")
         }
         ProposeError::TooEarly(_) => unavailable(
             "nodes of an older release are still members of this cluster; this works once all are upgraded",
@@ -127,15 +131,15 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
     }
 }
 
-fn refused(refusal: &MetaRefusal) -> ApiError {
-    match refusal {
+fn rejected(rejection: &MetaRefusal) -> ApiError {
+    match rejection {
         MetaRefusal::Missing { what, name } => not_found(what, name),
         MetaRefusal::Exists { .. } | MetaRefusal::Conflict { .. } => {
-            ApiError::new(ErrorCode::Conflict, refusal.to_string())
+            ApiError::new(ErrorCode::Conflict, rejection.to_string())
         }
-        // Another try fails too, until something is deleted.
+        // A retry would fail too, until something is deleted.
         MetaRefusal::LimitReached { .. } => {
-            ApiError::new(ErrorCode::Conflict, format!("limit reached: {refusal}"))
+            ApiError::new(ErrorCode::Conflict, format!("limit reached: {rejection}"))
         }
     }
 }
@@ -171,7 +175,7 @@ mod tests {
     use crate::runtime::ModuleError;
 
     #[test]
-    fn guests_errors_have_the_documented_text_and_code() {
+    fn guest_errors_have_the_documented_text_and_code() {
         let (id, name) = (
             RequestId::from("r-1"),
             FunctionName::parse("hello").unwrap(),
@@ -200,17 +204,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_change_that_was_not_made_may_be_sent_again() {
+    fn change_with_unknown_outcome_is_not_retryable() {
         let unknown = propose(ProposeError::Unknown("lost".into()));
         assert!(unknown.message.contains("not known") && !unknown.retryable);
         assert!(unknown.retry_after.is_none());
-        let refused = propose(ProposeError::NoLeader);
-        assert!(refused.retryable && refused.retry_after.is_some());
+        let rejected = propose(ProposeError::NoLeader);
+        assert!(rejected.retryable && rejected.retry_after.is_some());
     }
 
     #[test]
-    fn refusals_of_the_metadata_have_their_codes() {
-        let code = |refusal| propose(ProposeError::Refused(refusal));
+    fn metadata_rejections_map_to_their_codes() {
+        let code = |rejection| propose(ProposeError::Refused(rejection));
         let text = String::from;
         let missing = code(MetaRefusal::Missing {
             what: text("secret"),
@@ -239,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn causes_inside_the_node_stay_inside() {
+    fn internal_causes_are_hidden_from_clients() {
         let cid = ContentId::of(b"x");
         let io = || BlobError::Io {
             cid,

@@ -33,7 +33,7 @@ pub(crate) fn module_at_invoke(
         version,
         ..
     } = function;
-    let why = match error {
+    let reason = match error {
         LoadError::Blob(BlobError::Missing(_)) => "its module is on no node that can be reached",
         LoadError::Blob(BlobError::Corrupt { .. }) => "its module is damaged on this node",
         LoadError::Blob(BlobError::Full(_)) | LoadError::Module(ModuleError::Full) => {
@@ -50,7 +50,7 @@ pub(crate) fn module_at_invoke(
     static LIMITER: LogLimiter = LogLimiter::new();
     if LIMITER.due() {
         match error {
-            // The nodes that have it cannot be reached or are busy, which passes.
+            // These causes are temporary: the nodes with the module are unreachable, or this node is busy.
             LoadError::Blob(BlobError::Missing(_))
             | LoadError::Module(ModuleError::NoMemory | ModuleError::Busy(_))
             | LoadError::Late(_) => {
@@ -63,7 +63,7 @@ pub(crate) fn module_at_invoke(
     }
     ApiError::new(
         ErrorCode::FunctionUnavailable,
-        format!("function '{name}' version {version} is unavailable: {why}"),
+        format!("function '{name}' version {version} is unavailable: {reason}"),
     )
     .after(RETRY_AFTER_SECS)
 }
@@ -71,7 +71,7 @@ pub(crate) fn module_at_invoke(
 /// A module cannot be deployed.
 pub(crate) fn module_at_deploy(error: ModuleError) -> ApiError {
     match error {
-        ModuleError::Invalid(why) => ApiError::validation(why),
+        ModuleError::Invalid(reason) => ApiError::validation(reason),
         ModuleError::Full => disk_full(),
         ModuleError::NoMemory | ModuleError::Busy(_) => {
             unavailable(format!("{error}; nothing was deployed"))

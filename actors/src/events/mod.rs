@@ -1,39 +1,24 @@
-//! Messages that start functions, schedules, asynchronous calls and workflows. See `OVERVIEW.md`.
+//! The durable event queue and the features built on it: triggers, cron schedules, asynchronous invocations and
+//! workflows. See `OVERVIEW.md`.
 
-mod api;
-mod concurrency;
-mod dead_letters;
-mod dispatch;
-mod due;
-mod event;
+mod dispatcher;
 pub(crate) mod host;
+mod invocations;
 mod metrics;
 mod options;
-mod ordering;
-mod outcome;
 mod publish;
 mod queue;
-mod queue_list;
-mod requests;
-mod results;
-mod scan;
-mod schedule;
 mod schedules;
-mod serve;
-mod throttle;
-mod timers;
+// SHIM: delete this module once its callers use the accessors.
+mod shims;
+mod time;
+mod triggers;
 mod workflows;
-mod wrong_clock;
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
 
-use orama_cluster::pubsub::PubSub;
-use orama_cluster::{Cluster, DataGroups};
-use orama_proto::GroupId;
-use orama_proto::sql::DatabaseId;
-use parking_lot::{Mutex, RwLock};
+use orama_cluster::Cluster;
 use prometheus::Registry;
 
 use crate::admission::quotas::Quotas;
@@ -42,52 +27,41 @@ use crate::instrumentation::metering::Metering;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
+use dispatcher::{Dispatcher, Sources};
 use metrics::Metrics;
-use queue::Queue;
-use serve::DatabaseServer;
+use schedules::Schedules;
 
-pub(crate) use api::check_trigger;
-pub use dead_letters::DeadLetterPage;
-pub(crate) use dead_letters::Move;
 pub use host::calls::Functions;
 pub use host::pubsub::Messages;
 pub use host::transaction::Published;
+pub(crate) use invocations::AsyncCall;
+pub use invocations::AsyncInvocations;
 pub(crate) use publish::Publisher;
-pub(crate) use requests::AsyncCall;
-pub use schedule::Schedule;
-pub use workflows::RunFilter;
+pub use publish::Topics;
+pub use queue::Queue;
+pub use queue::dead_letters::DeadLetterPage;
+pub use schedules::Schedule;
+pub use triggers::Triggers;
+pub(crate) use triggers::check_trigger;
+pub use workflows::{RunFilter, Workflows};
 
-/// Handle of the events. Cheap to clone.
+/// Wires the parts of this module together, and gives access to them. Cheap to clone.
 #[derive(Clone)]
 pub struct Events(Arc<Inner>);
 
 struct Inner {
-    meta: Metadata,
-    cluster: Cluster,
-    data: DataGroups,
-    live: PubSub,
-    metering: Metering,
     queue: Queue,
+    triggers: Triggers,
+    sources: Sources,
+    dispatcher: Arc<Dispatcher>,
+    // The host functions use the remaining fields.
+    meta: Metadata,
     router: Router,
     quotas: Quotas,
-    telemetry: Telemetry,
-    metrics: Metrics,
-    /// How many functions of one namespace events may run here at once.
-    most: usize,
-    /// A random number that identifies this process as the owner of queues.
-    owner: u64,
-    /// The data groups that this node led at the last check.
-    led: RwLock<BTreeSet<GroupId>>,
-    /// The databases with events that are being served.
-    servers: Mutex<HashMap<DatabaseId, Arc<DatabaseServer>>>,
-    runtime: tokio::runtime::Handle,
-    /// Handled events whose results are not recorded in their databases yet.
-    unsettled: AtomicUsize,
-    stopped: AtomicBool,
 }
 
 impl Events {
-    /// Starts nothing before [`Self::start`]. Events use at most half of a namespace's `places` on this node.
+    /// Starts nothing before [`Self::start`]. Events use at most half of a namespace's `slots` on this node.
     #[allow(clippy::too_many_arguments, reason = "the services that events use")]
     pub(crate) fn new(
         cluster: &Cluster,
@@ -97,41 +71,95 @@ impl Events {
         router: &Router,
         quotas: &Quotas,
         telemetry: &Telemetry,
-        places: usize,
+        slots: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        Ok(Self(Arc::new(Inner {
+        let metrics = Arc::new(Metrics::register(registry)?);
+        let queue = Queue {
             meta: meta.clone(),
-            cluster: cluster.clone(),
-            data: cluster.data().clone(),
-            live: cluster.pubsub().clone(),
-            metering: metering.clone(),
-            queue: Queue { sql: sql.clone() },
+            sql: sql.clone(),
+            metrics: Arc::clone(&metrics),
+        };
+        let sources = Sources {
+            topics: Topics {
+                meta: meta.clone(),
+                queue: queue.clone(),
+                metrics: Arc::clone(&metrics),
+                pubsub: cluster.pubsub().clone(),
+                metering: metering.clone(),
+            },
+            schedules: Schedules {
+                meta: meta.clone(),
+                queue: queue.clone(),
+                metrics: Arc::clone(&metrics),
+            },
+            invocations: AsyncInvocations {
+                meta: meta.clone(),
+                queue: queue.clone(),
+                metrics: Arc::clone(&metrics),
+            },
+            workflows: Workflows {
+                meta: meta.clone(),
+                queue: queue.clone(),
+                metrics,
+                runtime: tokio::runtime::Handle::current(),
+            },
+        };
+        Ok(Self(Arc::new(Inner {
+            dispatcher: Dispatcher::new(
+                cluster, &queue, &sources, router, quotas, telemetry, slots,
+            ),
+            triggers: Triggers {
+                meta: meta.clone(),
+                queue: queue.clone(),
+            },
+            queue,
+            sources,
+            meta: meta.clone(),
             router: router.clone(),
             quotas: quotas.clone(),
-            telemetry: telemetry.clone(),
-            metrics: Metrics::register(registry)?,
-            most: (places / 2).max(1),
-            owner: uuid::Uuid::new_v4().as_u64_pair().0 >> 12,
-            led: RwLock::default(),
-            servers: Mutex::default(),
-            runtime: tokio::runtime::Handle::current(),
-            unsettled: AtomicUsize::new(0),
-            stopped: AtomicBool::new(false),
         })))
     }
 
-    /// Begins to serve the databases that this node leads. The task ends with the last handle, or when it is
-    /// aborted.
+    /// Queued events and dead letters.
+    pub fn queue(&self) -> &Queue {
+        &self.0.queue
+    }
+
+    /// Publishing of messages.
+    pub fn topics(&self) -> &Topics {
+        &self.0.sources.topics
+    }
+
+    /// Pub/sub and cron triggers.
+    pub fn triggers(&self) -> &Triggers {
+        &self.0.triggers
+    }
+
+    /// Asynchronous invocations and their results.
+    pub fn invocations(&self) -> &AsyncInvocations {
+        &self.0.sources.invocations
+    }
+
+    /// Workflow runs.
+    pub fn workflows(&self) -> &Workflows {
+        &self.0.sources.workflows
+    }
+
+    /// Starts delivering the events of the databases that this node leads. The task ends when it is aborted, or when the
+    /// last handle is dropped.
     pub(crate) fn start(&self) -> tokio::task::AbortHandle {
-        let events = Arc::downgrade(&self.0);
-        let told = Weak::clone(&events);
-        self.0.data.on_own_write(move |database| {
-            if let Some(events) = told.upgrade() {
-                events.changed(database);
-            }
-        });
-        let sweep = self.sweep_results(results::SWEEP_INTERVAL);
-        tokio::spawn(futures::future::join(dispatch::run(events), sweep)).abort_handle()
+        self.0.dispatcher.start()
+    }
+
+    /// Stops starting functions, and waits until the results of handled events are recorded. The functions must have
+    /// ended.
+    pub(crate) async fn stop(&self, timeout: Duration) {
+        self.0.dispatcher.stop(timeout).await;
+    }
+
+    /// Deletes expired results and runs at this interval, in addition to the sweep that a started node runs.
+    pub fn sweep_results(&self, interval: Duration) -> impl Future<Output = ()> + use<> {
+        self.0.dispatcher.sweep(interval)
     }
 }

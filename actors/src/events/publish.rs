@@ -1,22 +1,26 @@
 //! Publishes messages: stores an event for each triggered function, then delivers to current subscribers.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
 use orama_cluster::Written;
-use orama_cluster::pubsub::Message;
+use orama_cluster::pubsub::{Message, PubSub};
+use orama_proto::invocation::Principal;
 use orama_proto::limits::{MESSAGE_MAX_BYTES, SQL_OPS_MAX, TRIGGER_DEPTH_MAX};
 use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
 use serde::Deserialize;
 
-use super::event::caller_text;
-use super::queue::{self, NewEvent, Receiver, blob, in_entries};
-use super::{Events, Inner};
-use crate::database::{self, Headroom, SqlCaller, read_rows};
+use super::metrics::Metrics;
+use super::queue::Queue;
+use super::queue::event::caller_text;
+use super::queue::statements::{self, NewEvent, Receiver, blob, split_transactions};
+use crate::database::{Headroom, SqlCaller, read_rows};
 use crate::errors;
-use crate::instrumentation::metering::Quantity;
+use crate::instrumentation::metering::{Metering, Quantity};
+use crate::metadata::Metadata;
 
-/// Seconds after which a publisher should try again when the queue is full.
-const FULL_RETRY_SECS: f64 = 5.0;
-/// Most statements in a transaction that publishes a message, for which two more are needed.
+/// The maximum number of the caller's statements in a transaction that publishes. The message needs two more.
 const OPS_WITH_MESSAGE_MAX: usize = SQL_OPS_MAX - 2;
 /// The placeholder of the sequence number in the message of a transaction.
 const SEQUENCE_PLACEHOLDER: &str = "{{seq}}";
@@ -26,7 +30,7 @@ const SEQUENCE_PLACEHOLDER: &str = "{{seq}}";
 pub(crate) struct Publisher<'a> {
     pub(crate) namespace: &'a Namespace,
     pub(crate) request_id: &'a RequestId,
-    /// The function that publishes for the request, if it is one.
+    /// The publishing function, or `None` for a client.
     pub(crate) function: Option<&'a FunctionName>,
     /// The end user who publishes directly, with their own token.
     pub(crate) end_user: Option<&'a str>,
@@ -49,7 +53,40 @@ pub(crate) struct PublishedMessage {
     pub(crate) error: Option<String>,
 }
 
-impl Events {
+/// Publishes messages to triggered functions and to subscribers.
+#[derive(Clone)]
+pub struct Topics {
+    pub(super) meta: Metadata,
+    pub(super) queue: Queue,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) pubsub: PubSub,
+    pub(super) metering: Metering,
+}
+
+impl Topics {
+    /// Publishes a client's messages in order. When this returns, every event that they cause is durable.
+    ///
+    /// # Errors
+    /// An error for the client. Messages before the failed one may have been published.
+    pub async fn publish_request(
+        &self,
+        request_id: &RequestId,
+        principal: &Principal,
+        namespace: &Namespace,
+        messages: Vec<(Topic, Bytes)>,
+    ) -> Result<(), ApiError> {
+        let publisher = Publisher {
+            namespace,
+            request_id,
+            function: None,
+            end_user: principal.end_user(),
+            trigger_depth: 0,
+        };
+        let messages = messages.into_iter();
+        let messages = messages.map(|(topic, data)| Message::new(topic, data));
+        self.publish(publisher, messages.collect()).await
+    }
+
     /// Publishes messages in order. When this returns, the events that they cause are durable and will reach
     /// their functions.
     ///
@@ -57,21 +94,22 @@ impl Events {
     /// An error for the client. Messages before the failed one may have been published.
     pub(crate) async fn publish(
         &self,
-        by: Publisher<'_>,
+        publisher: Publisher<'_>,
         messages: Vec<Message>,
     ) -> Result<(), ApiError> {
-        let events = &self.0;
         messages.iter().try_for_each(check)?;
         let runs = messages.chunk_by(|one, next| one.topic == next.topic);
         let ops = runs.flat_map(|run| {
             let inputs = run.iter().map(|message| blob(&message.data));
-            events.queue_events(by, &run[0].topic, inputs)
+            self.queue_events(publisher, &run[0].topic, inputs)
         });
-        for entry in in_entries(ops.collect()) {
-            let added = events.queue.change(by.namespace, by.request_id, entry);
-            added.await.map_err(|error| events.refused(&error))?;
+        for transaction in split_transactions(ops.collect()) {
+            let added = self
+                .queue
+                .change(publisher.namespace, publisher.request_id, transaction);
+            added.await.map_err(|error| self.queue.rejected(&error))?;
         }
-        events.deliver(by.namespace, messages).await
+        self.deliver(publisher.namespace, messages).await
     }
 
     /// Commits a transaction and publishes a message, or does neither. In the message, `{{seq}}` becomes a number
@@ -81,7 +119,7 @@ impl Events {
     /// As `Sql::execute`, and `UNAVAILABLE` when too many events wait.
     pub(crate) async fn execute_and_publish(
         &self,
-        by: Publisher<'_>,
+        publisher: Publisher<'_>,
         mut ops: Vec<SqlOp>,
         topic: Topic,
         template: &str,
@@ -91,20 +129,21 @@ impl Events {
         struct SequenceRow {
             sequence: u64,
         }
-        let events = &self.0;
-        let own = ops.len();
-        if own > OPS_WITH_MESSAGE_MAX {
-            let why =
-                format!("{own} statements, the limit with a message is {OPS_WITH_MESSAGE_MAX}");
-            return Err(SqlError::new(SqlCode::TooManyStatements, why));
+
+        let caller_ops = ops.len();
+        if caller_ops > OPS_WITH_MESSAGE_MAX {
+            let message = format!(
+                "{caller_ops} statements, the limit with a message is {OPS_WITH_MESSAGE_MAX}"
+            );
+            return Err(SqlError::new(SqlCode::TooManyStatements, message));
         }
         // The number may be longer than the placeholder.
         let longest = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
         check_parts(&topic, longest).map_err(|error| SqlError::invalid(error.message))?;
-        ops.push(queue::next_sequence());
+        ops.push(statements::next_sequence());
         let input = std::iter::once_with(|| SqlValue::Text(template.to_owned()));
-        ops.extend(events.queue_events(by, &topic, input));
-        let written = events
+        ops.extend(self.queue_events(publisher, &topic, input));
+        let written = self
             .queue
             .sql
             .execute_own(caller, ops, Headroom::None, deadline)
@@ -112,8 +151,8 @@ impl Events {
         let index = written.index;
         let mut done = match written.outcome {
             SqlOutcome::Committed(done) => done,
-            SqlOutcome::RolledBack { error, .. } if queue::is_full(&error) => {
-                return Err(events.full_for_sql());
+            SqlOutcome::RolledBack { error, .. } if statements::is_full(&error) => {
+                return Err(self.queue.full_sql_error());
             }
             outcome => {
                 return Ok(TransactionAndMessage {
@@ -122,13 +161,15 @@ impl Events {
                 });
             }
         };
-        let rows = done.get(own).and_then(|op: &OpDone| op.rows.as_ref());
+        let rows = done
+            .get(caller_ops)
+            .and_then(|op: &OpDone| op.rows.as_ref());
         let rows = rows.map_or(Ok(Vec::new()), read_rows::<SequenceRow>)?;
         let sequence = rows.first().map_or(0, |row| row.sequence);
-        done.truncate(own);
+        done.truncate(caller_ops);
         let data = template.replace(SEQUENCE_PLACEHOLDER, &sequence.to_string());
         let message = vec![Message::new(topic, data)];
-        let delivered = events.deliver(by.namespace, message).await;
+        let delivered = self.deliver(publisher.namespace, message).await;
         let outcome = SqlOutcome::Committed(done);
         Ok(TransactionAndMessage {
             written: Written { index, outcome },
@@ -138,13 +179,11 @@ impl Events {
             }),
         })
     }
-}
 
-impl Inner {
     /// Delivers messages to current subscribers.
     async fn deliver(&self, namespace: &Namespace, messages: Vec<Message>) -> Result<(), ApiError> {
         let count = messages.len() as u64;
-        let delivered = self.live.publish(namespace, messages).await;
+        let delivered = self.pubsub.publish(namespace, messages).await;
         delivered.map_err(|error| errors::publish(&error))?;
         self.metrics.published.inc_by(count);
         self.metering.add(namespace, Quantity::Messages, count);
@@ -154,47 +193,50 @@ impl Inner {
     /// The statements that queue events for messages on a topic: none when they start no function.
     fn queue_events(
         &self,
-        by: Publisher<'_>,
+        publisher: Publisher<'_>,
         topic: &Topic,
         inputs: impl Iterator<Item = SqlValue>,
     ) -> Vec<SqlOp> {
-        if by.trigger_depth >= TRIGGER_DEPTH_MAX {
+        if publisher.trigger_depth >= TRIGGER_DEPTH_MAX {
             return Vec::new();
         }
-        let functions = self.functions_on(by.namespace, topic);
+        let functions = self.triggered_functions(publisher.namespace, topic);
         if functions.is_empty() {
             return Vec::new();
         }
-        let (room, topology) = (self.room(by.namespace), self.meta.topology());
+        let (capacity, topology) = (
+            self.queue.capacity(publisher.namespace),
+            self.meta.topology(),
+        );
         let event = |input| {
-            let event = by.request_id.cause(by.function);
+            let event = publisher.request_id.cause(publisher.function);
             let new = NewEvent {
                 event: event.as_str(),
                 kind: "pubsub",
                 topic: topic.as_str(),
                 version: 0,
-                depth: by.trigger_depth + 1,
+                depth: publisher.trigger_depth + 1,
                 calls: 0,
-                caller: &caller_text("", by.end_user, &event, &topology),
+                caller: &caller_text("", publisher.end_user, &event, &topology),
                 at: Timestamp::now(),
                 input,
                 functions: &functions,
             };
-            queue::add(new, room)
+            statements::add(new, capacity)
         };
         inputs.map(event).collect()
     }
 
     /// The functions that a message on a topic starts, each once.
-    fn functions_on(&self, namespace: &Namespace, topic: &Topic) -> Vec<Receiver> {
+    fn triggered_functions(&self, namespace: &Namespace, topic: &Topic) -> Vec<Receiver> {
         let mut functions: Vec<Receiver> = Vec::new();
         for trigger in self.meta.triggers_on(namespace, topic) {
             let function = &trigger.record.function;
             if functions.iter().any(|known| known.function == *function) {
                 continue;
             }
-            let is_paused = self.is_paused(namespace, function);
-            // One that was disabled with its events thrown away gets none.
+            let is_paused = self.queue.is_paused(namespace, function);
+            // A function that was disabled with `--discard` gets no events.
             if is_paused || self.meta.resolve(namespace, function, None).is_some() {
                 functions.push(Receiver {
                     function: function.clone(),
@@ -205,23 +247,7 @@ impl Inner {
         }
         functions
     }
-
-    /// The error for the client when events could not be queued.
-    pub(super) fn refused(&self, error: &SqlError) -> ApiError {
-        if !queue::is_full(error) {
-            return database::api_error(error);
-        }
-        self.metrics.refused.inc();
-        ApiError::new(ErrorCode::RateLimited, FULL).after(FULL_RETRY_SECS)
-    }
-
-    fn full_for_sql(&self) -> SqlError {
-        self.metrics.refused.inc();
-        SqlError::new(SqlCode::Unavailable, format!("{FULL}; nothing was changed"))
-    }
 }
-
-const FULL: &str = "too many events wait for a function that this message triggers";
 
 fn check(message: &Message) -> Result<(), ApiError> {
     check_parts(&message.topic, message.data.len())

@@ -1,7 +1,7 @@
-//! Reads and changes the cluster's metadata on behalf of clients, with errors that they can be shown.
+//! Reads and changes the cluster's metadata on behalf of clients, and converts errors for them.
 //!
-//! A change is visible on all reachable nodes before it is acknowledged. A read uses this node's copy, and asks the
-//! leader only about what is missing there.
+//! A change is visible on all reachable nodes before it is acknowledged. A read uses this node's copy, and contacts the
+//! leader only if an entry is missing there.
 
 mod namespace_flag;
 mod visibility;

@@ -18,9 +18,9 @@ impl NamespaceFlag {
     pub(crate) const EVENTS: Self = Self("events");
     /// The database may hold records of files.
     pub(crate) const FILES: Self = Self("files");
-    /// Only callers start the namespace's functions.
+    /// Events do not start the namespace's functions; only direct invocations do.
     pub(crate) const PAUSED: Self = Self(orama_cluster::meta::PAUSED);
-    /// The same, while the namespace is being restored.
+    /// The namespace is being restored, and is paused meanwhile.
     pub(crate) const RESTORING: Self = Self(orama_cluster::meta::RESTORING);
     /// The namespace is a restored copy, and accepts only its own API keys.
     pub(crate) const OFFLINE: Self = Self(orama_cluster::meta::OFFLINE);

@@ -12,14 +12,14 @@ use orama_cluster::{CallError, Cluster, Declined, Handler, Incoming, Lane, Servi
 use orama_proto::gather::{GATHER_VERSION, VisibleRequest, VisibleResponse};
 use orama_proto::{NodeId, record};
 use parking_lot::Mutex;
-use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
+use prometheus::{Histogram, IntCounter, Registry};
 
 /// The longest time that this may delay a change.
 const VISIBLE_TIMEOUT: Duration = Duration::from_millis(300);
-/// A member that was late is not waited for during this time, because a paused one must not delay every change.
+/// A member that timed out is skipped for this long, so that a stalled member does not delay every change.
 const LATE_MEMBER_SKIP_TIME: Duration = Duration::from_secs(5);
 
-/// The members that were late, and until when they are not waited for.
+/// The members that timed out, and until when they are skipped.
 #[derive(Default)]
 struct LateMembers {
     late: Mutex<HashMap<NodeId, Instant>>,
@@ -27,22 +27,21 @@ struct LateMembers {
 
 /// A member's response.
 enum MemberState {
-    /// It has applied the change, or said at once that it cannot.
-    Answered,
+    /// It has applied the change, or the call failed immediately.
+    Responded,
     /// It timed out.
     Late,
 }
 
 impl LateMembers {
-    /// Asks all members at once, and waits until each has responded or the time is up. Returns how many were
-    /// late.
-    async fn settle<F, Fut>(&self, members: Vec<NodeId>, ask: F) -> usize
+    /// Calls all members concurrently, and waits until each has responded or timed out. Returns the number of timeouts.
+    async fn settle<F, Fut>(&self, members: Vec<NodeId>, call: F) -> usize
     where
         F: Fn(NodeId) -> Fut,
         Fut: Future<Output = MemberState>,
     {
         let now = Instant::now();
-        let worth_asking: Vec<_> = {
+        let responsive: Vec<_> = {
             let mut late = self.late.lock();
             late.retain(|_, until| *until > now);
             members
@@ -50,14 +49,14 @@ impl LateMembers {
                 .filter(|node| !late.contains_key(node))
                 .collect()
         };
-        let asked = worth_asking.into_iter().map(|node| {
-            let asked = ask(node);
+        let calls = responsive.into_iter().map(|node| {
+            let response = call(node);
             async move {
-                let seen = tokio::time::timeout(VISIBLE_TIMEOUT, asked).await;
-                matches!(seen, Err(_) | Ok(MemberState::Late)).then_some(node)
+                let state = tokio::time::timeout(VISIBLE_TIMEOUT, response).await;
+                matches!(state, Err(_) | Ok(MemberState::Late)).then_some(node)
             }
         });
-        let late: Vec<_> = futures::future::join_all(asked)
+        let late: Vec<_> = futures::future::join_all(calls)
             .await
             .into_iter()
             .flatten()
@@ -70,36 +69,32 @@ impl LateMembers {
     }
 }
 
+orama_proto::metrics! {
+    struct Metrics {
+        /// Time for a metadata change applied on this node to be applied on all connected members.
+        seconds: Histogram("orama_change_visible_seconds", &[0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.3]),
+        /// Members that did not apply a change in time and were not waited for.
+        late: IntCounter("orama_change_visible_late_total"),
+    }
+}
+
 pub(super) struct Visibility {
     cluster: Cluster,
     late: LateMembers,
-    seconds: Histogram,
-    late_total: IntCounter,
+    metrics: Metrics,
 }
 
 impl Visibility {
-    /// Also responds to the other nodes' questions about how far this node is.
+    /// Also serves the other nodes' requests for this node's applied index.
     pub(super) fn serve(
         cluster: &Cluster,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
-        let seconds = HistogramOpts::new(
-            "orama_change_visible_seconds",
-            "Time for a metadata change applied on this node to be applied on all connected members.",
-        );
         let visibility = Arc::new(Self {
             cluster: cluster.clone(),
             late: LateMembers::default(),
-            seconds: Histogram::with_opts(
-                seconds.buckets(vec![0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.3]),
-            )?,
-            late_total: IntCounter::new(
-                "orama_change_visible_late_total",
-                "Members that did not apply a change in time and were not waited for.",
-            )?,
+            metrics: Metrics::register(registry)?,
         });
-        registry.register(Box::new(visibility.seconds.clone()))?;
-        registry.register(Box::new(visibility.late_total.clone()))?;
         if let Some(mesh) = cluster.mesh() {
             let handler = RequestHandler(Arc::downgrade(&visibility));
             mesh.serve(Service::Visible, Arc::new(handler));
@@ -133,17 +128,17 @@ impl Visibility {
                 let (mesh, body) = (mesh.clone(), body.clone());
                 async move {
                     let (lane, service) = (Lane::Calls, Service::Visible);
-                    let answer = mesh
+                    let response = mesh
                         .call(node, lane, service, body, since + VISIBLE_TIMEOUT)
                         .await;
-                    member_state(answer, index)
+                    member_state(response, index)
                 }
             })
             .await;
-        let took = since.elapsed().as_secs_f64();
-        self.seconds.observe(took);
+        let elapsed = since.elapsed().as_secs_f64();
+        self.metrics.seconds.observe(elapsed);
         if late > 0 {
-            self.late_total.inc_by(late as u64);
+            self.metrics.late.inc_by(late as u64);
             tracing::debug!(index, late, "a change is not yet visible everywhere");
         }
     }
@@ -163,11 +158,11 @@ impl Visibility {
         // The member responds after a short wait, whether it has applied the change or not.
         while Instant::now() < deadline {
             let (lane, service) = (Lane::Calls, Service::Visible);
-            let answer = mesh
+            let response = mesh
                 .call(member, lane, service, body.clone(), deadline)
                 .await;
             let reply =
-                answer.map(|bytes| record::decode::<VisibleResponse>(GATHER_VERSION, &bytes));
+                response.map(|bytes| record::decode::<VisibleResponse>(GATHER_VERSION, &bytes));
             match reply {
                 Ok(Ok(reply)) if reply.applied < index => {}
                 Ok(Ok(_)) => return true,
@@ -178,14 +173,14 @@ impl Visibility {
     }
 }
 
-fn member_state(answer: Result<Bytes, CallError>, index: u64) -> MemberState {
-    match answer {
+fn member_state(response: Result<Bytes, CallError>, index: u64) -> MemberState {
+    match response {
         Ok(bytes) => match record::decode::<VisibleResponse>(GATHER_VERSION, &bytes) {
             Ok(reply) if reply.applied < index => MemberState::Late,
-            _ => MemberState::Answered,
+            _ => MemberState::Responded,
         },
         Err(CallError::Deadline(_)) => MemberState::Late,
-        Err(_) => MemberState::Answered,
+        Err(_) => MemberState::Responded,
     }
 }
 
@@ -200,7 +195,7 @@ impl Handler for RequestHandler {
                 .map_err(|error| Declined(error.to_string()))?;
             let until = incoming.deadline.min(Instant::now() + VISIBLE_TIMEOUT);
             let applied = changes.wait_for(|applied| *applied >= request.index);
-            // After a timeout the response still says how far this node is.
+            // After a timeout, the response still has this node's applied index.
             let _ = tokio::time::timeout_at(until.into(), applied).await;
             let applied = *changes.borrow();
             record::encode(GATHER_VERSION, &VisibleResponse { applied })
@@ -216,39 +211,39 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     #[tokio::test]
-    async fn a_paused_member_costs_the_wait_once() {
+    async fn stalled_member_delays_only_the_first_change() {
         let visible = LateMembers::default();
         let members = || vec![NodeId(1), NodeId(2)];
-        let asked = AtomicUsize::new(0);
-        let ask = |node: NodeId| {
-            asked.fetch_add(1, Ordering::Relaxed);
+        let calls = AtomicUsize::new(0);
+        let call = |node: NodeId| {
+            calls.fetch_add(1, Ordering::Relaxed);
             async move {
                 if node == NodeId(2) {
                     std::future::pending::<()>().await;
                 }
-                MemberState::Answered
+                MemberState::Responded
             }
         };
         let since = Instant::now();
-        assert_eq!(visible.settle(members(), ask).await, 1);
+        assert_eq!(visible.settle(members(), call).await, 1);
         assert!(since.elapsed() >= VISIBLE_TIMEOUT);
         let since = Instant::now();
         for _ in 0..10 {
-            assert_eq!(visible.settle(members(), ask).await, 0);
+            assert_eq!(visible.settle(members(), call).await, 0);
         }
         assert!(since.elapsed() < VISIBLE_TIMEOUT);
-        assert_eq!(asked.load(Ordering::Relaxed), 12);
-        assert_eq!(visible.settle(Vec::new(), ask).await, 0);
+        assert_eq!(calls.load(Ordering::Relaxed), 12);
+        assert_eq!(visible.settle(Vec::new(), call).await, 0);
     }
 
     #[test]
-    fn only_who_took_the_time_is_late() {
+    fn only_timeouts_and_lagging_members_count_as_late() {
         let node = NodeId(1);
         let applied = |applied| {
             let bytes = record::encode(GATHER_VERSION, &VisibleResponse { applied }).unwrap();
             Ok(Bytes::from(bytes))
         };
-        let late = |answer| matches!(member_state(answer, 7), MemberState::Late);
+        let late = |response| matches!(member_state(response, 7), MemberState::Late);
         assert!(late(applied(6)) && late(Err(CallError::Deadline(node))));
         assert!(!late(applied(7)) && !late(applied(8)));
         assert!(!late(Err(CallError::NotSent(node))) && !late(Err(CallError::Busy(node))));

@@ -65,8 +65,8 @@ impl Eraser {
             }
             if !done.contains(&false) {
                 erased = deletions.clone();
-                let noted = self.blocking(move |cluster| cluster.note_erased(&deletions));
-                if let Err(error) = noted.await {
+                let recorded = self.blocking(move |cluster| cluster.note_erased(&deletions));
+                if let Err(error) = recorded.await {
                     tracing::warn!(%error, "cannot record an erasure; it is repeated at the next start");
                 }
             }

@@ -25,7 +25,7 @@ impl Drop for Services {
 impl Platform {
     pub(super) fn start_tasks(&self) {
         let services = &self.0;
-        let namespaces = admin::namespaces::forget_deleted(Arc::downgrade(&services.admin));
+        let namespaces = admin::namespaces::clean_up_deleted(Arc::downgrade(&services.admin));
         let credentials = auth::credentials::follow(Arc::downgrade(&services.auth));
         let receipts = push::api::follow_receipts(Arc::clone(&services.push));
         let (quotas, metering) = (self.quotas().clone(), self.metering().clone());
@@ -50,7 +50,7 @@ impl Platform {
         ]);
         tasks.extend(services.deployer.start());
         tasks.extend(services.storage.start());
-        tasks.extend(services.usage.start(&services.admin));
+        tasks.extend(services.usage.start(services.admin.storage_usage.clone()));
         tasks.extend(services.clients.start());
     }
 
@@ -71,7 +71,7 @@ impl Platform {
         self.0.cluster.step_down().await;
     }
 
-    /// Refuses new invocations and deploys, waits for running ones up to `limit`, flushes the journal, stops
+    /// Rejects new invocations and deploys, waits up to `limit` for running invocations, flushes the journal, stops
     /// the actors, hands over the groups that this node leads, and leaves the mesh. Returns how many
     /// invocations were still running at the end.
     pub async fn drain(&self, limit: Duration) -> usize {
@@ -100,7 +100,7 @@ impl Platform {
         }
         self.0.invoker.journal.stop();
         self.0.secrets.vaults.stop();
-        // This comes last, because the node leads groups and answers its peers until here.
+        // This comes last, because the node leads groups and serves its peers until now.
         tokio::join!(self.0.cluster.shutdown(), self.telemetry().stop());
         left
     }

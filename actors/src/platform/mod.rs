@@ -162,13 +162,14 @@ impl Platform {
         &self.0.host_for_tests
     }
 
-    /// The memory for request bodies. Whoever reads a body reserves a share of it.
+    /// The memory for request bodies. A handler reserves a share of it before it reads a body.
     pub fn bodies(&self) -> &BodyMemory {
         &self.0.invoker.bodies
     }
 
     /// How many WebSocket clients may have an instance of their own at once.
+    // RENAME conversations_max socket_instances_max
     pub fn conversations_max(&self) -> usize {
-        start::conversations(self.0.invoker.admission.limits().running)
+        start::socket_instances(self.0.invoker.admission.limits().running)
     }
 }

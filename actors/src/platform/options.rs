@@ -1,4 +1,4 @@
-//! The options of the platform, and why it cannot start.
+//! The options of the platform, and its startup errors.
 
 use std::time::Duration;
 
@@ -19,26 +19,27 @@ pub struct PlatformOptions {
     pub max_running: usize,
     /// Guests of one namespace that may run at once on this node.
     pub max_running_per_namespace: usize,
-    /// Most invocations of one namespace that wait until they may run.
+    /// The maximum number of a namespace's invocations that wait for a slot.
     pub max_queued_per_namespace: usize,
-    /// How long an invocation waits until it may run.
+    /// How long an invocation waits for a slot.
     pub max_queue_wait: Duration,
     pub cpu: crate::admission::cpu::CpuOptions,
     /// The memory that functions, compilers and the bodies of requests share, in bytes.
     pub memory: u64,
     /// The part of it that the bodies of requests may take together.
     pub body_memory_bytes: usize,
-    /// The memory that instances keep resident for the next ones, in bytes.
+    /// The memory that stays resident for reuse by later instances, in bytes.
     pub warm_memory: u64,
-    /// Most bytes of a namespace's database; counted in pages of 4 KiB.
+    /// The size limit of a namespace's database, counted in pages of 4 KiB.
     pub database_max_bytes: u64,
-    /// Most bytes of all files of a namespace.
+    /// The size limit of all files of a namespace.
     pub storage_max_bytes: u64,
     /// Addresses that functions may reach besides the public Internet.
     pub egress_allow: Vec<crate::outbound::AllowRule>,
     /// Push services for namespaces that have none of their own.
     pub push: crate::push::PushDefaults,
     /// How long the records of invocations are kept.
+    // RENAME logs_kept log_retention
     pub logs_kept: Duration,
     pub telemetry: crate::instrumentation::telemetry::TelemetryOptions,
 }

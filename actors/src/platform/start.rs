@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use orama_cluster::{BlobNet, BlobStore, Cluster, Files, JournalStore, MetaStore, ProposeError};
 use orama_proto::RequestId;
 use orama_proto::command::MetaCommand;
+use orama_proto::metrics::Metric;
 use prometheus::{IntCounter, Registry};
 use tokio::sync::Semaphore;
 
@@ -39,6 +40,7 @@ use crate::push::{Push, Sender};
 use crate::reports::audit::AuditLog;
 use crate::reports::platform_db::PlatformDb;
 use crate::reports::stats::Statistics;
+use crate::reports::storage_usage::StorageUsage;
 use crate::reports::usage::Usage;
 use crate::runtime::{self, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
@@ -46,14 +48,14 @@ use crate::secrets::{MasterKeys, Secrets};
 use crate::sockets::Clients;
 use crate::storage::Storage;
 
-/// Functions that other functions may call at once on the smallest node.
-const CALLED_MIN: usize = 16;
+/// The minimum number of instances for nested calls.
+const NESTED_INSTANCES_MIN: usize = 16;
 
-/// Most instances that serve one client each. Each takes 4 GiB of the address space.
-const CONVERSATIONS_MAX: usize = 4_096;
+/// The maximum number of instances for persistent WebSockets. Each takes 4 GiB of address space.
+const SOCKET_INSTANCES_MAX: usize = 4_096;
 
-/// Instances besides those of calls, for making snapshots.
-const WITHOUT_MEMORY: usize = 16;
+/// Extra instances for building snapshots.
+const SNAPSHOT_INSTANCES: usize = 16;
 
 /// How long a node that starts tries to create the cluster's keys, and the pause between two tries.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -119,9 +121,9 @@ impl Platform {
         let quotas = Quotas::new(cluster.meta().clone(), registry)?;
         let cpu = Cpu::new(options.cpu, metering.clone(), registry)?;
         let router = Router::new(&cluster, &cpu, registry)?;
-        let places = options.max_running_per_namespace.min(options.max_running);
+        let slots = options.max_running_per_namespace.min(options.max_running);
         let events = Events::new(
-            &cluster, &metering, &meta, &sql, &router, &quotas, &telemetry, places, registry,
+            &cluster, &metering, &meta, &sql, &router, &quotas, &telemetry, slots, registry,
         )?;
         let egress = Egress::new(options.egress_allow);
         let members = cluster.meta().clone();
@@ -197,13 +199,17 @@ impl Platform {
             registry,
         )?;
         let journal_options = JournalOptions {
-            keep_for: options.logs_kept,
+            retention: options.logs_kept,
             ..JournalOptions::default()
         };
         let journal = match cluster.is_worker() {
-            true => {
-                Journal::of_worker(cluster.clone(), uses, journal_options, thread()?, registry)?
-            }
+            true => Journal::start_on_worker(
+                cluster.clone(),
+                uses,
+                journal_options,
+                thread()?,
+                registry,
+            )?,
             false => {
                 let store = journal_store.clone();
                 Journal::start(store, uses, journal_options, thread()?, registry)?
@@ -258,11 +264,12 @@ impl Platform {
             Arc::clone(&auth),
             registry,
         )?;
-        let rewrapped_total = IntCounter::new(
+        let rewrapped_total = IntCounter::register(
+            registry,
             "orama_keys_rewrapped_total",
             "Keys re-wrapped under another master key.",
+            (),
         )?;
-        registry.register(Box::new(rewrapped_total.clone()))?;
         let usage = Usage::new(&cluster, &meta, &platform_db, &metering, registry)?;
         let admin = Arc::new(Admin {
             platform_db: platform_db.clone(),
@@ -274,6 +281,11 @@ impl Platform {
             vaults,
             sql: sql.clone(),
             storage: storage.clone(),
+            storage_usage: StorageUsage {
+                cluster: cluster.clone(),
+                meta: meta.clone(),
+                storage: storage.clone(),
+            },
             router: router.clone(),
             journal,
             journal_store,
@@ -330,19 +342,18 @@ impl Platform {
     }
 }
 
-/// How many instances may exist at once. There are more than functions may run at once: a function that calls
-/// another one does not count as running meanwhile, nor does one that waits for its client. A higher number
-/// would only take address space for instances that the memory has no room for.
-fn instances(places: usize, memory: usize) -> u32 {
-    let called = (places / 2).max(CALLED_MIN);
-    let all = places + called + conversations(places);
-    let fitting = memory / runtime::GUEST_BYTES + WITHOUT_MEMORY;
+/// The size of the instance pool. It exceeds the concurrency slots, because nested calls and idle WebSocket instances
+/// hold no slot of their own. It is capped by the memory budget, since further instances would only take address space.
+fn instances(slots: usize, memory: usize) -> u32 {
+    let nested = (slots / 2).max(NESTED_INSTANCES_MIN);
+    let all = slots + nested + socket_instances(slots);
+    let fitting = memory / runtime::GUEST_BYTES + SNAPSHOT_INSTANCES;
     u32::try_from(all.min(fitting)).unwrap_or(u32::MAX)
 }
 
-/// How many instances may serve one client each on a node that runs so many functions at once.
-pub(super) fn conversations(places: usize) -> usize {
-    (places / 2).clamp(CALLED_MIN, CONVERSATIONS_MAX)
+/// The number of instances for persistent WebSockets on a node with this many concurrency slots.
+pub(super) fn socket_instances(slots: usize) -> usize {
+    (slots / 2).clamp(NESTED_INSTANCES_MIN, SOCKET_INSTANCES_MAX)
 }
 
 /// A thread for actors, so that they and the requests do not delay each other.
@@ -378,8 +389,8 @@ async fn platform_keys(masters: &MasterKeys, meta: &MetaStore) -> Result<Platfor
         loop {
             match meta.propose(&request_id, command.clone()).await {
                 Ok(_) => break,
-                // A leader is being elected, or died with the answer. Making the
-                // keys twice is harmless: the first ones stay.
+                // A leader is being elected, or failed before it responded. Repeating the command is harmless, because
+                // the first keys win.
                 Err(ProposeError::NoLeader | ProposeError::Unknown(_))
                     if Instant::now() < deadline && meta.platform_keys().is_none() =>
                 {

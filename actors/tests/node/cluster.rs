@@ -1,4 +1,4 @@
-//! Several whole nodes in one process, any of which serves.
+//! Tests of a cluster of several nodes in one process.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,21 +13,21 @@ use tempfile::TempDir;
 use crate::support::*;
 
 /// Waits for a condition.
-async fn until(what: &str, holds: impl Fn() -> bool) {
+async fn wait_until(description: &str, condition: impl Fn() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(240), async {
-        while !holds() {
+        while !condition() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     });
-    assert!(waited.await.is_ok(), "{what}");
+    assert!(waited.await.is_ok(), "{description}");
 }
 
-async fn three(dirs: &[TempDir; 3], settings: &Settings) -> [Node; 3] {
+async fn start_cluster(dirs: &[TempDir; 3], settings: &Settings) -> [Node; 3] {
     let one = Node::start(dirs[0].path(), &settings.linked("one", None)).await;
     let two = Node::start(dirs[1].path(), &settings.linked("two", Some(&one))).await;
     let three = Node::start(dirs[2].path(), &settings.linked("three", Some(&one))).await;
     let nodes = [one, two, three];
-    until("all vote and are linked", || {
+    wait_until("all vote and are linked", || {
         nodes.iter().all(|node| {
             let cluster = node.platform.cluster();
             cluster.voters().len() == 3 && cluster.linked().len() == 2
@@ -52,7 +52,7 @@ fn blobs(dir: &TempDir) -> BTreeSet<String> {
         .collect()
 }
 
-/// A change waits until the other nodes have applied it, but not for long.
+/// Catches up all nodes, because a change waits only briefly for the other nodes.
 async fn all_up_to_date(nodes: &[Node]) {
     for node in nodes {
         node.platform.meta().catch_up().await.unwrap();
@@ -60,10 +60,10 @@ async fn all_up_to_date(nodes: &[Node]) {
 }
 
 #[test]
-fn what_one_node_acknowledged_every_node_serves() {
-    on_a_system(async {
+fn acknowledged_changes_are_visible_on_every_node() {
+    run_in_actix_system(async {
         let dirs = dirs();
-        let nodes = three(&dirs, &Settings::default()).await;
+        let nodes = start_cluster(&dirs, &Settings::default()).await;
         let [one, two, three] = &nodes;
         let id = RequestId::random();
         let key = one
@@ -73,7 +73,7 @@ fn what_one_node_acknowledged_every_node_serves() {
             .await;
         let key = key.unwrap();
         for node in &nodes {
-            // Visible at once; at the latest when it is looked up again.
+            // The key is valid immediately, at the latest after catching up with the leader.
             let owner = node
                 .platform
                 .auth()
@@ -99,13 +99,13 @@ fn what_one_node_acknowledged_every_node_serves() {
             let done = node.call("shop", "echo", owner, b"hello").await.unwrap();
             assert_eq!(done.output, "hello");
         }
-        until("every node has loaded it ahead", || {
+        wait_until("every node has prefetched the module", || {
             let loaded = |n: &Node| n.counter("orama_modules_prefetched_total", "loaded");
             nodes.iter().all(|node| loaded(node) >= 1.0)
         })
         .await;
         assert!(dirs.iter().all(|dir| blobs(dir).contains(&cid)));
-        // Each node ran one, and each tells of all.
+        // Each node ran one invocation, and returns the records of all three.
         for node in &nodes {
             let logs = node.all_logs("shop", "echo").await;
             assert_eq!((logs.records.len(), logs.silent.len()), (3, 0));
@@ -139,7 +139,7 @@ fn what_one_node_acknowledged_every_node_serves() {
                 .await
                 .is_err()
         );
-        // A namespace that is gone leaves no history anywhere.
+        // A deleted namespace leaves no records on any node.
         two.platform
             .admin()
             .delete_namespace(&id, &ns("shop"))
@@ -161,11 +161,11 @@ fn what_one_node_acknowledged_every_node_serves() {
 }
 
 #[test]
-fn a_node_that_is_gone_is_named_and_one_that_returns_gets_what_it_missed() {
-    on_a_system(async {
+fn offline_node_is_reported_and_catches_up_after_restart() {
+    run_in_actix_system(async {
         let dirs = dirs();
         let settings = Settings::default();
-        let [one, two, three] = three(&dirs, &settings).await;
+        let [one, two, three] = start_cluster(&dirs, &settings).await;
         let id = RequestId::random();
         let key = one
             .platform
@@ -186,18 +186,18 @@ fn a_node_that_is_gone_is_named_and_one_that_returns_gets_what_it_missed() {
             .await
             .unwrap();
         three.stop().await;
-        until("the link is gone", || {
+        wait_until("the link is gone", || {
             one.platform.cluster().linked().len() == 1
         })
         .await;
         let logs = one.all_logs("shop", "echo").await;
         assert_eq!(logs.silent, ["three"]);
         assert!(logs.records.is_empty());
-        // Two of three are a majority.
+        // Two of three nodes are a quorum.
         let version = two.deploy("shop", "late", EXIT, spec()).await;
         let cid = version.wasm_cid.to_string();
         assert!(blobs(&dirs[0]).contains(&cid) && !blobs(&dirs[2]).contains(&cid));
-        // One that lost a blob while it was away gets it back with what it missed.
+        // A node that lost its blobs while offline fetches both the lost and the new blobs.
         for file in fs::read_dir(dirs[2].path().join("blobs")).unwrap() {
             let path = file.unwrap().path();
             if path.file_name().unwrap().len() == 2 {
@@ -205,9 +205,12 @@ fn a_node_that_is_gone_is_named_and_one_that_returns_gets_what_it_missed() {
             }
         }
         let three = Node::start(dirs[2].path(), &settings.linked("three", Some(&one))).await;
-        until("it has everything", || blobs(&dirs[2]).len() == 2).await;
-        // Who has no link to a member yet takes it for silent.
-        until("all are linked", || {
+        wait_until("the restarted node has all blobs", || {
+            blobs(&dirs[2]).len() == 2
+        })
+        .await;
+        // A member that is not connected yet would be listed as silent.
+        wait_until("all are linked", || {
             let nodes = [&one, &two, &three];
             nodes
                 .iter()
@@ -226,7 +229,7 @@ fn a_node_that_is_gone_is_named_and_one_that_returns_gets_what_it_missed() {
 
 #[test]
 fn a_node_with_another_master_key_does_not_start() {
-    on_a_system(async {
+    run_in_actix_system(async {
         let dirs = dirs();
         let settings = Settings::default();
         let one = Node::start(dirs[0].path(), &settings.linked("one", None)).await;
@@ -234,8 +237,8 @@ fn a_node_with_another_master_key_does_not_start() {
             master_keys: format!("other:{}", MasterKeys::generate().as_str()),
             ..settings
         };
-        let refused = Node::try_start(dirs[1].path(), &other.linked("two", Some(&one))).await;
-        let error = refused.err().unwrap();
+        let rejected = Node::try_start(dirs[1].path(), &other.linked("two", Some(&one))).await;
+        let error = rejected.err().unwrap();
         assert!(matches!(error, StartError::Vault(_)), "{error}");
         assert!(error.to_string().contains("master key"), "{error}");
         one.stop().await;

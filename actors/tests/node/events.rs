@@ -1,4 +1,4 @@
-//! Functions that no client waits for: started by messages, at set times, or by each other.
+//! Tests of pub/sub triggers, cron schedules, asynchronous invocations and nested calls.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use orama_proto::sql::{OpKind, SqlOp, SqlOutcome};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{RequestId, Topic};
 
-use crate::support::{ECHO, EXIT, Node, Settings, function, ns, on_a_system};
+use crate::support::{ECHO, EXIT, Node, Settings, function, ns, run_in_actix_system};
 
 /// Publishes a message on the topic `round`, whatever its input is.
 const PUBLISHER: &str = r#"(module
@@ -31,67 +31,70 @@ const CALLER: &str = r#"(module
   (memory (export "memory") 4)
   (data (i32.const 512) "echo")
   (func (export "malloc") (param i32) (result i32) (i32.const 65536))
-  (func (export "_start") (local $answer i64)
+  (func (export "_start") (local $result i64)
     (i32.store (i32.const 0) (i32.const 1024))
     (i32.store (i32.const 4) (i32.const 4096))
     (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
-    (local.set $answer
+    (local.set $result
       (call $invoke (i32.const 512) (i32.const 4) (i32.const 1024) (i32.load (i32.const 8))))
-    (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $answer) (i64.const 32))))
-    (i32.store (i32.const 4) (i32.wrap_i64 (local.get $answer)))
+    (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $result) (i64.const 32))))
+    (i32.store (i32.const 4) (i32.wrap_i64 (local.get $result)))
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
 
 /// Adds a row and publishes its number on the topic `rows` in one transaction, and writes the result. The
 /// statement is its input.
-const BOTH: &str = r#"(module
+const EXEC_AND_PUBLISH: &str = r#"(module
   (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
   (import "env" "exec_and_publish" (func $both (param i32 i32 i32 i32 i32 i32) (result i64)))
   (memory (export "memory") 4)
   (data (i32.const 512) "rows") (data (i32.const 528) "{\"number\":{{seq}}}")
   (func (export "malloc") (param i32) (result i32) (i32.const 65536))
-  (func (export "_start") (local $answer i64)
+  (func (export "_start") (local $result i64)
     (i32.store (i32.const 0) (i32.const 1024))
     (i32.store (i32.const 4) (i32.const 4096))
     (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
-    (local.set $answer (call $both (i32.const 1024) (i32.load (i32.const 8))
+    (local.set $result (call $both (i32.const 1024) (i32.load (i32.const 8))
       (i32.const 512) (i32.const 4) (i32.const 528) (i32.const 18)))
-    (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $answer) (i64.const 32))))
-    (i32.store (i32.const 4) (i32.wrap_i64 (local.get $answer)))
+    (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $result) (i64.const 32))))
+    (i32.store (i32.const 4) (i32.wrap_i64 (local.get $result)))
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
 
-async fn started(settings: &Settings) -> (tempfile::TempDir, Node) {
+async fn start_node(settings: &Settings) -> (tempfile::TempDir, Node) {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), settings).await;
-    let (request, space) = (RequestId::random(), ns("tenant"));
-    let made = node
+    let (request, namespace) = (RequestId::random(), ns("tenant"));
+    let created = node
         .platform
         .admin()
-        .create_namespace(&request, &space)
+        .create_namespace(&request, &namespace)
         .await;
-    made.unwrap();
+    created.unwrap();
     (dir, node)
 }
 
-async fn on_topic(node: &Node, name: &str, topic: &str) -> String {
+async fn add_topic_trigger(node: &Node, name: &str, topic: &str) -> String {
     let source = TriggerSource::Topic(topic.into());
     let request = RequestId::random();
-    let (space, name) = (ns("tenant"), function(name));
+    let (namespace, name) = (ns("tenant"), function(name));
     let added = node
         .platform
         .events()
-        .add_trigger(&request, &space, &name, source);
+        .triggers()
+        .add(&request, &namespace, &name, source);
     added.await.unwrap().0
 }
 
 async fn publish(node: &Node, topic: &str, data: &'static [u8]) {
     let message = (Topic::parse(topic).unwrap(), Bytes::from_static(data));
     let request = RequestId::random();
-    let space = ns("tenant");
-    let published =
-        node.platform
-            .events()
-            .publish_request(&request, &Principal::Admin, &space, vec![message]);
+    let namespace = ns("tenant");
+    let published = node.platform.events().topics().publish_request(
+        &request,
+        &Principal::Admin,
+        &namespace,
+        vec![message],
+    );
     published.await.unwrap();
 }
 
@@ -100,17 +103,18 @@ async fn letters(node: &Node, name: &str) -> Vec<DeadLetter> {
         limit: 100,
         ..DeadLetterPage::default()
     };
-    let (space, name) = (ns("tenant"), function(name));
+    let (namespace, name) = (ns("tenant"), function(name));
     let all = DeadLetterChoice::default();
     let found = node
         .platform
         .events()
-        .dead_letters(&space, &name, &all, &page);
+        .queue()
+        .dead_letters(&namespace, &name, &all, &page);
     found.await.unwrap().dead_letters
 }
 
 /// Waits until a function has this many records. Returns them, newest first.
-async fn runs(
+async fn wait_for_records(
     node: &Node,
     name: &str,
     count: usize,
@@ -129,33 +133,34 @@ async fn runs(
 }
 
 #[test]
-fn a_message_starts_the_functions_that_hear_it() {
-    on_a_system(async {
-        let (_dir, node) = started(&Settings::default()).await;
+fn message_starts_each_matching_function_once() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
             .await;
-        node.deploy("tenant", "deaf", ECHO, FunctionSpec::default())
+        node.deploy("tenant", "other", ECHO, FunctionSpec::default())
             .await;
-        let id = on_topic(&node, "echo", "calls:*").await;
+        let id = add_topic_trigger(&node, "echo", "calls:*").await;
         assert_eq!(
-            on_topic(&node, "echo", "calls:*").await,
+            add_topic_trigger(&node, "echo", "calls:*").await,
             id,
             "one trigger for one topic"
         );
-        // Two triggers that hear a message start their function once.
-        on_topic(&node, "echo", "calls:invite").await;
-        on_topic(&node, "deaf", "calls").await;
+        // Two matching triggers start their function only once.
+        add_topic_trigger(&node, "echo", "calls:invite").await;
+        add_topic_trigger(&node, "other", "calls").await;
         publish(&node, "calls:invite", b"{\"who\":1}").await;
         publish(&node, "calls:end", b"{}").await;
-        let logs = runs(&node, "echo", 2).await;
+        let logs = wait_for_records(&node, "echo", 2).await;
         assert!(logs.iter().all(|r| r.trigger_type == Trigger::Pubsub));
         assert!(logs.iter().all(|r| r.status == InvocationStatus::Success));
         assert_ne!(logs[0].request_id, logs[1].request_id);
         let triggers = async || {
-            let (space, name) = (ns("tenant"), function("echo"));
+            let (namespace, name) = (ns("tenant"), function("echo"));
             node.platform
                 .events()
-                .triggers(&space, &name)
+                .triggers()
+                .list(&namespace, &name)
                 .await
                 .unwrap()
         };
@@ -164,35 +169,35 @@ fn a_message_starts_the_functions_that_hear_it() {
         }
         assert_eq!(triggers().await[0].last_status.as_deref(), Some("success"));
         assert_eq!(node.logs("tenant", "echo").await.len(), 2);
-        assert_eq!(node.logs("tenant", "deaf").await.len(), 0);
+        assert_eq!(node.logs("tenant", "other").await.len(), 0);
         node.stop().await;
     });
 }
 
 #[test]
-fn functions_that_set_each_other_off_come_to_an_end() {
-    on_a_system(async {
-        let (_dir, node) = started(&Settings::default()).await;
+fn trigger_loop_stops_at_the_depth_limit() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
         node.deploy("tenant", "round", PUBLISHER, FunctionSpec::default())
             .await;
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
             .await;
-        on_topic(&node, "round", "round").await;
-        on_topic(&node, "echo", "last").await;
+        add_topic_trigger(&node, "round", "round").await;
+        add_topic_trigger(&node, "echo", "last").await;
         publish(&node, "round", b"").await;
-        runs(&node, "round", 5).await;
-        // What the fifth may have set off would be before this.
+        wait_for_records(&node, "round", 5).await;
+        // An event from the fifth invocation would be delivered before this one.
         publish(&node, "last", b"").await;
-        runs(&node, "echo", 1).await;
+        wait_for_records(&node, "echo", 1).await;
         assert_eq!(node.logs("tenant", "round").await.len(), 5);
         node.stop().await;
     });
 }
 
 #[test]
-fn what_fails_is_tried_again_and_then_kept() {
-    on_a_system(async {
-        let (_dir, node) = started(&Settings::default()).await;
+fn failed_event_is_retried_and_then_becomes_a_dead_letter() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
         let options = KnownOptions {
             dlq_topic: Some("failed".into()),
             ..KnownOptions::default()
@@ -207,17 +212,17 @@ fn what_fails_is_tried_again_and_then_kept() {
         assert_eq!(deployed.spec.options.dlq_topic.as_deref(), Some("failed"));
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
             .await;
-        on_topic(&node, "fails", "job").await;
-        on_topic(&node, "echo", "failed").await;
+        add_topic_trigger(&node, "fails", "job").await;
+        add_topic_trigger(&node, "echo", "failed").await;
         publish(&node, "job", b"{\"n\":1}").await;
-        // The topic of dead letters is told when everything else is done.
-        runs(&node, "echo", 1).await;
+        // The dead letter is published on its topic last.
+        wait_for_records(&node, "echo", 1).await;
         let attempts = node.logs("tenant", "fails").await;
         let numbers: Vec<_> = attempts.iter().map(|r| r.attempt).collect();
         assert_eq!(numbers, [2, 1]);
         assert_eq!(attempts[0].request_id, attempts[1].request_id);
 
-        let (space, name) = (ns("tenant"), function("fails"));
+        let (namespace, name) = (ns("tenant"), function("fails"));
         let letters = letters(&node, "fails").await;
         assert_eq!((letters.len(), letters[0].attempts), (1, 2));
         assert!(letters[0].error.contains("code 3"), "{}", letters[0].error);
@@ -226,7 +231,8 @@ fn what_fails_is_tried_again_and_then_kept() {
         let letter = node
             .platform
             .events()
-            .dead_letter(&space, &name, &event)
+            .queue()
+            .dead_letter(&namespace, &name, &event)
             .await
             .unwrap();
         let input = letter.input.unwrap();
@@ -238,21 +244,24 @@ fn what_fails_is_tried_again_and_then_kept() {
         let again = node
             .platform
             .events()
-            .retry_dead_letters(&space, &name, &DeadLetterChoice::one(&event))
+            .queue()
+            .retry_dead_letters(&namespace, &name, &DeadLetterChoice::one(&event))
             .await;
         assert_eq!(again.unwrap(), 1);
-        runs(&node, "echo", 2).await;
+        wait_for_records(&node, "echo", 2).await;
         assert_eq!(node.logs("tenant", "fails").await.len(), 4);
         let discarded = node
             .platform
             .events()
-            .discard_dead_letters(&space, &name, &DeadLetterChoice::default())
+            .queue()
+            .discard_dead_letters(&namespace, &name, &DeadLetterChoice::default())
             .await;
         assert_eq!(discarded.unwrap(), 1);
         let missing = node
             .platform
             .events()
-            .discard_dead_letters(&space, &name, &DeadLetterChoice::one(&event))
+            .queue()
+            .discard_dead_letters(&namespace, &name, &DeadLetterChoice::one(&event))
             .await;
         assert_eq!(missing.unwrap_err().code.status(), 404);
         node.stop().await;
@@ -260,15 +269,15 @@ fn what_fails_is_tried_again_and_then_kept() {
 }
 
 #[test]
-fn calls_run_in_their_callers_place_or_later() {
-    on_a_system(async {
-        // One place: a call that needed a second one would never have it.
+fn nested_and_async_calls_work_with_a_single_slot() {
+    run_in_actix_system(async {
+        // With a single slot, a nested call that needed its own slot would wait forever.
         let settings = Settings {
             max_running: 1,
             per_namespace: 1,
             ..Settings::default()
         };
-        let (_dir, node) = started(&settings).await;
+        let (_dir, node) = start_node(&settings).await;
         let internal = FunctionSpec {
             is_internal: true,
             ..FunctionSpec::default()
@@ -285,7 +294,8 @@ fn calls_run_in_their_callers_place_or_later() {
         let id = node
             .platform
             .events()
-            .invoke_async(node.platform.invoker(), invoke, &Default::default())
+            .invocations()
+            .invoke(node.platform.invoker(), invoke, &Default::default())
             .await
             .unwrap()
             .invocation_id;
@@ -293,7 +303,8 @@ fn calls_run_in_their_callers_place_or_later() {
             let state = node
                 .platform
                 .events()
-                .called(&ns("tenant"), &id)
+                .invocations()
+                .state(&ns("tenant"), &id)
                 .await
                 .unwrap();
             match state.status.as_str() {
@@ -305,21 +316,27 @@ fn calls_run_in_their_callers_place_or_later() {
             (state.status.as_str(), state.output.as_deref()),
             ("success", Some("later"))
         );
-        let unknown = node.platform.events().called(&ns("tenant"), "none").await;
+        let unknown = node
+            .platform
+            .events()
+            .invocations()
+            .state(&ns("tenant"), "none")
+            .await;
         assert_eq!(unknown.unwrap_err().code.status(), 404);
         node.stop().await;
     });
 }
 
 #[test]
-fn rows_and_message_come_together_or_not_at_all() {
-    on_a_system(async {
-        let (_dir, node) = started(&Settings::default()).await;
+fn exec_and_publish_is_atomic() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
         let private = FunctionSpec::default;
-        node.deploy("tenant", "both", BOTH, private()).await;
+        node.deploy("tenant", "both", EXEC_AND_PUBLISH, private())
+            .await;
         node.deploy("tenant", "fails", EXIT, private()).await;
-        on_topic(&node, "fails", "rows").await;
-        let both = async |sql: &str| {
+        add_topic_trigger(&node, "fails", "rows").await;
+        let exec_and_publish = async |sql: &str| {
             let ops = format!(r#"{{"ops":[{{"kind":"exec","sql":"{sql}"}}]}}"#);
             let call = node.call("tenant", "both", Principal::Admin, ops.as_bytes());
             let output = call.await.unwrap().output;
@@ -329,7 +346,7 @@ fn rows_and_message_come_together_or_not_at_all() {
             (1, "CREATE TABLE t (a UNIQUE)"),
             (2, "INSERT INTO t VALUES (1)"),
         ] {
-            let done = both(sql).await;
+            let done = exec_and_publish(sql).await;
             assert_eq!(
                 (&done["committed"], &done["published"]),
                 (&true.into(), &true.into())
@@ -337,16 +354,16 @@ fn rows_and_message_come_together_or_not_at_all() {
             assert_eq!(done["seq"], number, "{done}");
             assert_eq!(done["results"].as_array().unwrap().len(), 1);
         }
-        let undone = both("INSERT INTO t VALUES (1)").await;
-        assert_eq!(undone["code"], "CONSTRAINT_VIOLATION", "{undone}");
+        let rolled_back = exec_and_publish("INSERT INTO t VALUES (1)").await;
+        assert_eq!(rolled_back["code"], "CONSTRAINT_VIOLATION", "{rolled_back}");
         assert_eq!(
-            (&undone["committed"], &undone["published"]),
+            (&rolled_back["committed"], &rolled_back["published"]),
             (&false.into(), &false.into())
         );
-        assert!(undone.get("seq").is_none());
-        assert_eq!(both("INSERT INTO t VALUES (2)").await["seq"], 3);
-        runs(&node, "fails", 3).await;
-        let (space, name) = (ns("tenant"), function("fails"));
+        assert!(rolled_back.get("seq").is_none());
+        assert_eq!(exec_and_publish("INSERT INTO t VALUES (2)").await["seq"], 3);
+        wait_for_records(&node, "fails", 3).await;
+        let (namespace, name) = (ns("tenant"), function("fails"));
         let letters = loop {
             let letters = letters(&node, "fails").await;
             if letters.len() == 3 {
@@ -356,10 +373,11 @@ fn rows_and_message_come_together_or_not_at_all() {
         };
         let mut numbers = Vec::new();
         for letter in &letters {
-            let one = node
-                .platform
-                .events()
-                .dead_letter(&space, &name, &letter.event_id);
+            let one =
+                node.platform
+                    .events()
+                    .queue()
+                    .dead_letter(&namespace, &name, &letter.event_id);
             let input = one.await.unwrap().input.unwrap();
             let event: serde_json::Value = serde_json::from_str(&input).unwrap();
             numbers.push(event["data"]["number"].as_u64().unwrap());
@@ -371,27 +389,29 @@ fn rows_and_message_come_together_or_not_at_all() {
 }
 
 #[test]
-fn a_schedule_runs_once_for_each_time() {
-    on_a_system(async {
-        let (_dir, node) = started(&Settings::default()).await;
+fn schedule_runs_once_per_tick() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
             .await;
-        let (request, space, name) = (RequestId::random(), ns("tenant"), function("echo"));
+        let (request, namespace, name) = (RequestId::random(), ns("tenant"), function("echo"));
         let add = |cron: &str| {
             let source = TriggerSource::Schedule(cron.into());
             node.platform
                 .events()
-                .add_trigger(&request, &space, &name, source)
+                .triggers()
+                .add(&request, &namespace, &name, source)
         };
         assert_eq!(add("* * *").await.unwrap_err().code.status(), 400);
         add("* * * * * *").await.unwrap();
-        let logs = runs(&node, "echo", 2).await;
+        let logs = wait_for_records(&node, "echo", 2).await;
         assert!(logs.iter().all(|r| r.trigger_type == Trigger::Cron));
         assert_ne!(logs[0].started_at.secs(), logs[1].started_at.secs());
         let listed = node
             .platform
             .events()
-            .triggers(&space, &name)
+            .triggers()
+            .list(&namespace, &name)
             .await
             .unwrap();
         assert!(listed[0].next_run_at.is_some() && listed[0].missed == Some(0));
@@ -400,7 +420,7 @@ fn a_schedule_runs_once_for_each_time() {
 }
 
 /// Runs a statement on the platform's own tables, and returns how many rows it changed.
-async fn change_own(node: &Node, sql: &str) -> u64 {
+async fn execute_as_platform(node: &Node, sql: &str) -> u64 {
     let (namespace, request_id) = (ns("tenant"), RequestId::random());
     let caller = SqlCaller::new(&namespace, &request_id);
     let op = SqlOp {
@@ -422,24 +442,26 @@ async fn change_own(node: &Node, sql: &str) -> u64 {
 
 #[test]
 fn results_expire_without_further_invocations() {
-    on_a_system(async {
+    run_in_actix_system(async {
         let settings = Settings::default();
-        let (dir, node) = started(&settings).await;
+        let (dir, node) = start_node(&settings).await;
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
             .await;
         let invoke = node.invoke("tenant", "echo", Principal::Admin, b"recent");
         let (events, options) = (node.platform.events().clone(), Default::default());
-        let queued = events.invoke_async(node.platform.invoker(), invoke, &options);
+        let queued = events
+            .invocations()
+            .invoke(node.platform.invoker(), invoke, &options);
         let recent = queued.await.unwrap().invocation_id;
         drop(events);
-        // More than one transaction deletes.
+        // These are more rows than one transaction deletes.
         let old = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
             INSERT INTO _orama_calls (id, function, version, status, at) SELECT i, 'gone', 0, 'success', 7 FROM n";
-        assert_eq!(change_own(&node, old).await, 1500);
+        assert_eq!(execute_as_platform(&node, old).await, 1500);
         node.stop().await;
 
         let node = Node::start(dir.path(), &settings).await;
-        while change_own(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
+        while execute_as_platform(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
 
@@ -448,9 +470,9 @@ fn results_expire_without_further_invocations() {
         let events = node.platform.events();
         let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
         for _ in 0..2 {
-            assert_eq!(change_own(&node, old).await, 1500);
+            assert_eq!(execute_as_platform(&node, old).await, 1500);
             let deadline = Instant::now() + Duration::from_secs(60);
-            while change_own(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
+            while execute_as_platform(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
                 assert!(Instant::now() < deadline, "expired results stay");
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -459,7 +481,8 @@ fn results_expire_without_further_invocations() {
         assert!(
             node.platform
                 .events()
-                .called(&ns("tenant"), &recent)
+                .invocations()
+                .state(&ns("tenant"), &recent)
                 .await
                 .is_ok()
         );
@@ -469,17 +492,20 @@ fn results_expire_without_further_invocations() {
 
 #[test]
 fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
-    on_a_system(async {
-        let (_dir, node) = started(&Settings::default()).await;
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
         let (events, tenant) = (node.platform.events(), ns("tenant"));
         // Each run fails at once, because the function is not a workflow.
         for id in ["old", "recent", "current"] {
             node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
                 .await;
             let invoke = node.invoke("tenant", "echo", Principal::Admin, b"");
-            let started = events.start_run(node.platform.invoker(), &invoke, Some(id));
+            let started = events
+                .workflows()
+                .start_run(node.platform.invoker(), &invoke, Some(id));
             started.await.unwrap();
             while events
+                .workflows()
                 .run_details(&tenant, id)
                 .await
                 .unwrap()
@@ -491,9 +517,9 @@ fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
             }
         }
         let ids = "INSERT INTO _orama_invocation_ids VALUES ('echo', 'old', 'e', 7), ('echo', 'new', 'e', 9e15)";
-        assert_eq!(change_own(&node, ids).await, 2);
+        assert_eq!(execute_as_platform(&node, ids).await, 2);
         let expire = "UPDATE _orama_runs SET ended_at = 7 WHERE run <> 'recent'";
-        assert_eq!(change_own(&node, expire).await, 2);
+        assert_eq!(execute_as_platform(&node, expire).await, 2);
 
         let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
         let pinned = || -> Vec<u64> {
@@ -507,11 +533,21 @@ fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
         }
         sweep.abort();
         assert_eq!(
-            change_own(&node, "DELETE FROM _orama_invocation_ids").await,
+            execute_as_platform(&node, "DELETE FROM _orama_invocation_ids").await,
             1
         );
-        assert!(events.run_details(&tenant, "old").await.is_err());
-        let recent = events.run_details(&tenant, "recent").await.unwrap();
+        assert!(
+            events
+                .workflows()
+                .run_details(&tenant, "old")
+                .await
+                .is_err()
+        );
+        let recent = events
+            .workflows()
+            .run_details(&tenant, "recent")
+            .await
+            .unwrap();
         assert_eq!(recent.input.to_string(), "{}");
         node.stop().await;
     });

@@ -1,4 +1,4 @@
-//! The life of a function on one node: deployed, invoked, logged, deleted.
+//! Tests of a function's lifecycle on one node: deploy, invoke, logs and deletion.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ fn public() -> FunctionSpec {
 }
 
 #[test]
-fn a_function_lives_is_disabled_deleted_and_comes_back() {
-    on_a_system(async {
+fn function_can_be_rolled_back_disabled_deleted_and_redeployed() {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let settings = Settings::default();
         let node = Node::start(dir.path(), &settings).await;
@@ -52,13 +52,13 @@ fn a_function_lives_is_disabled_deleted_and_comes_back() {
             .await
             .unwrap();
         assert_eq!(done.output, "héllo".as_bytes());
-        // Answered before, so seen now.
+        // The record is visible as soon as the response has been returned.
         let logs = node.logs("shop", "echo").await;
         assert_eq!((logs.len(), logs[0].status), (1, InvocationStatus::Success));
         assert_eq!((logs[0].input_size, logs[0].output_size), (6, 6));
         assert_eq!(logs[0].caller_wallet, "shop");
-        let refused = node.call("shop", "echo", Principal::Anonymous, b"").await;
-        assert_eq!(refused.unwrap_err().code.status(), 401);
+        let rejected = node.call("shop", "echo", Principal::Anonymous, b"").await;
+        assert_eq!(rejected.unwrap_err().code.status(), 401);
 
         let second = node.deploy("shop", "echo", EXIT, private.clone()).await;
         assert_eq!(
@@ -111,8 +111,8 @@ fn a_function_lives_is_disabled_deleted_and_comes_back() {
 }
 
 #[test]
-fn a_bad_module_is_refused_and_leaves_nothing() {
-    on_a_system(async {
+fn invalid_module_is_rejected_and_creates_no_function() {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let node = Node::start(dir.path(), &Settings::default()).await;
         let id = RequestId::random();
@@ -137,8 +137,8 @@ fn a_bad_module_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn time_and_places_are_limited_and_come_back() {
-    on_a_system(async {
+fn slots_are_released_after_a_timeout_or_disconnect() {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let settings = Settings {
             per_namespace: 1,
@@ -166,9 +166,9 @@ fn time_and_places_are_limited_and_come_back() {
         {
             tokio::task::yield_now().await;
         }
-        let refused = spin().await.unwrap_err();
+        let rejected = spin().await.unwrap_err();
         assert_eq!(
-            (refused.code.status(), refused.retry_after),
+            (rejected.code.status(), rejected.retry_after),
             (429, Some(1.0))
         );
         let other = node.call("calm", "echo", Principal::Anonymous, b"x").await;
@@ -180,11 +180,11 @@ fn time_and_places_are_limited_and_come_back() {
             "{late}"
         );
 
-        // A caller that goes away: the guest stops, its place is free, its record says so.
+        // When the caller disconnects, the guest stops, its slot is released, and the record names the cause.
         let gone = tokio::time::timeout(Duration::from_millis(100), spin()).await;
         assert!(gone.is_err());
         let again = tokio::time::timeout(Duration::from_millis(100), spin()).await;
-        assert!(again.is_err(), "it ran rather than being refused");
+        assert!(again.is_err(), "the second call got the released slot");
         let logs = node.logs("busy", "spin").await;
         let ends: Vec<_> = logs
             .iter()
@@ -202,8 +202,8 @@ fn time_and_places_are_limited_and_come_back() {
 }
 
 #[test]
-fn a_lost_blob_makes_a_function_unavailable_and_a_redeploy_heals_it() {
-    on_a_system(async {
+fn lost_blob_makes_a_function_unavailable_until_redeployed() {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let settings = Settings::default();
         let node = Node::start(dir.path(), &settings).await;
@@ -236,8 +236,8 @@ fn a_lost_blob_makes_a_function_unavailable_and_a_redeploy_heals_it() {
 }
 
 #[test]
-fn a_module_nobody_refers_to_is_swept_once_it_is_old() {
-    on_a_system(async {
+fn old_unreferenced_module_is_deleted() {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let settings = Settings::default();
         let node = Node::start(dir.path(), &settings).await;

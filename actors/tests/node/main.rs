@@ -2,7 +2,7 @@
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
-    reason = "a test that cannot go on fails"
+    reason = "a panic fails the test"
 )]
 
 mod cluster;
@@ -12,6 +12,6 @@ mod push;
 mod routing;
 mod secrets;
 mod support;
-/// The scripted server of the tests of whole programs.
+/// The mock HTTP server of the end-to-end tests.
 #[path = "../../../tests/src/upstream.rs"]
 mod upstream;

@@ -1,4 +1,4 @@
-//! What a push service says of a notification later.
+//! Tests of push delivery receipts.
 
 use std::time::Duration;
 
@@ -11,13 +11,14 @@ use crate::support::*;
 use crate::upstream::Upstream;
 
 #[test]
-fn a_device_is_forgotten_when_a_receipt_says_that_its_app_is_gone() {
-    on_a_system(async {
-        let expo = Upstream::start(|asked| match &*asked.line {
+fn device_is_removed_when_a_receipt_reports_it_unregistered() {
+    run_in_actix_system(async {
+        let expo = Upstream::start(|request| match &*request.line {
             "POST /send" => (200, r#"{"data":{"status":"ok","id":"t-1"}}"#.into()),
             _ => {
-                let gone = r#"{"status":"error","details":{"error":"DeviceNotRegistered"}}"#;
-                (200, format!(r#"{{"data":{{"t-1":{gone}}}}}"#))
+                let unregistered =
+                    r#"{"status":"error","details":{"error":"DeviceNotRegistered"}}"#;
+                (200, format!(r#"{{"data":{{"t-1":{unregistered}}}}}"#))
             }
         });
         let expo = expo.await;
@@ -61,9 +62,9 @@ fn a_device_is_forgotten_when_a_receipt_says_that_its_app_is_gone() {
         {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        let asked = expo.take();
-        assert_eq!(asked.last().unwrap().line, "POST /getReceipts");
-        assert_eq!(asked.last().unwrap().body, r#"{"ids":["t-1"]}"#);
+        let requests = expo.take();
+        assert_eq!(requests.last().unwrap().line, "POST /getReceipts");
+        assert_eq!(requests.last().unwrap().body, r#"{"ids":["t-1"]}"#);
         node.stop().await;
     });
 }

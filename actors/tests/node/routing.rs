@@ -23,18 +23,18 @@ const SLOW: &str = r#"(module
     (i32.store (i32.const 4) (i32.wrap_i64 (local.get $p)))
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
 
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+async fn wait_until(description: &str, condition: impl AsyncFn() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(240), async {
-        while !holds().await {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     });
-    assert!(waited.await.is_ok(), "{what}");
+    assert!(waited.await.is_ok(), "{description}");
 }
 
 #[test]
-fn what_finds_no_place_runs_on_another_node() {
-    on_a_system(async {
+fn invocation_without_a_free_slot_is_forwarded() {
+    run_in_actix_system(async {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let settings = Settings {
             max_running: 1,
@@ -56,20 +56,17 @@ fn what_finds_no_place_runs_on_another_node() {
             subject: "0xabc".into(),
             claims: Default::default(),
         };
-        until(
-            "it is loaded there too, and its load is known",
-            async || {
-                let status = one.platform.admin().cluster_status().await;
-                let idle = |name: &str| {
-                    let node = status.nodes.iter().find(|n| n.name == name);
-                    node.and_then(|n| n.load)
-                        .is_some_and(|load| load.running == 0 && load.capacity == 1 && !load.closed)
-                };
-                idle("one")
-                    && idle("two")
-                    && two.counter("orama_modules_prefetched_total", "loaded") >= 1.0
-            },
-        )
+        wait_until("the peer has the module and reports its load", async || {
+            let status = one.platform.admin().cluster_status().await;
+            let idle = |name: &str| {
+                let node = status.nodes.iter().find(|n| n.name == name);
+                node.and_then(|n| n.load)
+                    .is_some_and(|load| load.running == 0 && load.capacity == 1 && !load.closed)
+            };
+            idle("one")
+                && idle("two")
+                && two.counter("orama_modules_prefetched_total", "loaded") >= 1.0
+        })
         .await;
         let call = || one.call("shop", "slow", user(), b"in");
         let (first, second) = tokio::join!(call(), call());
@@ -87,34 +84,33 @@ fn what_finds_no_place_runs_on_another_node() {
             names.contains(&"router") && names.contains(&"forwarded-0"),
             "{names:?}"
         );
-        // A caller that goes away stops the guest on the other node.
+        // A caller that disconnects stops the guest on the other node.
         let held = tokio::spawn(call());
-        until("the place here is taken", async || {
+        wait_until("the local slot is taken", async || {
             one.gauge("orama_invocations_running") == 1.0
         })
         .await;
-        until("its load is known to be none", async || {
+        wait_until("the peer reports no load", async || {
             let status = one.platform.admin().cluster_status().await;
             let two = status.nodes.iter().find(|n| n.name == "two");
             two.and_then(|n| n.load)
                 .is_some_and(|load| load.running == 0)
         })
         .await;
-        let gone = tokio::spawn(call());
-        // A place alone is not enough: a guest that has not begun yet is not started for a caller who has left, and leaves
-        // no record.
-        until("it runs there", async || {
+        let forwarded = tokio::spawn(call());
+        // Wait for the instance, not only the slot: a guest that has not started yet is cancelled without a record.
+        wait_until("the guest runs on the peer", async || {
             two.gauge("orama_runtime_instances") == 1.0
         })
         .await;
-        gone.abort();
-        until("it was stopped there", async || {
+        forwarded.abort();
+        wait_until("the peer has cancelled the guest", async || {
             two.counter("orama_forwarded_in_total", "cancelled") == 1.0
         })
         .await;
         assert_eq!(&*held.await.unwrap().unwrap().node, "one");
-        // Records are written behind the calls.
-        until("its record says why", async || {
+        // Records are written asynchronously.
+        wait_until("the record names the disconnect", async || {
             let records = two.logs("shop", "slow").await;
             let cancelled = records
                 .iter()

@@ -23,14 +23,14 @@ fn value(text: &str) -> Zeroizing<Vec<u8>> {
 
 async fn read(node: &Node, namespace: &str, name: &str) -> String {
     let done = node
-        .call(namespace, "ask", Principal::Admin, name.as_bytes())
+        .call(namespace, "read", Principal::Admin, name.as_bytes())
         .await;
     String::from_utf8(done.unwrap().output.to_vec()).unwrap()
 }
 
 #[test]
 fn guests_read_their_own_namespaces_secrets_only() {
-    on_a_system(async {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let node = Node::start(dir.path(), &Settings::default()).await;
         let id = RequestId::random();
@@ -40,8 +40,13 @@ fn guests_read_their_own_namespaces_secrets_only() {
                 .create_namespace(&id, &ns(name))
                 .await
                 .unwrap();
-            node.deploy(name, "ask", &asking("get_secret"), FunctionSpec::default())
-                .await;
+            node.deploy(
+                name,
+                "read",
+                &module_calling("get_secret"),
+                FunctionSpec::default(),
+            )
+            .await;
         }
         let set = |n: &'static str, v: &'static str| {
             let node = &node;
@@ -64,14 +69,14 @@ fn guests_read_their_own_namespaces_secrets_only() {
             set("aa", "").await.unwrap_err().message,
             "secret value required"
         );
-        let nobody = set("nobody", "x").await.unwrap_err();
-        assert_eq!(nobody.code.status(), 404);
+        let missing = set("nobody", "x").await.unwrap_err();
+        assert_eq!(missing.code.status(), 404);
         let (aa, token) = (ns("aa"), secret("TOKEN"));
         let delete = || node.platform.secrets().delete_secret(&id, &aa, &token);
         delete().await.unwrap();
         assert_eq!(delete().await.unwrap_err().code.status(), 404);
         assert_eq!(read(&node, "aa", "TOKEN").await, "");
-        // A namespace made anew under the same name has nothing of the old one.
+        // A recreated namespace does not inherit the secrets of the deleted namespace.
         node.platform
             .admin()
             .delete_namespace(&id, &ns("bb"))
@@ -82,8 +87,13 @@ fn guests_read_their_own_namespaces_secrets_only() {
             .create_namespace(&id, &ns("bb"))
             .await
             .unwrap();
-        node.deploy("bb", "ask", &asking("get_secret"), FunctionSpec::default())
-            .await;
+        node.deploy(
+            "bb",
+            "read",
+            &module_calling("get_secret"),
+            FunctionSpec::default(),
+        )
+        .await;
         assert_eq!(read(&node, "bb", "TOKEN").await, "");
         set("bb", "new").await.unwrap();
         assert_eq!(read(&node, "bb", "TOKEN").await, "new");
@@ -92,11 +102,11 @@ fn guests_read_their_own_namespaces_secrets_only() {
 }
 
 /// Two tenants have functions and secrets with the same names, and thousands of calls run at once on several
-/// threads. Nobody ever sees the other's data.
+/// threads. Neither tenant ever sees the other's data.
 #[test]
 fn interleaved_calls_of_two_namespaces_never_mix() {
     const CALLS: usize = 2_000;
-    on_a_system(async {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let settings = Settings {
             queued: CALLS,
@@ -111,7 +121,7 @@ fn interleaved_calls_of_two_namespaces_never_mix() {
                 .create_namespace(&id, &ns(name))
                 .await
                 .unwrap();
-            node.deploy(name, "ask", SECRETIVE, FunctionSpec::default())
+            node.deploy(name, "read", SECRET_AND_CALLER, FunctionSpec::default())
                 .await;
             node.platform
                 .secrets()
@@ -128,7 +138,7 @@ fn interleaved_calls_of_two_namespaces_never_mix() {
                 subject: format!("{name}-{i}"),
                 claims: BTreeMap::new(),
             };
-            let call = node.call(name, "ask", caller, format!("{name} line {i}").as_bytes());
+            let call = node.call(name, "read", caller, format!("{name} line {i}").as_bytes());
             let done = done.clone();
             threads[i % 2].spawn(async move {
                 let output = call.await.unwrap().output;
@@ -146,7 +156,7 @@ fn interleaved_calls_of_two_namespaces_never_mix() {
         }
         assert_eq!(seen, CALLS);
         for name in ["aa", "bb"] {
-            let query = JournalQuery::of(ns(name), function("ask"), 500);
+            let query = JournalQuery::of(ns(name), function("read"), 500);
             let records = node.platform.logs().query(query).await.unwrap().records;
             assert_eq!(records.len(), 500);
             for record in records {
@@ -169,8 +179,8 @@ fn interleaved_calls_of_two_namespaces_never_mix() {
 }
 
 #[test]
-fn the_master_key_is_rotated_and_a_missing_one_refuses_the_start() {
-    on_a_system(async {
+fn master_key_rotates_and_a_missing_key_prevents_startup() {
+    run_in_actix_system(async {
         let dir = tempfile::tempdir().unwrap();
         let (one, two) = (MasterKeys::generate(), MasterKeys::generate());
         let with = |keys: String| Settings {
@@ -194,14 +204,23 @@ fn the_master_key_is_rotated_and_a_missing_one_refuses_the_start() {
             .set_secret(&id, &ns("aa"), &secret("K"), value("kept"))
             .await
             .unwrap();
-        node.deploy("aa", "ask", &asking("get_secret"), FunctionSpec::default())
-            .await;
-        let asked = CreateTokenRequest {
+        node.deploy(
+            "aa",
+            "read",
+            &module_calling("get_secret"),
+            FunctionSpec::default(),
+        )
+        .await;
+        let request = CreateTokenRequest {
             subject: "0xabc".into(),
             custom: BTreeMap::new(),
             expires_in: Some(60),
         };
-        let token = node.platform.auth().issue_token(&ns("aa"), asked).unwrap();
+        let token = node
+            .platform
+            .auth()
+            .issue_token(&ns("aa"), request)
+            .unwrap();
         let token = token.access_token;
         node.stop().await;
 

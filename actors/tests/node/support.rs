@@ -26,7 +26,7 @@ use zeroize::Zeroizing;
 pub const ADMIN: &str = "operator-token";
 
 /// Runs a test on an actix system whose runtime has several threads, as the node does.
-pub fn on_a_system<F: Future<Output = ()>>(test: F) {
+pub fn run_in_actix_system<F: Future<Output = ()>>(test: F) {
     let runtime = || {
         tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
@@ -280,23 +280,23 @@ pub const ECHO: &str = r#"(module
         (br $again))))))"#;
 
 /// Writes the result of the host function `IMPORT` for the text on stdin.
-pub fn asking(import: &str) -> String {
+pub fn module_calling(import: &str) -> String {
     let module = r#"(module
       (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
       (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
-      (import "env" "IMPORT" (func $ask (param i32 i32) (result i64)))
+      (import "env" "IMPORT" (func $import (param i32 i32) (result i64)))
       (memory (export "memory") 4)
       (global $next (mut i32) (i32.const 65536))
       (func (export "malloc") (param i32) (result i32)
         (global.get $next)
         (global.set $next (i32.add (global.get $next) (local.get 0))))
-      (func (export "_start") (local $answer i64)
+      (func (export "_start") (local $result i64)
         (i32.store (i32.const 0) (i32.const 1024))
         (i32.store (i32.const 4) (i32.const 4096))
         (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
-        (local.set $answer (call $ask (i32.const 1024) (i32.load (i32.const 8))))
-        (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $answer) (i64.const 32))))
-        (i32.store (i32.const 4) (i32.wrap_i64 (local.get $answer)))
+        (local.set $result (call $import (i32.const 1024) (i32.load (i32.const 8))))
+        (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $result) (i64.const 32))))
+        (i32.store (i32.const 4) (i32.wrap_i64 (local.get $result)))
         (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
     module.replace("IMPORT", import)
 }
@@ -312,7 +312,7 @@ pub const EXIT: &str = r#"(module
   (func (export "_start") (call $exit (i32.const 3))))"#;
 
 /// Logs its input, writes the secret `WHO` and its caller's wallet.
-pub const SECRETIVE: &str = r#"(module
+pub const SECRET_AND_CALLER: &str = r#"(module
   (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
   (import "env" "get_secret" (func $secret (param i32 i32) (result i64)))
@@ -324,7 +324,7 @@ pub const SECRETIVE: &str = r#"(module
   (func (export "malloc") (param i32) (result i32)
     (global.get $next)
     (global.set $next (i32.add (global.get $next) (local.get 0))))
-  (func $answer (param i64)
+  (func $result (param i64)
     (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get 0) (i64.const 32))))
     (i32.store (i32.const 4) (i32.wrap_i64 (local.get 0)))
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8))))
@@ -333,5 +333,5 @@ pub const SECRETIVE: &str = r#"(module
     (i32.store (i32.const 4) (i32.const 4096))
     (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
     (call $log (i32.const 1024) (i32.load (i32.const 8)))
-    (call $answer (call $secret (i32.const 512) (i32.const 3)))
-    (call $answer (call $wallet))))"#;
+    (call $result (call $secret (i32.const 512) (i32.const 3)))
+    (call $result (call $wallet))))"#;

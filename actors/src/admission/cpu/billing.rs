@@ -34,7 +34,7 @@ pub(crate) fn billed<F: Future>(
         let poll = guest.as_mut().poll(context);
         let mut time = began.elapsed();
         if time > CHEAP {
-            // The thread may have been paused. The poll cannot have used more than the thread since an earlier reading.
+            // The thread may have been paused. The poll used at most the thread's CPU time since the previous reading.
             let before = LAST_READING.get();
             time = time.min(thread_cpu_time().saturating_sub(before));
         }
@@ -56,7 +56,7 @@ mod tests {
     const PAUSE: Duration = Duration::from_millis(200);
 
     #[tokio::test]
-    async fn computing_is_billed_at_once_and_waiting_or_a_paused_thread_is_not() {
+    async fn cpu_time_is_billed_per_poll_but_waiting_is_not() {
         let metering = Metering::default();
         let (namespace, name) = (Namespace::parse("shop"), FunctionName::parse("f"));
         let account = metering.function(&namespace.unwrap(), &name.unwrap());

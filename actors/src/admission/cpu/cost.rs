@@ -1,4 +1,4 @@
-//! What an invocation of each function version has cost recently on this node.
+//! The recent cost per invocation of each function version on this node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::instrumentation::metering::{FunctionAccount, Metering};
 pub(crate) const CHEAP: Duration = Duration::from_micros(250);
 /// A new sample has a weight of one in this many.
 const SAMPLES: u32 = 8;
-/// Most function versions in the table.
+/// The maximum number of function versions in the table.
 const FUNCTIONS_MAX: usize = 4_096;
 
 /// The cost of one invocation, or the moving average of many.
@@ -33,8 +33,8 @@ pub(crate) struct Cost {
 }
 
 impl Cost {
-    /// The CPU time, weighted by the share of its time in which the invocation wants the CPU. This is the load
-    /// that one unfinished invocation stands for.
+    /// The load of one unfinished invocation: its CPU time, weighted by the fraction of its duration in which it is
+    /// runnable.
     pub(crate) fn load(&self) -> Duration {
         let busy = self.cpu.div_duration_f64(self.cpu + self.waiting);
         Duration::try_from_secs_f64(self.cpu.as_secs_f64() * busy).unwrap_or_default()
@@ -49,13 +49,13 @@ struct Averages {
     log_cpu: f64,
 }
 
-/// The recent cost of one function version, and its invocations that wait.
+/// The recent cost of one function version, and its start queues.
 #[derive(Default)]
 pub(crate) struct FunctionCost {
     /// Kept here, so that an invocation needs no second lookup.
     pub(crate) account: FunctionAccount,
     averages: Mutex<Averages>,
-    /// Follows from the averages. It is kept apart so that a cheap invocation takes no lock.
+    /// Derived from the averages, and stored separately so that a cheap invocation takes no lock.
     is_cheap: AtomicBool,
     /// Set when an invocation that was not measured took long.
     wants_sample: AtomicBool,
@@ -76,7 +76,7 @@ impl FunctionCost {
         self.is_cheap.load(Ordering::Relaxed)
     }
 
-    /// Has the next invocation measured, although the function is cheap.
+    /// Forces the next invocation to be measured, even if the function is cheap.
     pub(crate) fn measure_next(&self) {
         self.wants_sample.store(true, Ordering::Relaxed);
     }
@@ -139,6 +139,7 @@ impl CostTable {
         }
     }
 
+    // RENAME of for_function
     pub(crate) fn of(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
         // The platform chooses function ids at random, so no tenant can cause a collision.
         let key = xxh3_64_with_seed(function.function_id.as_bytes(), function.version);
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cold_first_invocation_is_forgotten() {
+    fn cost_of_a_cold_start_decays() {
         let cost = FunctionCost::default();
         assert!(cost.mean().is_none() && !cost.is_cheap());
         cost.record(micros(5_000));
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_long_invocation_moves_the_mean_and_hardly_the_typical_cost() {
+    fn outlier_moves_the_mean_but_not_the_typical_cost() {
         let cost = FunctionCost::default();
         (0..20).for_each(|_| cost.record(micros(1_000)));
         cost.record(micros(2_000_000));
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invocation_that_mostly_waits_is_little_load() {
+    fn mostly_waiting_invocation_adds_little_load() {
         let waits = Cost {
             waiting: Duration::from_millis(999),
             ..micros(1_000)

@@ -2,7 +2,7 @@
 //!
 //! If all invocations started on arrival and shared the CPU, then under overload all would be slow, hold an
 //! instance, and finally time out with their work wasted. So each function has a queue on each thread, and an
-//! invocation starts when few others of its function want the CPU there.
+//! invocation starts when few other invocations of its function are runnable there.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -15,18 +15,18 @@ use tokio::sync::{Notify, Semaphore};
 use super::{Cost, FunctionCost, NodeLoad, Work, thread_cpu_time};
 use crate::runtime::{Activity, Outcome, operations};
 
-/// Invocations of one function that may want the CPU on one thread before the next one waits.
+/// The maximum number of runnable invocations of one function on one thread.
 const ACTIVE_MAX: usize = 2;
 /// The CPU time that is assumed for a function that has not run here yet.
 const UNKNOWN_CPU: Duration = Duration::from_millis(1);
-/// For how much CPU time an invocation of such a function keeps the next one waiting.
+/// The CPU time for which an invocation of such a function blocks its start queue.
 const UNKNOWN_TURN: Duration = Duration::from_millis(100);
-/// The most that an invocation is assumed to need after it has used more than expected.
+/// The maximum remaining CPU time that is assumed for an invocation that has exceeded its estimate.
 const OVERRUN_MAX: Duration = Duration::from_millis(100);
 
 /// The invocations of one function that wait to start on one thread.
 pub(super) struct StartQueue {
-    /// Held by the first in line. Tokio's semaphore is first in, first out.
+    /// Held by the invocation at the head of the queue. Tokio's semaphore is first in, first out.
     first: Semaphore,
     active: AtomicUsize,
     freed: Notify,
@@ -42,7 +42,7 @@ impl Default for StartQueue {
     }
 }
 
-/// One attempt in the node's accounts. Dropping it takes the attempt out of them.
+/// Counts one attempt in the node's load until it is dropped.
 pub(crate) struct Meter<'a> {
     node: &'a NodeLoad,
     function: &'a FunctionCost,
@@ -50,8 +50,8 @@ pub(crate) struct Meter<'a> {
     activity: Arc<Activity>,
     work: Work,
     expected: Duration,
-    /// After this much CPU time the attempt keeps no other waiting, so that a function's rare long invocations do
-    /// not block its short ones.
+    /// After this much CPU time the attempt stops blocking the queue, so that a function's rare long invocations do not
+    /// delay its short invocations.
     turn: Duration,
     used: Cost,
     is_active: bool,
@@ -83,7 +83,7 @@ impl<'a> Meter<'a> {
         function.mean().map_or(UNKNOWN_CPU, |cost| cost.cpu)
     }
 
-    /// What the guest tells this meter.
+    /// The handle through which the guest reports its waits and SQL calls.
     pub(crate) fn activity(&self) -> Arc<Activity> {
         Arc::clone(&self.activity)
     }
@@ -102,7 +102,7 @@ impl<'a> Meter<'a> {
         let _ = tokio::spawn(async {}).await;
     }
 
-    /// Runs the guest, and records and bills what it cost.
+    /// Runs the guest, and records and bills its cost.
     pub(crate) async fn measure(mut self, guest: impl Future<Output = Outcome>) -> Outcome {
         let mut guest = pin!(guest);
         self.function.account.started();

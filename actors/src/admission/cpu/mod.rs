@@ -10,6 +10,7 @@ mod shedding;
 use std::sync::Arc;
 use std::time::Duration;
 
+use orama_proto::metrics::Metric;
 use prometheus::{PullingGauge, Registry};
 
 pub(crate) use billing::{billed, thread_cpu_time};
@@ -21,7 +22,7 @@ pub(crate) use shedding::Shedder;
 use crate::instrumentation::metering::Metering;
 use cost::CostTable;
 
-/// The CPU that a node may use, and what it does under overload.
+/// A node's CPU capacity, and its behaviour under overload.
 #[derive(Debug, Clone, Copy)]
 pub struct CpuOptions {
     /// The quota of the node's cgroup in cores, or else the number of cores.
@@ -63,8 +64,7 @@ impl Cpu {
         });
         let gauge = |name: &str, help: &str, read: fn(&Self) -> f64| {
             let cpu = Arc::clone(&cpu);
-            let gauge = PullingGauge::new(name, help, Box::new(move || read(&cpu)))?;
-            registry.register(Box::new(gauge))
+            PullingGauge::register(registry, name, help, Box::new(move || read(&cpu)))
         };
         gauge(
             "orama_cpu_capacity_cores",

@@ -14,16 +14,15 @@ use super::cpu_time;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(1);
 /// The time constant of the moving averages, in seconds.
 const SMOOTHING: f64 = 0.5;
-/// Seconds of undisturbed running that are assumed besides the measured ones, so that an idle node counts as
-/// uncontended.
+/// Seconds of uncontended running that are added to the measurements, so that an idle node counts as uncontended.
 const ASSUMED_RUNNING: f64 = 0.01;
 /// The share of its capacity that a node uses while peers can take the rest. At the full quota the kernel would
 /// pause the whole process for most of each period, and with it all forwarding.
 const TARGET_UTILIZATION: f64 = 0.9;
 /// Seconds of its capacity that a node may use beyond the target before that counts.
 const BURST: f64 = 0.03;
-/// The delay in seconds that stands for unmeasured work (cheap functions, SQL, consensus) on a saturated node. It
-/// grows from nothing at `BUSY_UTILIZATION` to all of it at the target.
+/// The delay in seconds that represents unmeasured work (cheap functions, SQL, consensus) on a saturated node. It grows
+/// linearly from zero at `BUSY_UTILIZATION` to this value at the target.
 const SATURATED_DELAY: f64 = 0.02;
 const BUSY_UTILIZATION: f64 = 0.7;
 
@@ -59,7 +58,7 @@ impl NodeLoad {
         Work::new(&self.forwarded, cpu)
     }
 
-    /// Notes that a guest got `cpu` while it had its thread for `wall`.
+    /// Records that a guest got `cpu` while it held its thread for `wall`.
     pub(super) fn ran(&self, cpu: Duration, wall: Duration) {
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(0);
         self.ran.0.fetch_add(nanos(cpu), Ordering::Relaxed);
@@ -117,7 +116,7 @@ impl Drop for Work {
     }
 }
 
-/// What happened in an interval, in seconds.
+/// The measurements of one interval, in seconds.
 struct Sample {
     elapsed: f64,
     /// CPU time of the whole process.
@@ -152,21 +151,23 @@ impl Model {
     }
 
     fn advance(&mut self, sample: &Sample) {
-        let kept = (-sample.elapsed / SMOOTHING).exp();
-        self.usage = self.usage * kept + sample.used / sample.elapsed * (1.0 - kept);
+        let decay = (-sample.elapsed / SMOOTHING).exp();
+        self.usage = self.usage * decay + sample.used / sample.elapsed * (1.0 - decay);
         // Spread over the interval, so that a long idle time after the guests lets them fade too.
-        let fresh = (1.0 - kept) * SMOOTHING / sample.elapsed;
-        self.guest_cpu = self.guest_cpu * kept + sample.guest_cpu * fresh;
-        self.guest_wall = self.guest_wall * kept + sample.guest_wall * fresh;
+        let fresh = (1.0 - decay) * SMOOTHING / sample.elapsed;
+        self.guest_cpu = self.guest_cpu * decay + sample.guest_cpu * fresh;
+        self.guest_wall = self.guest_wall * decay + sample.guest_wall * fresh;
         let capacity = self.capacity();
         // The excess counts only as far as peers depend on this node. So an entry node can look as busy as
         // any of them without queueing work, and a node that forwards nothing uses its whole quota.
-        let most = BURST * capacity + 2.0 * sample.forwarded;
+        let max_excess = BURST * capacity + 2.0 * sample.forwarded;
         let allowed = TARGET_UTILIZATION * capacity * sample.elapsed;
-        self.excess = (self.excess + sample.used - allowed).min(most).max(0.0);
+        self.excess = (self.excess + sample.used - allowed)
+            .min(max_excess)
+            .max(0.0);
     }
 
-    /// The cores that the node can get: what its threads get when they want to run, within the quota.
+    /// The available cores: the CPU share that runnable threads actually get, capped by the quota.
     fn capacity(&self) -> f64 {
         let share = (self.guest_cpu + ASSUMED_RUNNING) / (self.guest_wall + ASSUMED_RUNNING);
         let available = (self.threads * share.min(1.0)).max(self.usage);
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_used_node_has_no_delay_and_its_whole_quota() {
+    fn half_utilized_node_has_no_delay_and_full_capacity() {
         let load = run(&mut Model::new(0.4, 1), 0.2, 1.0, 0.0);
         let expected = CpuLoad {
             work_us: 0,
@@ -218,16 +219,19 @@ mod tests {
     }
 
     #[test]
-    fn a_crowded_machine_lowers_the_capacity_until_the_node_is_idle() {
+    fn cpu_contention_lowers_capacity_until_the_node_is_idle() {
         let mut model = Model::new(4.0, 4);
-        let crowded = run(&mut model, 1.0, 0.25, 0.0);
-        assert!((990..1_030).contains(&crowded.millicores), "{crowded:?}");
-        assert!(crowded.utilization_percent > 95);
+        let contended = run(&mut model, 1.0, 0.25, 0.0);
+        assert!(
+            (990..1_030).contains(&contended.millicores),
+            "{contended:?}"
+        );
+        assert!(contended.utilization_percent > 95);
         assert_eq!(run(&mut model, 0.0, 1.0, 0.0).millicores / 100, 39);
     }
 
     #[test]
-    fn use_above_the_target_counts_only_while_peers_work_for_the_node() {
+    fn usage_above_the_target_counts_only_while_forwarding() {
         let mut model = Model::new(0.5, 1);
         let alone = run(&mut model, 0.5, 0.5, 0.0).delay();
         assert!((19..=20).contains(&alone.as_millis()), "{alone:?}");

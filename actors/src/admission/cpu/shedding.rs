@@ -66,7 +66,7 @@ impl Shedder {
 }
 
 impl State {
-    /// Whether a namespace has at least the average work of those that have any.
+    /// Whether a namespace has at least the average work of the busy namespaces.
     fn is_heavy(&self, namespace: &Namespace) -> bool {
         let read = |total: &Arc<AtomicU64>| total.load(Ordering::Relaxed);
         let own = self.work.get(namespace).map_or(0, read);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_passes_and_a_lasting_delay_does_not() {
+    fn short_burst_is_admitted_but_sustained_delay_is_shed() {
         let (shedder, shop, now) = (Shedder::new(LIMIT), name("shop"), Instant::now());
         let _work = shedder.count(&shop, HIGH);
         assert!(!shedder.rejects(&shop, HIGH, now));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_namespaces_are_forgotten() {
+    fn idle_namespaces_are_evicted() {
         let shedder = Shedder::new(LIMIT);
         for number in 0..100 {
             drop(shedder.count(&name(&format!("team-{number}")), HIGH));

@@ -51,7 +51,7 @@ impl Bucket {
         refilled.max(next_period)
     }
 
-    /// Counts use on this node; a negative cost is a refund. Returns whether the peers should be told at once.
+    /// Counts usage on this node; a negative cost is a refund. Returns whether to report to the peers immediately.
     pub(super) fn spend(&mut self, cost: i64, now: Instant) -> bool {
         self.spent_by_peer(cost, now);
         self.unreported = self.unreported.saturating_add(cost);
@@ -62,7 +62,7 @@ impl Bucket {
         self.advance(now);
         self.tokens = (self.tokens - cost as f64).max(-DEBT_PERIODS_MAX * self.amount());
         self.used = (self.used + cost as f64).max(0.0);
-        // Use at the very end of a period is no flood: it may be a client's next batch, which came slightly early.
+        // Usage at the very end of a period is not a flood: it may be a client's next batch, slightly early.
         self.is_flooded |= self.used >= (1.0 + FLOOD_MARGIN) * self.amount()
             && self.elapsed() < 1.0 - FLOOD_MARGIN;
     }
@@ -111,7 +111,7 @@ impl Bucket {
 
     fn refill(&mut self, until: Instant) {
         let capacity = match self.is_flooded {
-            // So that the next period does not begin with another burst.
+            // A small capacity keeps the next period from starting with another burst.
             true => (FLOOD_MARGIN * self.amount()).max(1.0),
             false => self.amount(),
         };

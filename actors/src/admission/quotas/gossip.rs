@@ -1,4 +1,4 @@
-//! Tells the other nodes what limited namespaces have used here, and applies their reports.
+//! Reports the local usage of limited namespaces to the other nodes, and applies their reports.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};

@@ -9,7 +9,7 @@ use prometheus::{CounterVec, GaugeVec, Opts, Registry};
 use super::tenant::LimitUse;
 use super::{Inner, Table};
 
-/// The most namespaces that have series of limits, and the most that are shown as suspended.
+/// The maximum number of namespaces with series of limits, and separately with a series of suspension.
 pub(super) const NAMESPACES_MAX: usize = 100;
 
 struct Families {
@@ -62,17 +62,17 @@ impl Families {
         let mut uses: Vec<_> = uses.filter(|(_, uses)| !uses.is_empty()).collect();
         uses.sort_by(|a, b| utilization(&b.1).total_cmp(&utilization(&a.1)));
         for (name, uses) in uses.into_iter().take(NAMESPACES_MAX) {
-            for of in uses {
-                let labels = [name.as_str(), of.limit.as_str()];
-                let unit = if of.limit.is_time() { 1e6 } else { 1.0 };
-                let scale = unit * of.quota.period_secs as f64;
-                let limit = of.quota.amount as f64 / scale;
+            for usage in uses {
+                let labels = [name.as_str(), usage.limit.as_str()];
+                let unit = if usage.limit.is_time() { 1e6 } else { 1.0 };
+                let scale = unit * usage.quota.period_secs as f64;
+                let limit = usage.quota.amount as f64 / scale;
                 self.limit.with_label_values(&labels).set(limit);
-                if let Some(used) = of.used {
+                if let Some(used) = usage.used {
                     self.used.with_label_values(&labels).set(used / scale);
                     self.limited
                         .with_label_values(&labels)
-                        .inc_by(of.rejected as f64);
+                        .inc_by(usage.rejected as f64);
                 }
             }
         }
@@ -83,7 +83,7 @@ impl Families {
 fn utilization(uses: &[LimitUse]) -> f64 {
     let fractions = uses
         .iter()
-        .filter_map(|of| Some(of.used? / of.quota.amount as f64));
+        .filter_map(|usage| Some(usage.used? / usage.quota.amount as f64));
     fractions.fold(0.0, f64::max)
 }
 

@@ -29,7 +29,7 @@ pub(crate) use tenant::{LimitUse, Running};
 const WAIT_STEPS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 /// How long a broadcast or a frame of a persistent WebSocket waits for a limit. Such a socket has no error frame.
 const FRAME_WAIT: Duration = Duration::from_secs(10);
-/// The pause between two looks at a suspension while the metadata changes.
+/// The minimum interval between two checks for a suspension.
 const SUSPENSION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The limits of all namespaces on this node. Cheap to clone. The default has no limits.
@@ -49,7 +49,7 @@ struct Inner {
 /// The namespaces that have a limit or are suspended.
 #[derive(Default)]
 struct Table {
-    /// Has seen the metadata that the table was built from. Checking it takes no lock, unlike reading the index.
+    /// Signals changes of the metadata since the table was built. Checking it takes no lock, unlike reading the index.
     changes: Option<watch::Receiver<u64>>,
     tenants: HashMap<Namespace, Arc<Tenant>, DefaultHashBuilder>,
     /// Whether any namespace has a limit of CPU time or SQL time.
@@ -86,10 +86,14 @@ impl Inner {
             ..Table::default()
         };
         for namespace in namespaces {
-            let (name, born) = (&namespace.entry.name, namespace.entry.created_at);
+            let (name, created_at) = (&namespace.entry.name, namespace.entry.created_at);
             let tenant = match before.tenants.get(name) {
-                Some(tenant) if tenant.born == born => Arc::clone(tenant),
-                _ => Arc::new(Tenant::new(name.clone(), born, Arc::clone(&self.report))),
+                Some(tenant) if tenant.created_at == created_at => Arc::clone(tenant),
+                _ => Arc::new(Tenant::new(
+                    name.clone(),
+                    created_at,
+                    Arc::clone(&self.report),
+                )),
             };
             tenant.configure(namespace.limits, namespace.suspended);
             let is_set = |limit| namespace.limits.quota(limit).is_some();
@@ -107,7 +111,7 @@ fn suspended(namespace: &str) -> ApiError {
 }
 
 impl Quotas {
-    /// Peers hear nothing before [`Self::run`].
+    /// No usage is reported to peers until [`Self::run`] is called.
     pub(crate) fn new(meta: MetaStore, registry: &Registry) -> Result<Self, prometheus::Error> {
         let inner = Arc::new(Inner {
             meta: Some(meta),
@@ -160,15 +164,16 @@ impl Quotas {
         std::future::pending().await
     }
 
-    /// Counts a request. Over the limit, one that `manages` the namespace is admitted from a reserve.
-    pub fn admit_request(&self, namespace: &str, manages: bool) -> Result<(), ApiError> {
+    /// Counts a request. Over the limit, a management request is admitted from a reserve.
+    pub fn admit_request(&self, namespace: &str, is_management: bool) -> Result<(), ApiError> {
         self.check(namespace, |tenant| match tenant.take(Limit::Requests, 1) {
-            Err(_) if manages && tenant.take_reserve() => Ok(()),
+            Err(_) if is_management && tenant.take_reserve() => Ok(()),
             taken => taken,
         })
     }
 
-    /// Takes back a request that a function's rate limit rejected, so that one client cannot use up the namespace's.
+    /// Refunds a request that a function's rate limit rejected, so that one client cannot exhaust the namespace's
+    /// limit.
     pub fn refund_request(&self, namespace: &str) {
         if let Some(tenant) = self.tenant(namespace) {
             tenant.charge(Limit::Requests, -1);
@@ -185,7 +190,8 @@ impl Quotas {
     pub async fn await_frame(&self, namespace: &str) -> Result<(), ApiError> {
         self.check_suspended(namespace)?;
         let deadline = Instant::now() + FRAME_WAIT;
-        self.take_by(namespace, Limit::Requests, 1, deadline).await
+        self.take_or_wait(namespace, Limit::Requests, 1, deadline)
+            .await
     }
 
     /// Counts messages of a client.
@@ -202,7 +208,7 @@ impl Quotas {
         count: usize,
         deadline: Instant,
     ) -> Result<(), ApiError> {
-        self.take_by(namespace, Limit::Messages, count as u64, deadline)
+        self.take_or_wait(namespace, Limit::Messages, count as u64, deadline)
             .await
     }
 
@@ -212,7 +218,7 @@ impl Quotas {
             .await
     }
 
-    async fn take_by(
+    async fn take_or_wait(
         &self,
         namespace: &str,
         limit: Limit,

@@ -1,4 +1,4 @@
-//! What a node knows about one limited namespace: its buckets, and its running invocations on every node.
+//! The state of one limited namespace: its token buckets, and its running invocations on every node.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ type Exceeded = (Limit, Duration);
 
 pub(super) struct Tenant {
     pub(super) name: Namespace,
-    pub(super) born: Timestamp,
+    pub(super) created_at: Timestamp,
     /// Wakes the task that reports to the peers.
     report: Arc<Notify>,
     state: Mutex<State>,
@@ -44,7 +44,7 @@ struct State {
     /// In the order of [`Limit::RATES`].
     buckets: [Option<Bucket>; Limit::RATES.len()],
     reserve: Bucket,
-    /// Invocations that entered through this node and have not ended, and how many the peers last heard of.
+    /// The running invocations that entered through this node, and the count that was last reported to peers.
     running: u64,
     reported_running: u64,
     peers: Vec<PeerRunning>,
@@ -112,7 +112,7 @@ impl State {
 }
 
 impl Tenant {
-    pub(super) fn new(name: Namespace, born: Timestamp, report: Arc<Notify>) -> Self {
+    pub(super) fn new(name: Namespace, created_at: Timestamp, report: Arc<Notify>) -> Self {
         let state = State {
             limits: NamespaceLimits::default(),
             suspended: false,
@@ -125,7 +125,7 @@ impl Tenant {
         };
         Self {
             name,
-            born,
+            created_at,
             report,
             state: Mutex::new(state),
         }
@@ -236,7 +236,7 @@ impl Tenant {
         ApiError::new(ErrorCode::RateLimited, message).after(millis as f64 / 1e3)
     }
 
-    /// What the peers need to hear, if anything. Running invocations are repeated, because they expire.
+    /// The usage to report to peers, if any. The count of running invocations is repeated, because it expires.
     pub(super) fn take_usage(&self) -> Option<Usage> {
         let mut state = self.state.lock();
         let buckets = state.buckets.each_mut();

@@ -106,7 +106,7 @@ fn each_within(admitted: &[u64], range: RangeInclusive<u64>) {
 }
 
 #[test]
-fn three_nodes_hold_a_rate_wherever_the_flood_goes() {
+fn three_nodes_enforce_a_rate_for_any_load_distribution() {
     let loads: [fn(usize, u64) -> u64; 5] = [
         |node, _| u64::from(node == 0),
         |_, _| 1,
@@ -119,7 +119,7 @@ fn three_nodes_hold_a_rate_wherever_the_flood_goes() {
     for latency_ms in [1, 10] {
         for load in loads {
             let admitted = Simulation::new(3, "300/s", latency_ms).run(12, load);
-            // In the first second, every node spends from a full bucket until it hears of the others.
+            // In the first second, every node spends from a full bucket until the first reports arrive.
             each_within(&admitted[..1], 300..=360);
             each_within(&admitted[1..], 270..=330);
         }
@@ -127,7 +127,7 @@ fn three_nodes_hold_a_rate_wherever_the_flood_goes() {
 }
 
 #[test]
-fn slow_reports_and_many_nodes_keep_the_average() {
+fn average_rate_holds_with_slow_reports_or_many_nodes() {
     for (nodes, latency_ms) in [(3, 200), (20, 1)] {
         let mut cluster = Simulation::new(nodes, "300/s", latency_ms);
         cluster.run(10, |_, _| 1);
@@ -137,7 +137,7 @@ fn slow_reports_and_many_nodes_keep_the_average() {
 }
 
 #[test]
-fn low_rates_hold_on_five_nodes() {
+fn five_nodes_enforce_low_rates() {
     for (rate, burst, in_two_minutes) in [("1/s", 1, 120), ("10/min", 10, 20)] {
         let in_turn = |node, ms| u64::from(ms % 100 == 20 * node as u64);
         let admitted = Simulation::new(5, rate, 1).run(120, in_turn);
@@ -249,7 +249,7 @@ fn slots_of_a_peer_count_until_a_newer_report_or_their_expiry() {
 }
 
 #[tokio::test]
-async fn a_function_waits_for_its_messages_until_its_deadline() {
+async fn function_waits_for_the_message_limit_until_its_deadline() {
     let quotas = Quotas::default();
     let limits = [
         ("shop", r#"{"messages":"20/s"}"#),
@@ -302,7 +302,7 @@ fn only_the_namespaces_nearest_to_a_limit_have_series() {
 }
 
 #[test]
-fn the_wire_format_of_a_report_stays() {
+fn report_wire_format_is_stable() {
     let report = Report {
         sequence: 7,
         usage: vec![usage(5)],

@@ -7,14 +7,14 @@ use orama_proto::rate_limit::RateLimitRule;
 use orama_proto::{FunctionName, Namespace};
 use ring::digest::{Context, SHA256};
 
-/// What a rule counts by.
+/// The property by which a rule groups requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum By {
+pub(super) enum KeyKind {
     Caller,
     Ip,
 }
 
-impl By {
+impl KeyKind {
     pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Caller => "caller",
@@ -28,7 +28,7 @@ impl By {
 pub struct ClientRequest<'a> {
     pub namespace: &'a Namespace,
     pub name: &'a FunctionName,
-    /// The version that the client asked for; `None` for the latest.
+    /// The requested version; `None` for the latest.
     pub version: Option<u64>,
     pub principal: &'a Principal,
     pub ip: Option<IpAddr>,
@@ -38,18 +38,18 @@ pub struct ClientRequest<'a> {
 
 impl ClientRequest<'_> {
     /// Another namespace can issue any number of identities, so its credentials count as anonymous.
-    fn is_identified(&self, by: By) -> bool {
-        by == By::Caller && self.principal.namespace() == Some(self.namespace)
+    fn is_identified(&self, by: KeyKind) -> bool {
+        by == KeyKind::Caller && self.principal.namespace() == Some(self.namespace)
     }
 
     /// Whether the address is part of the counter's key. It is for API keys, which all copies of an app may share.
-    pub(super) fn counts_by_address(&self, by: By) -> bool {
+    pub(super) fn counts_by_address(&self, by: KeyKind) -> bool {
         !self.is_identified(by) || self.principal.end_user().is_none()
     }
 
     /// The key of a counter. Versions with the same rule share it, and a changed rule starts afresh. The hash is
-    /// cryptographic, so that nobody can choose a user name that shares another user's counter.
-    pub(super) fn key(&self, by: By, rule: RateLimitRule) -> u128 {
+    /// cryptographic, so that an attacker cannot choose a user name that shares another user's counter.
+    pub(super) fn key(&self, by: KeyKind, rule: RateLimitRule) -> u128 {
         let (kind, id) = match (self.principal, self.principal.end_user()) {
             _ if !self.is_identified(by) => (by.as_str(), ""),
             (_, Some(user)) => ("user", user),

@@ -2,9 +2,9 @@
 //!
 //! The gateway charges a request once, where it enters, so retries, nested calls and forwarding cost nothing.
 //!
-//! Each counter is a token bucket that one member owns. The entry node asks the owner for a token, and keeps the
-//! bucket's state from the response as a copy. The copy serves three purposes: an empty one rejects requests without a
-//! hop, counting continues from it while the owner is away, and a new or restarted owner starts from it.
+//! Each counter is a token bucket that one member owns. The entry node requests a token from the owner, and caches the
+//! bucket's state from the response. An empty cached bucket rejects requests without a network hop. Counting also
+//! continues from the cache while the owner is unreachable, and a new or restarted owner starts from it.
 
 mod key;
 mod metrics;
@@ -21,8 +21,8 @@ use orama_proto::{ApiError, ErrorCode};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-use key::By;
 pub use key::ClientRequest;
+use key::KeyKind;
 use metrics::Metrics;
 use table::Table;
 
@@ -83,8 +83,12 @@ impl RateLimiter {
         limit: RateLimit,
         request: ClientRequest<'_>,
     ) -> Result<(), ApiError> {
-        // The address comes first, so that a client with ever new identities does not fill the table.
-        let charges = [(By::Ip, limit.per_ip), (By::Caller, limit.per_caller)].map(|(by, rule)| {
+        // The address is charged first, so that a client that keeps creating identities does not fill the table.
+        let charges = [
+            (KeyKind::Ip, limit.per_ip),
+            (KeyKind::Caller, limit.per_caller),
+        ]
+        .map(|(by, rule)| {
             let (namespace, rule) = (request.namespace.clone(), rule?);
             let key = request.key(by, rule);
             let full_in = self.table.lock().full_in(&namespace, key, Instant::now());
@@ -120,7 +124,7 @@ impl RateLimiter {
     fn reject(
         &self,
         request: ClientRequest<'_>,
-        by: By,
+        by: KeyKind,
         rule: RateLimitRule,
         wait: Duration,
     ) -> ApiError {

@@ -22,18 +22,18 @@ impl RateLimiter {
     pub(super) async fn take(&self, charge: &Charge) -> Charged {
         let owner = self.owner(charge.key);
         if let Some(owner) = owner.filter(|owner| *owner != self.cluster.node_id()) {
-            // Dating the response from here keeps the copy from being emptier than the owner's bucket.
+            // Using the send time keeps the cached bucket from being emptier than the owner's.
             let sent = Instant::now();
-            if let Some(charged) = self.ask(owner, charge, sent).await {
+            if let Some(charged) = self.call_owner(owner, charge, sent).await {
                 self.table.lock().record(charge, sent, charged.full_in);
                 return charged;
             }
             self.metrics.fallbacks.inc();
         }
-        self.take_here(charge)
+        self.take_locally(charge)
     }
 
-    fn take_here(&self, charge: &Charge) -> Charged {
+    fn take_locally(&self, charge: &Charge) -> Charged {
         let mut table = self.table.lock();
         table.take(charge, Instant::now())
     }
@@ -45,9 +45,9 @@ impl RateLimiter {
         members.max_by_key(|member| xxh3_64_with_seed(&key.to_le_bytes(), member.0))
     }
 
-    async fn ask(&self, owner: NodeId, charge: &Charge, now: Instant) -> Option<Charged> {
-        let may_ask = self.probes.lock().may_ask(owner, now);
-        let mesh = self.cluster.mesh().filter(|_| may_ask)?;
+    async fn call_owner(&self, owner: NodeId, charge: &Charge, now: Instant) -> Option<Charged> {
+        let may_call = self.probes.lock().may_call(owner, now);
+        let mesh = self.cluster.mesh().filter(|_| may_call)?;
         let body = record::encode(RATE_LIMIT_VERSION, charge).ok()?.into();
         let deadline = now + OWNER_TIMEOUT;
         let response = mesh
@@ -65,7 +65,7 @@ impl RateLimiter {
 pub(super) struct Probes(pub(super) HashMap<NodeId, Instant>);
 
 impl Probes {
-    fn may_ask(&mut self, owner: NodeId, now: Instant) -> bool {
+    fn may_call(&mut self, owner: NodeId, now: Instant) -> bool {
         match self.0.get_mut(&owner) {
             None => true,
             Some(next) if now < *next => false,
@@ -98,7 +98,7 @@ impl Handler for ChargeHandler {
             }
             let charge: Charge =
                 record::decode(RATE_LIMIT_VERSION, &incoming.body).map_err(|e| declined(&e))?;
-            let response = record::encode(RATE_LIMIT_VERSION, &limiter.take_here(&charge));
+            let response = record::encode(RATE_LIMIT_VERSION, &limiter.take_locally(&charge));
             response.map(Bytes::from).map_err(|e| declined(&e))
         })
     }
@@ -112,10 +112,10 @@ mod tests {
     fn after_a_timeout_one_request_at_a_time_tries_the_owner() {
         let (mut probes, owner, now) = (Probes::default(), NodeId(1), Instant::now());
         probes.report(owner, true, now);
-        assert!(!probes.may_ask(owner, now) && probes.may_ask(NodeId(2), now));
+        assert!(!probes.may_call(owner, now) && probes.may_call(NodeId(2), now));
         let later = now + PROBE_INTERVAL;
-        assert!(probes.may_ask(owner, later) && !probes.may_ask(owner, later));
+        assert!(probes.may_call(owner, later) && !probes.may_call(owner, later));
         probes.report(owner, false, later);
-        assert!(probes.may_ask(owner, later) && probes.may_ask(owner, later));
+        assert!(probes.may_call(owner, later) && probes.may_call(owner, later));
     }
 }

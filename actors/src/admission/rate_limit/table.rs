@@ -12,7 +12,7 @@ use orama_proto::rate_limit::{Charge, Charged, RateLimitRule};
 
 use super::metrics::Metrics;
 
-/// The most counters of one namespace, and of all together. Each takes about 64 bytes.
+/// The maximum number of counters per namespace, and in total. Each takes about 64 bytes.
 const PER_NAMESPACE_MAX: usize = 50_000;
 const TOTAL_MAX: usize = 250_000;
 
@@ -75,24 +75,27 @@ impl Table {
             ..
         } = charge;
         let full_at = at + full_in.min(interval(*rule) * rule.requests);
-        let own = self.namespaces.get_mut(namespace);
-        if let Some(known) = own.and_then(|own| own.get_mut(key)) {
+        let counters = self.namespaces.get_mut(namespace);
+        if let Some(known) = counters.and_then(|counters| counters.get_mut(key)) {
             *known = full_at.max(*known);
             return;
         }
         self.make_room(namespace);
-        let own = self.namespaces.entry(namespace.clone()).or_default();
-        own.insert(*key, full_at);
+        let counters = self.namespaces.entry(namespace.clone()).or_default();
+        counters.insert(*key, full_at);
         self.set_len(self.len + 1);
     }
 
     /// Evicts from the namespace itself or from the largest one, so that a flood does not reset the counters of others.
     fn make_room(&mut self, namespace: &Namespace) {
         let evicted = match self.namespaces.get_mut(namespace) {
-            Some(own) if own.len() >= PER_NAMESPACE_MAX => own.pop_front(),
+            Some(counters) if counters.len() >= PER_NAMESPACE_MAX => counters.pop_front(),
             _ if self.len < TOTAL_MAX => None,
             _ => {
-                let largest = self.namespaces.values_mut().max_by_key(|own| own.len());
+                let largest = self
+                    .namespaces
+                    .values_mut()
+                    .max_by_key(|counters| counters.len());
                 largest.and_then(LinkedHashMap::pop_front)
             }
         };
@@ -104,10 +107,10 @@ impl Table {
 
     /// Removes the buckets that are full, and frees their memory.
     pub(super) fn sweep(&mut self, now: Instant) {
-        self.namespaces.retain(|_, own| {
-            own.retain(|_, full_at| *full_at > now);
-            own.shrink_to_fit();
-            !own.is_empty()
+        self.namespaces.retain(|_, counters| {
+            counters.retain(|_, full_at| *full_at > now);
+            counters.shrink_to_fit();
+            !counters.is_empty()
         });
         self.set_len(self.namespaces.values().map(LinkedHashMap::len).sum());
     }

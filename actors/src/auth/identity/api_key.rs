@@ -36,7 +36,7 @@ pub(crate) fn is_well_formed(credential: &str) -> bool {
 }
 
 /// Whether a text contains something in the form of an API key, also with the colon escaped as in a URL.
-pub(super) fn is_within(text: &str) -> bool {
+pub(super) fn occurs_in(text: &str) -> bool {
     text.match_indices(PREFIX).any(|(at, _)| {
         let rest = text[at + PREFIX.len()..].split_at_checked(KEY_RANDOM_BYTES / 3 * 4);
         rest.is_some_and(|(secret, rest)| {
@@ -49,9 +49,9 @@ pub(super) fn is_within(text: &str) -> bool {
     })
 }
 
-/// An API key as it may be shown again: `ak_…last4:namespace`. Anything of another form is hidden completely.
+/// Masks an API key for display: `ak_…last4:namespace`. Text of any other form is hidden completely.
 pub fn mask_key(key: &str) -> String {
-    let shown = key
+    let masked = key
         .strip_prefix(PREFIX)
         .and_then(|rest| rest.split_once(':'))
         .filter(|(secret, _)| secret.is_ascii() && secret.len() >= 16)
@@ -59,7 +59,7 @@ pub fn mask_key(key: &str) -> String {
             let last = secret.get(secret.len() - 4..)?;
             Some(format!("{PREFIX}…{last}:{namespace}"))
         });
-    shown.unwrap_or_else(|| "…".to_owned())
+    masked.unwrap_or_else(|| "…".to_owned())
 }
 
 #[cfg(test)]
@@ -76,8 +76,8 @@ mod tests {
         assert_eq!(secret.len(), 24);
         assert_ne!(*key, *new_key(&ns));
         assert!(is_well_formed(&key));
-        let spoilt = [&key[1..], &key[..20], "ak_", "ak_x:default", "operator"];
-        assert!(spoilt.iter().all(|text| !is_well_formed(text)));
+        let malformed = [&key[1..], &key[..20], "ak_", "ak_x:default", "operator"];
+        assert!(malformed.iter().all(|text| !is_well_formed(text)));
         let id = new_key_id(KeyLimits::NONE);
         assert!(id.len() == 16 && id[4..].bytes().all(|b| b.is_ascii_hexdigit()));
     }

@@ -10,7 +10,7 @@ use super::{Identity, api_key, jwt};
 
 impl Identity {
     /// Whether a function must not see this value of `Authorization` or `X-API-Key`. API keys and tokens are
-    /// recognized by their form, so that expired ones and those of other clusters are withheld too.
+    /// recognized by their form, so they are withheld even if they have expired or belong to another cluster.
     pub(crate) fn is_in_header(&self, value: &str) -> bool {
         if value.len() > CREDENTIAL_MAX_BYTES {
             return true;
@@ -40,20 +40,20 @@ impl Identity {
 }
 
 fn has_key_or_token(text: &str) -> bool {
-    let is_of_token = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let is_token_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let mut claims = text
-        .split(|c| !is_of_token(c))
+        .split(|c| !is_token_char(c))
         .flat_map(|word| word.split('.').skip(1));
-    api_key::is_within(text) || claims.any(names_our_issuer)
+    api_key::occurs_in(text) || claims.any(names_our_issuer)
 }
 
 fn names_our_issuer(claims: &str) -> bool {
     #[derive(Deserialize)]
-    struct Issued {
+    struct IssuerClaim {
         iss: String,
     }
     let json = URL_SAFE_NO_PAD.decode(claims).unwrap_or_default();
-    serde_json::from_slice::<Issued>(&json).is_ok_and(|issued| issued.iss == jwt::ISSUER)
+    serde_json::from_slice::<IssuerClaim>(&json).is_ok_and(|parsed| parsed.iss == jwt::ISSUER)
 }
 
 #[cfg(test)]
@@ -88,8 +88,8 @@ mod tests {
         let identity = identity();
         let key = new_key(&Namespace::parse("shop").unwrap());
         let escaped = key.replace(':', "%3A");
-        let issued = token(jwt::ISSUER);
-        let ours: [&str; 5] = [&key, &escaped, &issued, ADMIN[0], ADMIN[1]];
+        let jwt = token(jwt::ISSUER);
+        let ours: [&str; 5] = [&key, &escaped, &jwt, ADMIN[0], ADMIN[1]];
         for header in ours.into_iter().flat_map(headers_with) {
             assert!(identity.is_in_header(&header), "{header}");
         }

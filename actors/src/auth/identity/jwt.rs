@@ -30,9 +30,9 @@ const LIMITED_AUDIENCE: &str = "gateway/limited";
 pub(super) const LEEWAY_SECS: u64 = 60;
 /// Longest subject in characters.
 const SUBJECT_MAX_CHARS: usize = 256;
-/// Most custom claims of a token.
+/// The maximum number of custom claims in a token.
 const CUSTOM_MAX: usize = 16;
-/// Most bytes in the names and values of all custom claims of a token.
+/// The maximum total size of the names and values of a token's custom claims.
 const CUSTOM_MAX_BYTES: usize = 4_096;
 /// The longest time for which a token can be valid.
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -55,10 +55,10 @@ pub(super) struct Claims {
     pub(super) binding: Option<TokenBinding>,
 }
 
-/// What a token depends on: it is invalid once its namespace or its API key is gone.
+/// Binds a token to its namespace and API key. The token is invalid once either is deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TokenBinding {
-    /// When its namespace was created, since another one may have the name later.
+    /// The namespace's creation time, since a later namespace may reuse the name.
     pub(crate) born: Timestamp,
     /// The API key that the token was made for, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,7 +85,7 @@ impl Tokens {
     /// Takes the 32-byte seed of the signing key.
     ///
     /// # Errors
-    /// A text for the operator when the seed is no key.
+    /// A message for the operator if the seed is not a valid key.
     pub(super) fn new(seed: &[u8]) -> Result<Self, String> {
         install_provider();
         let pair = Ed25519KeyPair::from_seed_unchecked(seed)
@@ -114,9 +114,9 @@ impl Tokens {
         binding: TokenBinding,
         subject: &str,
         custom: BTreeMap<String, String>,
-        life: Duration,
+        ttl: Duration,
     ) -> Result<Zeroizing<String>, ApiError> {
-        check(subject, &custom, life)?;
+        check(subject, &custom, ttl)?;
         let now = Timestamp::now().secs();
         let audience = match binding.key_limits() == KeyLimits::NONE {
             true => AUDIENCE,
@@ -128,7 +128,7 @@ impl Tokens {
             aud: audience.to_owned(),
             iat: now,
             nbf: now,
-            exp: now.saturating_add(life.as_secs()),
+            exp: now.saturating_add(ttl.as_secs()),
             namespace: namespace.to_string(),
             jti: uuid::Uuid::new_v4().to_string(),
             custom,
@@ -152,7 +152,7 @@ impl Tokens {
         self.check(token).ok()
     }
 
-    /// The same with the reason. Only a token with a good signature is said to have expired.
+    /// Like [`Self::verify`], but returns the reason. Expiry is reported only for a token with a valid signature.
     pub(super) fn check(&self, token: &str) -> Result<Claims, Rejection> {
         match jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation) {
             Ok(data) if data.header.kid.as_deref() == Some(&*self.kid) => Ok(data.claims),
@@ -173,7 +173,7 @@ impl Tokens {
     }
 }
 
-fn check(subject: &str, custom: &BTreeMap<String, String>, life: Duration) -> Result<(), ApiError> {
+fn check(subject: &str, custom: &BTreeMap<String, String>, ttl: Duration) -> Result<(), ApiError> {
     let chars = subject.chars().count();
     if !(1..=SUBJECT_MAX_CHARS).contains(&chars) {
         return Err(ApiError::validation(format!(
@@ -198,11 +198,11 @@ fn check(subject: &str, custom: &BTreeMap<String, String>, life: Duration) -> Re
             "custom has {bytes} bytes, the limit is {CUSTOM_MAX_BYTES}"
         )));
     }
-    if life < Duration::from_secs(1) || life > LIFETIME_MAX {
+    if ttl < Duration::from_secs(1) || ttl > LIFETIME_MAX {
         return Err(ApiError::validation(format!(
             "expires_in must be between 1 and {} seconds (got {})",
             LIFETIME_MAX.as_secs(),
-            life.as_secs()
+            ttl.as_secs()
         )));
     }
     Ok(())
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_comes_back_with_its_claims() {
+    fn token_round_trips_with_its_claims() {
         let tokens = tokens(1);
         let custom = BTreeMap::from([("role".to_owned(), "admin".to_owned())]);
         let token = tokens
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_claims_are_refused() {
+    fn invalid_claims_are_rejected() {
         let tokens = tokens(1);
         let valid = |change: fn(&mut Claims)| {
             let mut claims = claims();
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn other_keys_algorithms_and_key_ids_are_refused() {
+    fn other_keys_algorithms_and_key_ids_are_rejected() {
         let (ours, theirs) = (tokens(1), tokens(2));
         let token = ours.sign(&claims()).unwrap();
         assert!(theirs.verify(&token).is_none());
@@ -374,7 +374,7 @@ mod tests {
         let mac = ring::hmac::sign(&key, format!("{head}.{body}").as_bytes());
         let mac = URL_SAFE_NO_PAD.encode(mac.as_ref());
         assert!(ours.verify(&format!("{head}.{body}.{mac}")).is_none());
-        // Rightly signed, without a key id.
+        // The signature is valid, but the key id is missing.
         let bare = Header::new(Algorithm::EdDSA);
         let token = jsonwebtoken::encode(&bare, &claims(), &ours.signing).unwrap();
         assert!(ours.verify(&token).is_none());
@@ -392,27 +392,27 @@ mod tests {
     }
 
     #[test]
-    fn minting_has_limits() {
+    fn minting_validates_subject_claims_and_ttl() {
         let tokens = tokens(1);
         let mint = |subject: &str, custom: BTreeMap<String, String>, secs| {
             let result = tokens.mint(&ns(), binding(), subject, custom, Duration::from_secs(secs));
             result.map_err(|e| e.message)
         };
         let none = BTreeMap::new;
-        let says = |result: Result<_, String>, text: &str| {
+        let assert_error = |result: Result<_, String>, text: &str| {
             let message = result.map(|_: Zeroizing<String>| ()).unwrap_err();
             assert!(message.contains(text), "{message}");
         };
-        says(mint("", none(), 60), "subject");
-        says(mint(&"x".repeat(257), none(), 60), "256");
-        says(mint("ak_x", none(), 60), "API key");
-        says(mint("a:b", none(), 60), "API key");
-        says(mint("a", none(), 0), "expires_in");
-        says(mint("a", none(), 24 * 60 * 60 + 1), "86400");
+        assert_error(mint("", none(), 60), "subject");
+        assert_error(mint(&"x".repeat(257), none(), 60), "256");
+        assert_error(mint("ak_x", none(), 60), "API key");
+        assert_error(mint("a:b", none(), 60), "API key");
+        assert_error(mint("a", none(), 0), "expires_in");
+        assert_error(mint("a", none(), 24 * 60 * 60 + 1), "86400");
         let many = (0..17).map(|i| (i.to_string(), String::new())).collect();
-        says(mint("a", many, 60), "limit is 16");
+        assert_error(mint("a", many, 60), "limit is 16");
         let big = BTreeMap::from([("k".to_owned(), "v".repeat(4096))]);
-        says(mint("a", big, 60), "4097");
+        assert_error(mint("a", big, 60), "4097");
         let fits = BTreeMap::from([("k".to_owned(), "v".repeat(4095))]);
         assert!(mint(&"é".repeat(256), fits, 24 * 60 * 60).is_ok());
     }

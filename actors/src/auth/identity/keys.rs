@@ -16,11 +16,11 @@ impl PlatformKeys {
     pub(crate) fn generate() -> Self {
         Self(Zeroizing::new(random::bytes()))
     }
-    /// The keys as they are replicated.
+    /// Encrypts the keys for replication.
     pub(crate) fn wrap(&self, masters: &MasterKeys) -> Result<WrappedKey, VaultError> {
         wrap(masters, Purpose::Platform, self.0.as_slice())
     }
-    /// Opens what [`Self::wrap`] made.
+    /// Reverses [`Self::wrap`].
     pub(crate) fn unwrap(masters: &MasterKeys, wrapped: &WrappedKey) -> Result<Self, VaultError> {
         unwrap_key(masters, Purpose::Platform, wrapped).map(Self)
     }
@@ -38,12 +38,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn they_come_back_under_the_same_master_key_only() {
+    fn keys_unwrap_only_with_the_same_master_key() {
         let masters = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let keys = PlatformKeys::generate();
         let wrapped = keys.wrap(&masters).unwrap();
-        let back = PlatformKeys::unwrap(&masters, &wrapped).unwrap();
-        assert_eq!((back.pepper(), back.seed()), (keys.pepper(), keys.seed()));
+        let unwrapped = PlatformKeys::unwrap(&masters, &wrapped).unwrap();
+        assert_eq!(
+            (unwrapped.pepper(), unwrapped.seed()),
+            (keys.pepper(), keys.seed())
+        );
         assert_ne!(keys.pepper(), keys.seed());
         let others = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         assert!(PlatformKeys::unwrap(&others, &wrapped).is_err());

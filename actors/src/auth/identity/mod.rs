@@ -56,8 +56,8 @@ enum Rejection {
 }
 
 impl From<Rejection> for ApiError {
-    fn from(refusal: Rejection) -> Self {
-        Self::new(ErrorCode::Unauthorized, refusal.to_string())
+    fn from(rejection: Rejection) -> Self {
+        Self::new(ErrorCode::Unauthorized, rejection.to_string())
     }
 }
 
@@ -73,7 +73,7 @@ pub(crate) trait Directory {
     /// When the namespace was created, if it exists.
     fn created_at(&self, namespace: &Namespace) -> Option<Timestamp>;
     /// Whether every node writes the id of the API key into tokens that are made for one.
-    fn tokens_name_keys(&self) -> bool;
+    fn tokens_include_key_id(&self) -> bool;
 }
 
 impl Directory for orama_cluster::MetaStore {
@@ -86,7 +86,7 @@ impl Directory for orama_cluster::MetaStore {
     fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
         self.namespace(namespace).map(|entry| entry.created_at)
     }
-    fn tokens_name_keys(&self) -> bool {
+    fn tokens_include_key_id(&self) -> bool {
         self.topology().all_know(Release::KEYS_IN_TOKENS)
     }
 }
@@ -94,7 +94,7 @@ impl Directory for orama_cluster::MetaStore {
 /// Checks and creates credentials.
 pub(crate) struct Identity {
     pepper: hmac::Key,
-    /// Hashes of the operator's tokens. There are several while one replaces another.
+    /// Hashes of the admin tokens. There are several during a rotation.
     admin: Vec<[u8; 32]>,
     tokens: Tokens,
 }
@@ -198,9 +198,8 @@ impl Identity {
         }
     }
 
-    /// Whether a rejected credential may belong to a key or namespace that this node does not know yet.
-    /// Malformed and badly signed credentials and a wrong operator's token never do, so that guessing causes no
-    /// load on the leader.
+    /// Whether a rejected credential may belong to a key or namespace that this node does not know yet. It is false for
+    /// malformed or badly signed credentials and wrong admin tokens, so that guessing puts no load on the leader.
     fn may_be_new(&self, directory: &impl Directory, credential: &str) -> bool {
         if credential.len() > CREDENTIAL_MAX_BYTES {
             return false;
@@ -216,8 +215,8 @@ impl Identity {
             .is_some_and(|namespace| !is_binding_valid(directory, &namespace, &claims))
     }
 
-    /// The hash under which an API key is stored. That of a limited key is made in a way that releases which know
-    /// no limits do not have, so that they never find such a key, whether in a cluster or in a backup.
+    /// The hash under which an API key is stored. A limited key is hashed differently, so that releases without key
+    /// limits never find it, in a cluster or in a backup.
     pub(crate) fn key_hash(&self, key: &str, limits: KeyLimits) -> [u8; 32] {
         match limits == KeyLimits::NONE {
             true => self.hash(key),
@@ -225,7 +224,8 @@ impl Identity {
         }
     }
 
-    /// Authenticates bytes for a purpose. The byte 0xFF is in no text, so no credential has the same [`Self::hash`].
+    /// Computes a MAC for a purpose. UTF-8 never contains 0xFF, so it cannot collide with a credential's
+    /// [`Self::hash`].
     fn mac(&self, purpose: &str, bytes: &[u8]) -> [u8; 32] {
         let mut mac = hmac::Context::with_key(&self.pepper);
         for part in [purpose.as_bytes(), &[0xFF], bytes] {
@@ -251,9 +251,9 @@ impl Identity {
         binding: TokenBinding,
         subject: &str,
         custom: BTreeMap<String, String>,
-        life: Duration,
+        ttl: Duration,
     ) -> Result<Zeroizing<String>, ApiError> {
-        self.tokens.mint(namespace, binding, subject, custom, life)
+        self.tokens.mint(namespace, binding, subject, custom, ttl)
     }
 
     /// The public key as a JWK set.
@@ -269,7 +269,7 @@ impl Identity {
         self.tokens.verify(token)?.binding?.key_id
     }
 
-    /// What a valid token says about itself, for its bearer.
+    /// The claims of a valid token, for its bearer.
     pub(crate) fn describe_token(&self, token: &str) -> Option<WhoAmI> {
         if token.len() > CREDENTIAL_MAX_BYTES {
             return None;
@@ -296,21 +296,21 @@ impl Identity {
 /// before 0.2.3 do not write the key's id into tokens, and also sign tokens for users of that name. Those are
 /// accepted as long as there are such nodes.
 fn is_binding_valid(directory: &impl Directory, namespace: &Namespace, claims: &Claims) -> bool {
-    let Some(born) = directory.created_at(namespace) else {
+    let Some(created_at) = directory.created_at(namespace) else {
         return false;
     };
-    let manages = claims.sub == namespace.as_str();
+    let is_management_token = claims.sub == namespace.as_str();
     match &claims.binding {
         Some(binding) => {
-            let key_stands = match &binding.key_id {
+            let is_key_valid = match &binding.key_id {
                 Some(id) => directory.has_key(namespace, id),
-                None => !manages,
+                None => !is_management_token,
             };
-            binding.born == born && key_stands
+            binding.born == created_at && is_key_valid
         }
         None => {
-            let known = !manages || !directory.tokens_name_keys();
-            known && claims.iat + jwt::LEEWAY_SECS >= born.secs()
+            let known = !is_management_token || !directory.tokens_include_key_id();
+            known && claims.iat + jwt::LEEWAY_SECS >= created_at.secs()
         }
     }
 }

@@ -20,15 +20,15 @@ use super::jwt::{ISSUER, LEEWAY_SECS, install_provider};
 use super::{CREDENTIAL_MAX_BYTES, Rejection};
 
 const ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
-/// Most keys that are kept of an issuer.
+/// The maximum number of keys that are cached per issuer.
 const KEYS_MAX: usize = 32;
-/// The longest encoded number of a key.
+/// The maximum length of an encoded number in a key.
 const NUMBER_MAX_BYTES: usize = 8 * 1024;
 /// The claims that an error shows, so that a namespace's owner can see what to configure.
-const SHOWN: [&str; 4] = ["iss", "aud", "azp", "client_id"];
+const CLAIMS_IN_ERRORS: [&str; 4] = ["iss", "aud", "azp", "client_id"];
 /// The claims about the token itself, which functions do not get.
 const REGISTERED: [&str; 7] = ["iss", "sub", "aud", "exp", "nbf", "iat", "jti"];
-/// Google writes its name with this scheme or without.
+/// Google's `iss` claim may omit the scheme.
 const GOOGLE: &str = "https://accounts.google.com";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -46,14 +46,14 @@ pub(crate) enum OidcRejection {
     #[error("the token's `nbf` is not a number")]
     NotBefore,
     #[error("the token is not valid yet")]
-    Early,
+    NotYetValid,
     #[error("{}", Rejection::Expired)]
     Expired,
 }
 
 impl From<OidcRejection> for ApiError {
-    fn from(refusal: OidcRejection) -> Self {
-        Self::new(ErrorCode::Unauthorized, refusal.to_string())
+    fn from(rejection: OidcRejection) -> Self {
+        Self::new(ErrorCode::Unauthorized, rejection.to_string())
     }
 }
 
@@ -117,14 +117,16 @@ impl<'a> OidcToken<'a> {
 
     pub(crate) fn is_for(&self, issuer: &Issuer) -> bool {
         match self.claims.get(issuer.audience_claim()) {
-            Some(Value::Array(several)) => several.iter().any(|one| *one == issuer.audience),
-            one => one.is_some_and(|one| *one == issuer.audience),
+            Some(Value::Array(audiences)) => audiences
+                .iter()
+                .any(|audience| *audience == issuer.audience),
+            audience => audience.is_some_and(|audience| *audience == issuer.audience),
         }
     }
 
-    /// Who issued the token and for whom, as in `iss "https://a.example", aud "shop"`. Long values are cut.
+    /// The issuer and audience, as in `iss "https://a.example", aud "shop"`. Long values are truncated.
     pub(crate) fn parties(&self) -> String {
-        let shown = SHOWN.iter().filter_map(|name| {
+        let shown = CLAIMS_IN_ERRORS.iter().filter_map(|name| {
             let value = self.claims.get(*name)?.to_string();
             Some(format!("{name} {value:.256}"))
         });
@@ -145,7 +147,7 @@ impl<'a> OidcToken<'a> {
         key.ok_or(OidcRejection::UnknownKey)
     }
 
-    /// Checks all but the issuer's name.
+    /// Verifies everything except the issuer's name.
     pub(crate) fn verify(
         &self,
         issuer: &Issuer,
@@ -159,38 +161,38 @@ impl<'a> OidcToken<'a> {
             return Err(OidcRejection::Signature);
         }
         let subject = self.text("sub").filter(|subject| !subject.is_empty());
-        let (subject, ends) = subject
+        let (subject, expires_at) = subject
             .zip(self.time("exp"))
             .ok_or(OidcRejection::Incomplete)?;
         if !self.is_for(issuer) {
             return Err(OidcRejection::Audience);
         }
-        if ends.saturating_add(LEEWAY_SECS) < now {
+        if expires_at.saturating_add(LEEWAY_SECS) < now {
             return Err(OidcRejection::Expired);
         }
-        let begins = match self.claims.get("nbf") {
+        let not_before = match self.claims.get("nbf") {
             None | Some(Value::Null) => 0,
             Some(_) => self.time("nbf").ok_or(OidcRejection::NotBefore)?,
         };
-        if begins > now + LEEWAY_SECS {
-            return Err(OidcRejection::Early);
+        if not_before > now + LEEWAY_SECS {
+            return Err(OidcRejection::NotYetValid);
         }
-        let own = self
+        let custom = self
             .claims
             .iter()
             .filter(|(name, _)| !REGISTERED.contains(&name.as_str()));
-        let claims = own.map(|(name, value)| {
+        let claims = custom.map(|(name, value)| {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned);
             (name.clone(), text)
         });
-        // No subject has a colon, which separates the parts of topics.
+        // Colons are escaped, because they separate the segments of topics.
         let subject = subject.replace('%', "%25").replace(':', "%3A");
         Ok((format!("{}|{subject}", issuer.name), claims.collect()))
     }
 
-    /// What the token says about itself. Its subject is left out, since that depends on the namespace.
+    /// The token's standard claims. The subject is left out, since it depends on the namespace.
     pub(crate) fn describe(&self) -> WhoAmI {
         WhoAmI {
             authenticated: true,
@@ -285,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_of_another_program_are_verified_with_each_algorithm() {
+    fn tokens_signed_by_node_js_verify_with_each_algorithm() {
         assert_eq!(tokens().len(), ALGORITHMS.len());
         for token in tokens() {
             let (subject, claims) = verify(&token, NOW).unwrap().unwrap();
@@ -299,7 +301,10 @@ mod tests {
                 verify(&token, NOW + 7200),
                 Some(Err(OidcRejection::Expired))
             );
-            assert_eq!(verify(&token, NOW - 7200), Some(Err(OidcRejection::Early)));
+            assert_eq!(
+                verify(&token, NOW - 7200),
+                Some(Err(OidcRejection::NotYetValid))
+            );
         }
     }
 
@@ -331,10 +336,10 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn a_changed_token_is_refused(token in prop::sample::select(tokens()), place: prop::sample::Index, put in "[A-Z.]{1,2}") {
+        fn tampered_token_is_rejected(token in prop::sample::select(tokens()), position: prop::sample::Index, replacement in "[A-Z.]{1,2}") {
             let mut changed = token.clone();
-            let place = place.index(token.len());
-            changed.replace_range(place..=place, &put);
+            let position = position.index(token.len());
+            changed.replace_range(position..=position, &replacement);
             prop_assert!(changed == token || !matches!(verify(&changed, NOW), Some(Ok(_))));
         }
     }

@@ -18,31 +18,31 @@ use crate::admission::cpu::thread_cpu_time;
 use crate::instrumentation::metering::{Metering, Quantity};
 use crate::keyed_semaphore::KeyedSemaphore;
 
-/// Most memory and passes that a hash may ask for. One that comes from another system has its own.
+/// The maximum memory and passes of a hash. An imported hash has its own parameters.
 const MEMORY_MAX_KIB: u32 = (64 * MIB / KIB) as u32;
 const PASSES_MAX: u32 = 4;
 /// Has the parameters of a new hash, and a digest of zeros that no password produces.
 const NO_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
 pub(crate) struct Passwords {
-    /// For all namespaces: half of the processors.
-    all: Arc<Semaphore>,
-    /// One at a time for each, so that nobody waits for the many logins of another one.
-    of: KeyedSemaphore<Namespace>,
+    /// Limits all namespaces together to half of the CPUs.
+    node_permits: Arc<Semaphore>,
+    /// Allows one hash at a time per namespace, so that a burst of logins does not delay other namespaces.
+    namespace_permits: KeyedSemaphore<Namespace>,
     metering: Metering,
 }
 
 impl Passwords {
     pub(crate) fn new(metering: Metering) -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
-            all: Arc::new(Semaphore::new(processors.div_ceil(2))),
-            of: KeyedSemaphore::new(1),
+            node_permits: Arc::new(Semaphore::new(cpus.div_ceil(2))),
+            namespace_permits: KeyedSemaphore::new(1),
             metering,
         }
     }
 
-    /// The hash of a password as a text that holds salt and parameters, too.
+    /// Hashes a password. The result includes the salt and the parameters.
     pub(crate) async fn hash(
         &self,
         namespace: &Namespace,
@@ -87,21 +87,21 @@ impl Passwords {
         self.compute(namespace, check).await
     }
 
-    /// Runs the work when it is the namespace's turn, and bills its CPU time.
+    /// Waits for the permits, runs the work and bills its CPU time.
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         namespace: &Namespace,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, String> {
         let stopping = |_| "this node is shutting down".to_owned();
-        let own = self.of.of(namespace).acquire_owned();
-        let own = own.await.map_err(stopping)?;
-        let turn = Arc::clone(&self.all).acquire_owned();
-        let turn = turn.await.map_err(stopping)?;
+        let namespace_permit = self.namespace_permits.of(namespace).acquire_owned();
+        let namespace_permit = namespace_permit.await.map_err(stopping)?;
+        let permit = Arc::clone(&self.node_permits).acquire_owned();
+        let permit = permit.await.map_err(stopping)?;
         let account = self.metering.account(namespace.as_str());
         let done = tokio::task::spawn_blocking(move || {
-            // The work goes on when its caller has left, and so it keeps its turn until it ends.
-            let _turns = (own, turn);
+            // The work continues if its caller is cancelled, so it must own the permits.
+            let _permits = (namespace_permit, permit);
             let before = thread_cpu_time();
             let result = work();
             if let Some(account) = account {
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_the_same_password_fits() {
+    async fn only_the_correct_password_matches() {
         let passwords = Passwords::new(Metering::default());
         let ns = Namespace::parse("shop").unwrap();
         let text = |text: &str| Zeroizing::new(text.to_owned());
@@ -197,15 +197,20 @@ mod tests {
         assert!(real.split('$').take(4).eq(NO_HASH.split('$').take(4)));
         assert_eq!(real.len(), NO_HASH.len());
 
-        let turn = passwords.of.of(&ns).acquire_owned().await.unwrap();
+        let permit = passwords
+            .namespace_permits
+            .of(&ns)
+            .acquire_owned()
+            .await
+            .unwrap();
         let mut check = std::pin::pin!(passwords.check(&ns, password(), String::new()));
         assert!(futures::poll!(&mut check).is_pending());
-        drop(turn);
+        drop(permit);
         assert_eq!(check.await, Ok(false));
     }
 
     #[tokio::test]
-    async fn work_keeps_its_turn_when_its_caller_leaves() {
+    async fn hashing_keeps_its_permit_when_the_caller_is_cancelled() {
         let passwords = Passwords::new(Metering::default());
         let ns = Namespace::parse("shop").unwrap();
         let (begin, begun) = tokio::sync::oneshot::channel();
@@ -218,9 +223,9 @@ mod tests {
             _ = passwords.compute(&ns, work) => panic!("it waits for the test"),
             began = begun => began.unwrap(),
         }
-        let own = passwords.of.of(&ns);
-        assert!(own.try_acquire().is_err());
+        let semaphore = passwords.namespace_permits.of(&ns);
+        assert!(semaphore.try_acquire().is_err());
         end.send(()).unwrap();
-        drop(own.acquire().await.unwrap());
+        drop(semaphore.acquire().await.unwrap());
     }
 }

@@ -11,7 +11,7 @@ use super::Wallet;
 /// The resource by which a message names its namespace.
 const NAMESPACE: &str = "- urn:orama:namespace:";
 
-/// What a sign-in needs of a message.
+/// The fields of a message that a sign-in uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SignInMessage<'a> {
     /// The host of the site, with its port if it has one.
@@ -27,7 +27,7 @@ impl<'a> SignInMessage<'a> {
     /// The text, for a page whose scheme is `http` or `https`.
     pub(crate) fn text(&self, scheme: &str, chain_id: &str, issued_at: Timestamp) -> String {
         let Self { domain, nonce, .. } = self;
-        let (address, chain) = (self.wallet.shown(), self.wallet.chain());
+        let (address, chain) = (self.wallet.display_address(), self.wallet.chain());
         let mut lines = vec![format!(
             "{domain} wants you to sign in with your {chain} account:\n{address}\n\nSign in to {domain}.\n\n\
              URI: {scheme}://{domain}\nVersion: 1\nChain ID: {chain_id}\nNonce: {nonce}\nIssued At: {issued_at}"
@@ -40,7 +40,7 @@ impl<'a> SignInMessage<'a> {
     }
 
     /// # Errors
-    /// What is wrong with the text.
+    /// The reason why the text is not a valid message.
     pub(crate) fn parse(text: &'a str) -> Result<Self, &'static str> {
         let mut lines = text.split('\n');
         let first = lines.next().unwrap_or_default();
@@ -87,14 +87,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_may_write_its_own_message() {
+    fn client_built_message_is_parsed() {
         let text = "https://shop.example wants you to sign in with your Ethereum account:\n\
             0x0101010101010101010101010101010101010101\n\nNonce: of the statement\n\n\
             URI: https://shop.example/login\nVersion: 1\nChain ID: 137\nNonce: 12345678\n\
             Issued At: 2026-01-01T00:00:00.000Z\nResources:\n- https://shop.example/terms";
-        let read = SignInMessage::parse(text).unwrap();
+        let parsed = SignInMessage::parse(text).unwrap();
         assert_eq!(
-            (read.domain, read.nonce, read.namespace),
+            (parsed.domain, parsed.nonce, parsed.namespace),
             ("shop.example", "12345678", None)
         );
         for (good, bad) in [
@@ -114,7 +114,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_message_is_read_as_it_was_written(
+        fn message_round_trips(
             domain in "[a-z.]{1,20}(:80)?",
             key: [u8; 32],
             nonce in "[0-9a-f]{64}",

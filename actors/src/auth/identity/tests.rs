@@ -1,4 +1,4 @@
-//! Tests of how credentials are told apart and checked.
+//! Tests of how credentials are classified and verified.
 
 use super::*;
 
@@ -16,7 +16,7 @@ impl Directory for FakeDirectory {
         let entry = self.1.iter().find(|(name, _)| name == namespace)?;
         Some(entry.1)
     }
-    fn tokens_name_keys(&self) -> bool {
+    fn tokens_include_key_id(&self) -> bool {
         self.2
     }
 }
@@ -26,7 +26,7 @@ fn identity(admin: &str) -> Identity {
 }
 
 /// Registers a key, and returns its record.
-fn known(identity: &Identity, ns: &Namespace, key: &str) -> Arc<ApiKeyRecord> {
+fn key_record(identity: &Identity, ns: &Namespace, key: &str) -> Arc<ApiKeyRecord> {
     Arc::new(ApiKeyRecord {
         id: new_key_id(KeyLimits::NONE),
         namespace: ns.clone(),
@@ -37,14 +37,14 @@ fn known(identity: &Identity, ns: &Namespace, key: &str) -> Arc<ApiKeyRecord> {
 }
 
 #[test]
-fn each_credential_is_told_apart() {
+fn each_kind_of_credential_maps_to_its_principal() {
     let identity = identity("operator");
     let ns = Namespace::parse("default").unwrap();
     let key = new_key(&ns);
-    let record = known(&identity, &ns, &key);
+    let record = key_record(&identity, &ns, &key);
     let born = Timestamp::now();
-    let book = FakeDirectory(vec![Arc::clone(&record)], vec![(ns.clone(), born)], true);
-    let check = |text: &str| identity.authenticate(&book, text);
+    let directory = FakeDirectory(vec![Arc::clone(&record)], vec![(ns.clone(), born)], true);
+    let check = |text: &str| identity.authenticate(&directory, text);
     assert_eq!(check("operator"), Ok(Principal::Admin));
     let by_key = Principal::ApiKey {
         namespace: ns.clone(),
@@ -52,9 +52,9 @@ fn each_credential_is_told_apart() {
     };
     assert_eq!(check(&key), Ok(by_key));
     let custom = BTreeMap::from([("role".to_owned(), "x".to_owned())]);
-    let life = Duration::from_secs(60);
+    let ttl = Duration::from_secs(60);
     let binding = |key_id| TokenBinding { born, key_id };
-    let mint = |binding| identity.mint(&ns, binding, "0xabc", custom.clone(), life);
+    let mint = |binding| identity.mint(&ns, binding, "0xabc", custom.clone(), ttl);
     let token = mint(binding(None)).unwrap();
     let by_token = Principal::Jwt {
         namespace: ns.clone(),
@@ -62,29 +62,29 @@ fn each_credential_is_told_apart() {
         claims: custom.clone(),
     };
     assert_eq!(check(&token), Ok(by_token));
-    let facts = identity.describe_token(&token).unwrap();
-    assert_eq!(facts.issuer.as_deref(), Some("orama-gateway"));
-    assert_eq!(facts.subject.as_deref(), Some("0xabc"));
+    let description = identity.describe_token(&token).unwrap();
+    assert_eq!(description.issuer.as_deref(), Some("orama-gateway"));
+    assert_eq!(description.subject.as_deref(), Some("0xabc"));
     let long = "x".repeat(CREDENTIAL_MAX_BYTES + 1);
     let other_ns = key.replace(":default", ":other");
     for bad in ["", "operatoR", "a.b.c", &long, "ak_x:default", &other_ns] {
         assert_eq!(check(bad).unwrap_err().code, ErrorCode::Unauthorized);
     }
-    // A token outlives its namespace and is worth nothing then.
+    // A token is invalid once its namespace is deleted.
     let empty = FakeDirectory(vec![], vec![], true);
     assert!(identity.authenticate(&empty, &token).is_err());
-    // Nor in a namespace that was made later and has its name.
-    let anew = FakeDirectory(vec![], vec![(ns.clone(), Timestamp(born.0 + 1))], true);
-    assert!(identity.authenticate(&anew, &token).is_err());
-    // One that stands for a key ends with it.
-    let of_key = mint(binding(Some(record.id.clone()))).unwrap();
-    assert!(check(&of_key).is_ok());
+    // It is also invalid in a later namespace with the same name.
+    let recreated = FakeDirectory(vec![], vec![(ns.clone(), Timestamp(born.0 + 1))], true);
+    assert!(identity.authenticate(&recreated, &token).is_err());
+    // A token that was issued for an API key is revoked with that key.
+    let key_token = mint(binding(Some(record.id.clone()))).unwrap();
+    assert!(check(&key_token).is_ok());
     let revoked = FakeDirectory(vec![], vec![(ns.clone(), born)], true);
     assert!(identity.authenticate(&revoked, &token).is_ok());
-    assert!(identity.authenticate(&revoked, &of_key).is_err());
+    assert!(identity.authenticate(&revoked, &key_token).is_err());
 }
 
-/// A directory that learns of everything only when it is confirmed.
+/// A stale directory, which the test updates when a confirmation is requested.
 struct OutdatedDirectory(parking_lot::Mutex<FakeDirectory>);
 impl Directory for OutdatedDirectory {
     fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>> {
@@ -96,26 +96,26 @@ impl Directory for OutdatedDirectory {
     fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
         self.0.lock().created_at(namespace)
     }
-    fn tokens_name_keys(&self) -> bool {
+    fn tokens_include_key_id(&self) -> bool {
         true
     }
 }
 
 #[test]
-fn a_user_called_like_the_namespace_does_not_manage_it() {
+fn user_named_like_the_namespace_cannot_manage_it() {
     let identity = identity("operator");
     let ns = Namespace::parse("shop").unwrap();
-    let record = known(&identity, &ns, &new_key(&ns));
+    let record = key_record(&identity, &ns, &new_key(&ns));
     let born = Timestamp::now();
-    let good = |subject: &str, binding: &Option<TokenBinding>, all_name_keys| {
+    let is_valid = |subject: &str, binding: &Option<TokenBinding>, all_name_keys| {
         let directory = FakeDirectory(
             vec![Arc::clone(&record)],
             vec![(ns.clone(), born)],
             all_name_keys,
         );
-        let life = Duration::from_secs(60);
+        let ttl = Duration::from_secs(60);
         let any = TokenBinding { born, key_id: None };
-        let token = identity.mint(&ns, any, subject, BTreeMap::new(), life);
+        let token = identity.mint(&ns, any, subject, BTreeMap::new(), ttl);
         let claims = Claims {
             binding: binding.clone(),
             ..identity.tokens.verify(&token.unwrap()).unwrap()
@@ -123,7 +123,7 @@ fn a_user_called_like_the_namespace_does_not_manage_it() {
         is_binding_valid(&directory, &ns, &claims)
     };
     let binding = |key_id| Some(TokenBinding { born, key_id });
-    // Whether it is good now, and while nodes of releases before 0.2.3 are members.
+    // The expected validity with current members, and with members older than 0.2.3.
     for (subject, binding, now, before) in [
         ("shop", binding(Some(record.id.clone())), true, true),
         ("shop", binding(None), false, false),
@@ -131,39 +131,37 @@ fn a_user_called_like_the_namespace_does_not_manage_it() {
         ("ada", binding(None), true, true),
         ("ada", None, true, true),
     ] {
-        let found = [true, false].map(|all| good(subject, &binding, all));
+        let found = [true, false].map(|all| is_valid(subject, &binding, all));
         assert_eq!(found, [now, before], "{subject} {binding:?}");
     }
 }
 
 #[tokio::test]
-async fn only_what_may_be_new_is_asked_for_again() {
+async fn only_well_formed_unknown_credentials_are_confirmed_with_the_leader() {
     let identity = identity("operator");
     let ns = Namespace::parse("default").unwrap();
     let key = new_key(&ns);
-    let record = known(&identity, &ns, &key);
-    let life = Duration::from_secs(60);
-    let made = (ns.clone(), Timestamp::now());
+    let record = key_record(&identity, &ns, &key);
+    let ttl = Duration::from_secs(60);
+    let entry = (ns.clone(), Timestamp::now());
     let binding = TokenBinding {
-        born: made.1,
+        born: entry.1,
         key_id: None,
     };
-    let token = identity.mint(&ns, binding, "0xabc", BTreeMap::new(), life);
+    let token = identity.mint(&ns, binding, "0xabc", BTreeMap::new(), ttl);
     let token = token.unwrap();
-    let asked = std::cell::Cell::new(0);
-    let behind = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
+    let confirmations = std::cell::Cell::new(0);
+    let stale = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
     let check = async |text: &str| {
-        asked.set(0);
+        confirmations.set(0);
         let confirm = || {
-            asked.set(1);
-            let mut book = behind.0.lock();
-            *book = FakeDirectory(vec![Arc::clone(&record)], vec![made.clone()], true);
+            confirmations.set(1);
+            let mut directory = stale.0.lock();
+            *directory = FakeDirectory(vec![Arc::clone(&record)], vec![entry.clone()], true);
             std::future::ready(Ok(()))
         };
-        let answer = identity
-            .authenticate_confirmed(&behind, text, confirm)
-            .await;
-        (answer.is_ok(), asked.get())
+        let result = identity.authenticate_confirmed(&stale, text, confirm).await;
+        (result.is_ok(), confirmations.get())
     };
     let (short, other_ns) = ("ak_short:default", key.replace(":default", ":Not A Name"));
     let bad_signature = format!("{}x", *token);
@@ -177,22 +175,25 @@ async fn only_what_may_be_new_is_asked_for_again() {
     // A key that does not exist costs one request to the leader, and is rejected.
     assert_eq!(check(&new_key(&ns)).await, (false, 1));
     // A token of a namespace that was just made.
-    *behind.0.lock() = FakeDirectory(vec![], vec![], true);
+    *stale.0.lock() = FakeDirectory(vec![], vec![], true);
     assert_eq!(check(&token).await, (true, 1));
     // Without the leader's response, validity is unknown.
     let none = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
     let unavailable = || std::future::ready(Err(ApiError::new(ErrorCode::ServiceUnavailable, "")));
-    let answer = identity
+    let result = identity
         .authenticate_confirmed(&none, &key, unavailable)
         .await;
-    assert_eq!(answer.unwrap_err().code, ErrorCode::ServiceUnavailable);
+    assert_eq!(result.unwrap_err().code, ErrorCode::ServiceUnavailable);
 }
 
 #[test]
-fn an_operators_token_may_contain_dots_and_not_be_empty() {
-    let book = FakeDirectory(vec![], vec![], true);
+fn admin_token_may_contain_dots_but_must_not_be_empty() {
+    let directory = FakeDirectory(vec![], vec![], true);
     let dotted = identity("a.b.c");
-    assert_eq!(dotted.authenticate(&book, "a.b.c"), Ok(Principal::Admin));
+    assert_eq!(
+        dotted.authenticate(&directory, "a.b.c"),
+        Ok(Principal::Admin)
+    );
     assert!(Identity::new(&PlatformKeys::generate(), "").is_err());
 }
 

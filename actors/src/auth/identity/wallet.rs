@@ -38,8 +38,8 @@ impl Wallet {
         }
     }
 
-    /// The address as wallets show it. That of Ethereum has a checksum in the case of its letters (EIP-55).
-    pub(super) fn shown(&self) -> String {
+    /// The address as wallets display it. An Ethereum address encodes a checksum in the case of its letters (EIP-55).
+    pub(super) fn display_address(&self) -> String {
         let Self::Ethereum(bytes) = self else {
             return self.subject();
         };
@@ -100,7 +100,7 @@ impl Wallet {
 /// The address that has signed a text by `personal_sign` (EIP-191).
 fn ethereum_signer(text: &str, signature: &str) -> Option<[u8; 20]> {
     let [numbers @ .., v] = from_hex::<65>(signature.strip_prefix("0x").unwrap_or(signature))?;
-    // Wallets count the two possible keys from 0 or from 27.
+    // Wallets number the recovery id from either 0 or 27.
     let recovery = match v {
         0 | 27 => RecoveryId::new(false, false),
         1 | 28 => RecoveryId::new(true, false),
@@ -143,13 +143,13 @@ mod tests {
 
     use super::*;
 
-    /// The library ethers has made this address and signature.
+    /// The address and signature were generated with the ethers library.
     #[test]
-    fn a_signature_of_another_program_is_verified() {
+    fn signature_from_ethers_is_verified() {
         let address = "0x9A4025D86C8FAacE0F9e8Bf77ffFF0Ecd0ae2bE0";
         let signature = "0xfbfda2ebceebc5d8541c404d3aaa91178c00a1df0930a4350a6644914ad034c323b36fef18c90b2cda6aaac7a46514d5ef1cfa32e25be10cfb39937b1d0a11161c";
         let wallet = Wallet::parse(&address.to_lowercase()).unwrap();
-        assert_eq!(wallet.shown(), address);
+        assert_eq!(wallet.display_address(), address);
         assert!(wallet.has_signed("grüß dich", signature));
         assert!(!wallet.has_signed("grüß mich", signature));
         assert!(!Wallet::Ethereum([1; 20]).has_signed("grüß dich", signature));
@@ -157,15 +157,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn addresses_come_back(ethereum: [u8; 20], solana: [u8; 32]) {
+        fn addresses_round_trip(ethereum: [u8; 20], solana: [u8; 32]) {
             for wallet in [Wallet::Ethereum(ethereum), Wallet::Solana(solana)] {
-                prop_assert_eq!(Wallet::parse(&wallet.shown()), Some(wallet));
+                prop_assert_eq!(Wallet::parse(&wallet.display_address()), Some(wallet));
                 prop_assert_eq!(Wallet::parse(&wallet.subject()), Some(wallet));
             }
         }
 
         #[test]
-        fn any_text_is_refused_without_panic(text in "(0x)?.{0,140}") {
+        fn arbitrary_signature_is_rejected_without_panic(text in "(0x)?.{0,140}") {
             prop_assert!(!Wallet::Solana([9; 32]).has_signed("a", &text));
             prop_assert!(!Wallet::Ethereum([9; 20]).has_signed("a", &text));
             Wallet::parse(&text);

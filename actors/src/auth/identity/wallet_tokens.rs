@@ -11,16 +11,16 @@ use crate::secrets::vault::{hex, random};
 const NONCE: &str = "nonce";
 const REFRESH: &str = "refresh token";
 
-/// What a valid nonce says.
+/// The contents of a valid nonce.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Nonce {
-    /// The id of the session that it begins. There is one session of an id, so a nonce is good once.
+    /// The id of the session that it starts. Session ids are unique, so a nonce can be used only once.
     pub(crate) session: String,
-    /// When it ends, in Unix seconds.
-    pub(crate) ends: u64,
+    /// The expiry time, in Unix seconds.
+    pub(crate) expires_at: u64,
 }
 
-/// What a valid refresh token says.
+/// The contents of a valid refresh token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RefreshToken {
     pub(crate) namespace: Namespace,
@@ -30,14 +30,20 @@ pub(crate) struct RefreshToken {
 }
 
 impl Identity {
-    /// A nonce in hex: 5 bytes of its end, 11 random ones, and 16 of a keyed hash over these, namespace and wallet.
-    pub(crate) fn new_nonce(&self, namespace: &Namespace, wallet: &Wallet, ends: u64) -> String {
+    /// A nonce in hex: 5 bytes of expiry time, 11 random bytes, and a 16-byte MAC over these, the namespace and the
+    /// wallet.
+    pub(crate) fn new_nonce(
+        &self,
+        namespace: &Namespace,
+        wallet: &Wallet,
+        expires_at: u64,
+    ) -> String {
         let mut body = random::bytes::<16>();
-        body[..5].copy_from_slice(&ends.to_be_bytes()[3..]);
+        body[..5].copy_from_slice(&expires_at.to_be_bytes()[3..]);
         hex(&body) + &hex(&self.nonce_mac(namespace, wallet, &body)[..16])
     }
 
-    /// What a nonce says, if it was made for this namespace and wallet.
+    /// Decodes a nonce, if it was issued for this namespace and wallet.
     pub(crate) fn read_nonce(
         &self,
         namespace: &Namespace,
@@ -46,12 +52,12 @@ impl Identity {
     ) -> Option<Nonce> {
         let bytes = from_hex::<32>(nonce)?;
         let (body, mac) = bytes.split_at(16);
-        let is_ours = self.nonce_mac(namespace, wallet, body)[..16].ct_eq(mac);
-        bool::from(is_ours).then(|| Nonce {
+        let is_authentic = self.nonce_mac(namespace, wallet, body)[..16].ct_eq(mac);
+        bool::from(is_authentic).then(|| Nonce {
             session: hex(body),
-            ends: body[..5]
+            expires_at: body[..5]
                 .iter()
-                .fold(0, |ends, byte| ends << 8 | u64::from(*byte)),
+                .fold(0, |expires_at, byte| expires_at << 8 | u64::from(*byte)),
         })
     }
 
@@ -73,10 +79,10 @@ impl Identity {
 
     pub(crate) fn read_refresh_token(&self, text: &str) -> Option<RefreshToken> {
         let (body, mac) = text.rsplit_once('_')?;
-        let is_ours = self
+        let is_authentic = self
             .mac(REFRESH, body.as_bytes())
             .ct_eq(&from_hex::<32>(mac)?);
-        let mut parts = bool::from(is_ours).then(|| body.split('_').skip(1))?;
+        let mut parts = bool::from(is_authentic).then(|| body.split('_').skip(1))?;
         Some(RefreshToken {
             namespace: Namespace::parse(parts.next()?).ok()?,
             session: parts.next()?.to_owned(),
@@ -92,10 +98,10 @@ mod tests {
     use super::super::PlatformKeys;
     use super::*;
 
-    /// The text with another digit at one place.
-    fn changed(text: &str, place: prop::sample::Index) -> String {
+    /// Replaces one character of the text.
+    fn tampered(text: &str, position: prop::sample::Index) -> String {
         let mut bytes = text.as_bytes().to_vec();
-        let byte = &mut bytes[place.index(text.len())];
+        let byte = &mut bytes[position.index(text.len())];
         *byte = if *byte == b'0' { b'1' } else { b'0' };
         String::from_utf8(bytes).unwrap()
     }
@@ -103,21 +109,21 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn only_what_was_made_here_is_read(ends in 0..1u64 << 40, generation: u32, place: prop::sample::Index) {
+        fn tampered_nonces_and_refresh_tokens_are_rejected(expires_at in 0..1u64 << 40, generation: u32, position: prop::sample::Index) {
             let identity = Identity::new(&PlatformKeys::generate(), "operator").unwrap();
             let [shop, other] = ["shop", "other"].map(|name| Namespace::parse(name).unwrap());
             let wallet = Wallet::Ethereum([1; 20]);
-            let text = identity.new_nonce(&shop, &wallet, ends);
+            let text = identity.new_nonce(&shop, &wallet, expires_at);
             let nonce = identity.read_nonce(&shop, &wallet, &text).unwrap();
-            prop_assert_eq!(nonce.ends, ends);
+            prop_assert_eq!(nonce.expires_at, expires_at);
             prop_assert_eq!(identity.read_nonce(&other, &wallet, &text), None);
             prop_assert_eq!(identity.read_nonce(&shop, &Wallet::Ethereum([2; 20]), &text), None);
-            prop_assert_eq!(identity.read_nonce(&shop, &wallet, &changed(&text, place)), None);
+            prop_assert_eq!(identity.read_nonce(&shop, &wallet, &tampered(&text, position)), None);
 
             let token = RefreshToken { namespace: shop, session: nonce.session, generation };
             let text = identity.write_refresh_token(&token);
             prop_assert_eq!(identity.read_refresh_token(&text), Some(token));
-            prop_assert_eq!(identity.read_refresh_token(&changed(&text, place)), None);
+            prop_assert_eq!(identity.read_refresh_token(&tampered(&text, position)), None);
         }
     }
 }

@@ -2,24 +2,25 @@
 
 use std::time::Instant;
 
-use orama_proto::limits::DURABLE_SHARE;
-use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
+use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlValue};
 
 use super::execution::Stepper;
 use super::protocol::{Response, StepResponse, raw};
 use crate::database::{Headroom, SqlCaller, platform_op};
-use crate::events::options::{check_durable_bytes, is_over_quota};
-use crate::events::queue::{DATABASE_TIMEOUT, integer, text};
+use crate::events::queue::DATABASE_TIMEOUT;
+use crate::events::queue::capacity::check_durable_bytes;
+use crate::events::queue::guard::{Guard, GuardedTransaction};
+use crate::events::queue::statements::{integer, text};
 
 const SET_ERROR: &str = "UPDATE _orama_runs SET error = ?2 WHERE run = ?1";
 
 /// The state in which a checkpoint leaves its step.
 #[derive(Clone, Copy)]
 pub(super) enum State<'a> {
-    /// Until this time, or without one for its code. It has the error of the last attempt.
+    /// The step waits until the given time or, without a time, for its code. The text is the last attempt's error.
     Waiting(Option<u64>, Option<&'a str>),
     Done(&'a str),
-    /// With the error and its details.
+    /// The step has failed with this error and these details.
     Failed(&'a str, Option<&'a str>),
 }
 
@@ -56,44 +57,62 @@ impl Stepper<'_> {
     /// new ones are rejected. The inner error is that of a statement.
     pub(super) async fn commit(
         &mut self,
-        mut ops: Vec<SqlOp>,
+        ops: Vec<SqlOp>,
         headroom: Headroom,
     ) -> Result<Result<Vec<OpDone>, SqlError>, SqlError> {
-        let (sql, namespace) = (&self.events.queue.sql, self.context.namespace());
+        self.commit_after(Vec::new(), ops, headroom).await
+    }
+
+    /// Like [`Self::commit`], in a transaction that begins with the tenant's statements.
+    pub(super) async fn commit_after(
+        &mut self,
+        tenant_ops: Vec<SqlOp>,
+        ops: Vec<SqlOp>,
+        headroom: Headroom,
+    ) -> Result<Result<Vec<OpDone>, SqlError>, SqlError> {
+        let (queue, namespace) = (&self.workflows.queue, self.context.namespace());
         let admits = headroom == Headroom::None;
+        let mut transaction = GuardedTransaction::default();
+        transaction.extend(tenant_ops);
         if admits {
-            let quota = 2 * (sql.max_bytes_of(namespace) / DURABLE_SHARE);
-            ops.push(check_durable_bytes(quota));
+            // The guard precedes the checkpoint, because a deferred foreign key fails at the last statement.
+            let quota = 2 * queue.durable_max_bytes(namespace);
+            transaction.push_guard(Guard::DurableQuota, check_durable_bytes(quota));
         }
+        transaction.extend(ops);
         if admits && self.execution.is_paused {
             let args = vec![text(&self.execution.run), SqlValue::Null];
-            ops.push(platform_op(SET_ERROR, args));
+            transaction.push(platform_op(SET_ERROR, args));
         }
         let caller = SqlCaller {
             fence: Some(self.fence),
             ..self.context.sql_caller()
         };
         let deadline = Instant::now() + DATABASE_TIMEOUT;
-        let written = sql.execute_own(caller, ops, headroom, deadline).await?;
+        let (ops, guards) = transaction.into_parts();
+        let written = queue
+            .sql
+            .execute_own(caller, ops, headroom, deadline)
+            .await?;
         self.execution.written = written.index;
         self.execution.last_write = Some(Instant::now());
-        Ok(match written.outcome {
-            SqlOutcome::Committed(done) => {
+        Ok(match guards.interpret(written.outcome) {
+            Ok(done) => {
                 self.execution.is_paused &= !admits;
                 Ok(done)
             }
-            SqlOutcome::RolledBack { error, .. } if is_over_quota(&error) => {
-                self.events.metrics.durable_over_quota.inc();
+            Err(failure) if failure.guard == Some(Guard::DurableQuota) => {
+                self.workflows.metrics.durable_over_quota.inc();
                 let message = "workflow runs and delayed invocations use half of the database's size limit; \
                     delete finished runs";
                 Err(SqlError::new(SqlCode::StorageQuotaExceeded, message))
             }
-            SqlOutcome::RolledBack { error, .. } => Err(error),
+            Err(failure) => Err(failure.error),
         })
     }
 
     /// Shows in the run's error that it waits for space. If this fails, the next invocation tries again.
-    pub(super) async fn note_pause(&mut self, cause: &SqlError) {
+    pub(super) async fn record_pause(&mut self, cause: &SqlError) {
         if !std::mem::replace(&mut self.execution.is_paused, true) {
             let args = vec![text(&self.execution.run), text(&format!("paused: {cause}"))];
             let ops = vec![platform_op(SET_ERROR, args)];
@@ -116,7 +135,7 @@ impl Stepper<'_> {
 
     /// The response for a state that was committed at `now`.
     pub(super) fn recorded(&mut self, position: usize, state: State<'_>, now: u64) -> Response {
-        let (metrics, execution) = (&self.events.metrics, &mut *self.execution);
+        let (metrics, execution) = (&self.workflows.metrics, &mut *self.execution);
         execution.has_progressed = true;
         match state {
             State::Waiting(due, error) => {

@@ -8,11 +8,11 @@ use orama_proto::invocation::{Fence, Trigger};
 use orama_proto::sql::{SqlCode, SqlError, SqlValue};
 use serde::Deserialize;
 
+use super::Workflows;
 use super::history::History;
 use super::protocol::{Interruption, Response, StepResponse, raw};
-use crate::events::outcome::after;
-use crate::events::queue::integer;
-use crate::events::{Events, Inner};
+use crate::events::queue::statements::integer;
+use crate::events::time::after;
 use crate::hostfn::CallerContext;
 
 /// How long a run pauses after a checkpoint has failed, and after it did so in a full database.
@@ -46,6 +46,7 @@ pub(in crate::events) struct Execution {
     /// Whether it has recorded more than the start of attempts.
     pub(super) has_progressed: bool,
     /// The end of the function's timeout.
+    // RENAME ends function_deadline
     pub(in crate::events) ends: Option<Instant>,
     pub(super) last_write: Option<Instant>,
     /// The log index of its last write.
@@ -64,13 +65,13 @@ impl Execution {
 
 /// Serves one request.
 pub(super) struct Stepper<'a> {
-    pub(super) events: &'a Inner,
+    pub(super) workflows: &'a Workflows,
     pub(super) context: &'a CallerContext,
     pub(super) execution: &'a mut Execution,
     pub(super) fence: Fence,
 }
 
-impl Events {
+impl Workflows {
     /// Serves a request of a workflow's SDK. Also returns a warning for the function's log.
     pub(in crate::events) async fn step(
         &self,
@@ -88,7 +89,7 @@ impl Events {
             Err(error) => return aborted(format!("a step is not valid: {error}")),
         };
         let mut stepper = Stepper {
-            events: &self.0,
+            workflows: self,
             context,
             execution,
             fence,
@@ -100,7 +101,7 @@ impl Events {
                 let mut pause = UNAVAILABLE_PAUSE;
                 if error.code == SqlCode::StorageQuotaExceeded {
                     pause = FULL_PAUSE;
-                    stepper.note_pause(&error).await;
+                    stepper.record_pause(&error).await;
                 }
                 let until = after(Timestamp::now(), pause).0;
                 let warning = format!("the workflow is interrupted: {error}");
@@ -122,7 +123,7 @@ impl Stepper<'_> {
         if !self.execution.run.is_empty() {
             return Err(Interruption::Rule("the run is already loaded".into()));
         }
-        let (queue, namespace) = (&self.events.queue, self.context.namespace());
+        let (queue, namespace) = (&self.workflows.queue, self.context.namespace());
         let event = vec![SqlValue::Integer(self.fence.row), integer(self.fence.due)];
         let sql = "SELECT run, input, error FROM _orama_runs WHERE ended_at IS NULL \
             AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2) \

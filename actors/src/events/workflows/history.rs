@@ -10,7 +10,8 @@ use serde_json::json;
 
 use super::protocol::Interruption;
 use crate::events::options::check_name;
-use crate::events::queue::{Queue, text};
+use crate::events::queue::Queue;
+use crate::events::queue::statements::text;
 
 /// A replay reads larger results in batches of this size.
 const PREFETCH_BYTES: usize = MIB;
@@ -69,12 +70,12 @@ impl History {
             CASE WHEN status = 'done' AND octet_length(output) <= 256 THEN output END AS output \
             FROM _orama_steps WHERE run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2)";
         match queue.page(namespace, sql, event).await? {
-            (steps, false) => Ok(Self::of(steps)),
+            (steps, false) => Ok(Self::from_steps(steps)),
             (_, true) => Err(SqlError::invalid("the run's steps are too many to load")),
         }
     }
 
-    fn of(mut steps: Vec<Step>) -> Self {
+    fn from_steps(mut steps: Vec<Step>) -> Self {
         steps.sort_by_key(|step| (step.ended_at.unwrap_or(u64::MAX), step.id));
         let names = steps.iter().map(|step| step.name.clone());
         let times = steps.iter().filter_map(|s| s.started_at.max(s.ended_at));
@@ -98,7 +99,7 @@ impl History {
         finished.map(|step| step.name.clone()).collect()
     }
 
-    /// Notes that the workflow has called a step, and returns its position.
+    /// Marks a step as called by the workflow, and returns its position.
     pub(super) fn reach(&mut self, name: &str, kind: &str) -> Result<usize, Interruption> {
         check_name("a step's name", name)?;
         let position = match self.positions.get(name) {
@@ -201,7 +202,7 @@ mod tests {
     #[test]
     fn times_increase_although_an_earlier_node_was_ahead() {
         let ahead = Timestamp::now().0 + 3_600_000_000;
-        let mut history = History::of(vec![Step {
+        let mut history = History::from_steps(vec![Step {
             ended_at: Some(ahead),
             ..Step::default()
         }]);

@@ -7,9 +7,9 @@ use orama_proto::{ApiError, FunctionName, Namespace};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Workflows;
 use crate::database::{self, read_rows};
-use crate::events::Events;
-use crate::events::queue::{integer, rfc3339, text};
+use crate::events::queue::statements::{integer, rfc3339, text};
 
 const LISTED_MAX: u64 = 1_000;
 /// The details of a run have the results of its first steps, up to this size.
@@ -60,7 +60,7 @@ fn no_run(id: &str) -> ApiError {
     ))
 }
 
-impl Events {
+impl Workflows {
     pub async fn runs(
         &self,
         namespace: &Namespace,
@@ -84,7 +84,6 @@ impl Events {
             integer(limit + 1),
         ];
         let rows = self
-            .0
             .queue
             .rows::<Row<WorkflowRun>>(namespace, sql, args)
             .await;
@@ -102,7 +101,6 @@ impl Events {
         id: &str,
     ) -> Result<WorkflowRun, ApiError> {
         let found = self
-            .0
             .queue
             .rows(namespace, runs_where!("", "run = ?1"), vec![text(id)])
             .await;
@@ -140,7 +138,6 @@ impl Events {
         ];
         let queries = queries.map(|sql| (sql, vec![text(id)])).into();
         let found = self
-            .0
             .queue
             .read(namespace, queries, ReadLevel::Linearizable)
             .await?;
@@ -170,7 +167,7 @@ impl Events {
             integer(is_running.into()),
             integer(SHOWN_MAX_BYTES),
         ];
-        let steps = self.0.queue.rows::<Row<WorkflowStep>>(namespace, sql, args);
+        let steps = self.queue.rows::<Row<WorkflowStep>>(namespace, sql, args);
         let steps = steps.await?.into_iter().map(|row| WorkflowStep {
             output: row.output_json.map(value),
             ..row.fields

@@ -11,23 +11,38 @@ mod steps;
 mod sweep;
 mod waiting;
 
+use std::sync::Arc;
+
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
 use orama_proto::{ApiError, ErrorCode};
 use serde_json::value::RawValue;
+
+use super::metrics::Metrics;
+use super::queue::Queue;
+use crate::metadata::Metadata;
 
 pub(super) use execution::Execution;
 pub use inspect::RunFilter;
 pub(super) use protocol::StepResponse;
 pub(super) use runs::NewRun;
 
-/// Checks an input, a result or a payload. No bytes mean `null`.
-fn json_value<'a>(what: &str, bytes: &'a [u8]) -> Result<&'a str, ApiError> {
-    json_within(what, bytes, WORKFLOW_VALUE_MAX_BYTES)
+/// Starts, controls and inspects workflow runs, and serves their steps.
+#[derive(Clone)]
+pub struct Workflows {
+    pub(super) meta: Metadata,
+    pub(super) queue: Queue,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) runtime: tokio::runtime::Handle,
 }
 
-fn json_within<'a>(what: &str, bytes: &'a [u8], limit: usize) -> Result<&'a str, ApiError> {
+/// Checks an input, a result or a payload. No bytes mean `null`.
+fn json_value<'a>(label: &str, bytes: &'a [u8]) -> Result<&'a str, ApiError> {
+    json_within(label, bytes, WORKFLOW_VALUE_MAX_BYTES)
+}
+
+fn json_within<'a>(label: &str, bytes: &'a [u8], limit: usize) -> Result<&'a str, ApiError> {
     if bytes.len() > limit {
-        let message = format!("{what} has {} bytes, the limit is {limit}", bytes.len());
+        let message = format!("{label} has {} bytes, the limit is {limit}", bytes.len());
         return Err(ApiError::new(ErrorCode::PayloadTooLarge, message));
     }
     match bytes
@@ -38,6 +53,6 @@ fn json_within<'a>(what: &str, bytes: &'a [u8], limit: usize) -> Result<&'a str,
         [] => Ok("null"),
         bytes => serde_json::from_slice(bytes)
             .map(RawValue::get)
-            .map_err(|error| ApiError::validation(format!("{what} is not JSON: {error}"))),
+            .map_err(|error| ApiError::validation(format!("{label} is not JSON: {error}"))),
     }
 }

@@ -3,21 +3,20 @@
 //! All invocations of a run have one event id, and may have one row id. So statements name an event by its row and its
 //! due time. They are in an order in which they can be split into several transactions.
 
-use orama_proto::ApiError;
-use orama_proto::Timestamp;
 use orama_proto::invocation::InvocationStatus;
 use orama_proto::sql::{SqlOp, SqlValue};
+use orama_proto::{ApiError, Timestamp};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::execution::{Execution, Stepper};
-use super::json_value;
+use super::{Workflows, json_value};
 use crate::database::platform_op;
-use crate::events::event::Event;
 use crate::events::options::DELAY_MAX;
-use crate::events::outcome::{NextStep, after, shortened};
-use crate::events::queue::{integer, text};
-use crate::events::{Events, Inner};
+use crate::events::queue::attempt::{NextStep, truncate_error};
+use crate::events::queue::event::Event;
+use crate::events::queue::statements::{integer, text};
+use crate::events::time::after;
 use crate::hostfn::CallerContext;
 use crate::invoke::Completed;
 use crate::runtime::{GuestError, Outcome};
@@ -53,7 +52,7 @@ fn report(output: &[u8]) -> Report<'_> {
     }
 }
 
-impl Events {
+impl Workflows {
     /// Runs on the invocation's node after its function has ended. Records the steps that timed out, and marks a failed
     /// run as an error in logs and metrics.
     pub(in crate::events) async fn after_invocation(
@@ -76,7 +75,7 @@ impl Events {
         let mut failure = (InvocationStatus::Error, error.to_string());
         if matches!(error, GuestError::Timeout { .. }) {
             let mut stepper = Stepper {
-                events: &self.0,
+                workflows: self,
                 context,
                 execution,
                 fence,
@@ -84,20 +83,18 @@ impl Events {
             let steps = stepper.time_out().await.into_iter().next();
             failure = (InvocationStatus::Timeout, steps.unwrap_or(failure.1));
         }
-        // Reported as a suspension, it does not use up the run's attempts.
+        // Reporting the failure as a suspension keeps it from using up the run's attempts.
         if execution.has_progressed {
             let report = format!("\x1e{{\"suspend\":{}}}", Timestamp::now().0);
             (outcome.result, outcome.logged_failure) = (Ok(report.into()), Some(failure));
         }
     }
-}
 
-impl Inner {
     pub(in crate::events) fn workflow_outcome(
         &self,
         event: &Event,
         result: Option<&Result<Completed, ApiError>>,
-        verdict: NextStep,
+        step: NextStep,
         now: Timestamp,
     ) -> Vec<SqlOp> {
         let op = |sql, more: Vec<SqlValue>| {
@@ -112,21 +109,21 @@ impl Inner {
             )]
         };
         let end = |status, output, error| {
-            self.metrics.run_became(status);
+            self.metrics.count_run(status);
             let sql = "UPDATE _orama_runs SET status = ?3, ended_at = ?4, output = ?5, error = ?6 WHERE ended_at IS NULL \
                 AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2)";
             vec![op(sql, vec![text(status), integer(now.0), output, error])]
         };
-        let report = match (verdict, result) {
-            (NextStep::PutOff(pause), _) => return postpone(pause, event.attempts),
-            (NextStep::Again(pause), _) => return postpone(pause, event.attempts + 1),
+        let report = match (step, result) {
+            (NextStep::Postponed(pause), _) => return postpone(pause, event.attempts),
+            (NextStep::Retry(pause), _) => return postpone(pause, event.attempts + 1),
             (NextStep::Done, Some(Ok(completed))) => report(&completed.output),
             (NextStep::Dead(error), _) => Report::Error(error),
             _ => Report::Error("the function was deleted".into()),
         };
         let mut ops = match report {
             Report::Output(value) => end("completed", text(value.get()), SqlValue::Null),
-            Report::Error(error) => end("failed", SqlValue::Null, text(&shortened(&error))),
+            Report::Error(error) => end("failed", SqlValue::Null, text(&truncate_error(&error))),
             Report::Suspend(until) => vec![
                 op(
                     "UPDATE _orama_runs SET status = 'sleeping' WHERE ended_at IS NULL \
@@ -160,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_report_follows_whatever_the_function_printed() {
+    fn report_is_parsed_after_other_output() {
         let output = b"a line \x1e\n\x1e{\"output\": [1.10]}\n";
         assert!(matches!(report(output), Report::Output(value) if value.get() == "[1.10]"));
         assert!(matches!(report(b"\x1e{\"suspend\":7}"), Report::Suspend(7)));

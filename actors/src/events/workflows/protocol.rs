@@ -74,30 +74,30 @@ pub(in crate::events) enum StepResponse {
     Done {
         output: Box<RawValue>,
     },
-    /// The step has failed for good. The workflow may handle that.
+    /// The step has failed and has no retries left. The workflow may handle the failure.
     Failed {
         error: String,
         /// The payload of `fail`.
         #[serde(skip_serializing_if = "Option::is_none")]
         details: Option<Box<RawValue>>,
     },
-    /// The SDK is to run the step's code, and report its result.
+    /// The SDK must run the step's code, and report its result.
     Run {
         attempt: u32,
         key: String,
         timeout_ms: u128,
     },
-    /// With `ordered`: the step waits, or no waiting step is due. The SDK is to poll after `poll_ms`, or to suspend
-    /// the run until `until`.
+    /// With `ordered`: the step waits, or no waiting step is due. The SDK must poll after `poll_ms`, or suspend the run
+    /// until `until`.
     Waiting {
         until: u64,
         poll_ms: u128,
     },
-    /// The SDK is to send the request of this waiting step again.
+    /// The SDK must repeat the request of this waiting step.
     Due {
         name: String,
     },
-    /// The invocation is to end. The run continues at this time.
+    /// The invocation must end. The run continues at this time.
     Suspended {
         until: u64,
     },
@@ -109,7 +109,7 @@ pub(in crate::events) enum StepResponse {
 
 /// Why a step has no result.
 pub(super) enum Interruption {
-    /// Of the platform. The workflow must not take it for a failure of its step.
+    /// A failure of the platform, which the workflow must not mistake for a failure of its step.
     Database(SqlError),
     Rule(String),
 }

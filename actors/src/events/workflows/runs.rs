@@ -4,21 +4,20 @@ use orama_proto::api::workflows::{RunRetried, RunStarted, RunStatus, WorkflowRun
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Principal, Trigger};
 use orama_proto::limits::RUN_SIGNALS_MAX;
-use orama_proto::sql::{SqlOp, SqlOutcome};
+use orama_proto::sql::SqlOp;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
 
-use super::json_value;
+use super::{Workflows, json_value};
 use crate::database::{self, platform_op};
 use crate::errors;
-use crate::events::Events;
-use crate::events::event::caller_text;
 use crate::events::options::check_name;
-use crate::events::ordering::ORDERED;
-use crate::events::queue::{self, NewEvent, Receiver, integer, text};
+use crate::events::queue::capacity::check_durable_bytes;
+use crate::events::queue::event::{ORDERED, caller_text};
+use crate::events::queue::guard::{Guard, GuardedTransaction};
+use crate::events::queue::statements::{self, NewEvent, Receiver, blob, integer, text};
 use crate::invoke::{Invoke, Invoker};
 
-const ID_TAKEN: &str = "UNIQUE constraint failed: _orama_runs.run";
 const ID_MAX_BYTES: usize = 128;
 
 /// Removes the event and the timer of the run `?1`. A running attempt is thereby superseded.
@@ -35,7 +34,7 @@ const CANCEL_EVENT: &str = "UPDATE _orama_events SET topic = '', due = due - 1 \
     AND function = (SELECT function FROM _orama_runs WHERE run = ?1)";
 
 pub(in crate::events) struct NewRun<'a> {
-    /// The request id of all its invocations, and its id unless it is given one.
+    /// The request id of all invocations of the run. It is also the run's id if `id` is `None`.
     pub(in crate::events) event: RequestId,
     pub(in crate::events) id: Option<&'a str>,
     pub(in crate::events) function: &'a FunctionVersion,
@@ -44,9 +43,9 @@ pub(in crate::events) struct NewRun<'a> {
     pub(in crate::events) input: &'a [u8],
 }
 
-fn conflict(run: &WorkflowRun, why: &str) -> ApiError {
+fn conflict(run: &WorkflowRun, reason: &str) -> ApiError {
     let message = format!(
-        "run {:?} has the status {}: {why}",
+        "run {:?} has the status {}: {reason}",
         run.id,
         run.status.as_str()
     );
@@ -67,7 +66,7 @@ fn check_id(id: &str) -> Result<(), ApiError> {
     }
 }
 
-impl Events {
+impl Workflows {
     /// Starts a run for a client, with the invocation's input.
     pub async fn start_run(
         &self,
@@ -94,10 +93,10 @@ impl Events {
     }
 
     pub(in crate::events) async fn add_run(&self, new: NewRun<'_>) -> Result<RunStarted, ApiError> {
-        let (events, namespace) = (&self.0, &new.function.namespace);
+        let namespace = &new.function.namespace;
         let (function, version) = (&new.function.name, new.function.version);
         new.id.map_or(Ok(()), check_id)?;
-        // As for any other handler of JSON.
+        // An empty input means `{}`, as for any other JSON handler.
         let input: &[u8] = if new.input.is_empty() {
             b"{}"
         } else {
@@ -107,12 +106,12 @@ impl Events {
             new.id.unwrap_or(new.event.as_str()),
             json_value("the input", input)?,
         );
-        events.meta.require_everywhere(Release::WORKFLOWS)?;
-        self.expect_events(namespace).await?;
-        events.pin(namespace, function, version).await?;
+        self.meta.require_everywhere(Release::WORKFLOWS)?;
+        self.queue.expect_events(namespace).await?;
+        self.pin(namespace, function, version).await?;
         let principal = serde_json::to_string(new.principal);
         let principal = principal.map_err(|_| errors::unexpected("failed to encode the caller"))?;
-        let caller = caller_text(&principal, None, &new.event, &events.meta.topology());
+        let caller = caller_text(&principal, None, &new.event, &self.meta.topology());
         // A run may start the next one. The quota ends such a chain, not the depth.
         let (now, calls) = (Timestamp::now(), u8::from(new.is_from_function));
         let insert = platform_op(
@@ -138,21 +137,24 @@ impl Events {
             calls,
             caller: &caller,
             at: now,
-            input: queue::blob(&bytes::Bytes::new()),
+            input: blob(&bytes::Bytes::new()),
             functions: &[Receiver {
                 function: function.clone(),
                 trigger: ORDERED.into(),
                 is_paused: false,
             }],
         };
-        let ops = vec![
-            insert,
-            events.check_quota(namespace),
-            queue::add(event, events.room(namespace)),
-        ];
-        let (version, existing) = match events.queue.change(namespace, &new.event, ops).await {
+        let mut transaction = GuardedTransaction::default();
+        transaction.push_guard(Guard::UniqueId, insert);
+        let quota = self.queue.durable_max_bytes(namespace);
+        transaction.push_guard(Guard::DurableQuota, check_durable_bytes(quota));
+        transaction.push(statements::add(event, self.queue.capacity(namespace)));
+        let written = self
+            .queue
+            .change_guarded(namespace, &new.event, transaction);
+        let (version, existing) = match written.await {
             Ok(_) => (version, None),
-            Err(error) if error.message.contains(ID_TAKEN) => {
+            Err(error) if error.guard == Some(Guard::UniqueId) => {
                 match self.run(namespace, id).await? {
                     run if run.function == *function => (run.version, Some(run.status)),
                     run => {
@@ -165,13 +167,11 @@ impl Events {
                 }
             }
             Err(error) => {
-                return Err(events
-                    .over_quota(&error)
-                    .unwrap_or_else(|| events.refused(&error)));
+                return Err(self.queue.rejected_durable(&error));
             }
         };
         if existing.is_none() {
-            events.metrics.run_became("started");
+            self.metrics.count_run("started");
         }
         Ok(RunStarted {
             id: id.to_owned(),
@@ -187,27 +187,28 @@ impl Events {
         namespace: &Namespace,
         id: &str,
         statuses: &[RunStatus],
-        mut ops: Vec<SqlOp>,
+        ops: Vec<SqlOp>,
     ) -> Result<Option<Vec<u64>>, ApiError> {
-        const OTHER_STATUS: &str = "NOT NULL constraint failed: _orama_dispatch.owner";
         let check = "UPDATE _orama_dispatch SET owner = NULL WHERE NOT EXISTS \
             (SELECT 1 FROM _orama_runs WHERE run = ?1 AND status IN (SELECT value FROM json_each(?2)))";
         let statuses = serde_json::json!(statuses).to_string();
-        ops.insert(0, platform_op(check, vec![text(id), text(&statuses)]));
+        let mut transaction = GuardedTransaction::default();
+        transaction.push_guard(
+            Guard::RunStatus,
+            platform_op(check, vec![text(id), text(&statuses)]),
+        );
+        transaction.extend(ops);
+        let request_id = RequestId::random();
         match self
-            .0
             .queue
-            .change(namespace, &RequestId::random(), ops)
+            .change_guarded(namespace, &request_id, transaction)
             .await
         {
-            Ok(written) => Ok(match written.outcome {
-                SqlOutcome::Committed(done) => {
-                    Some(done.iter().skip(1).map(|op| op.rows_affected).collect())
-                }
-                SqlOutcome::RolledBack { .. } => None,
-            }),
-            Err(error) if error.message.contains(OTHER_STATUS) => Ok(None),
-            Err(error) => Err(database::api_error(&error)),
+            Ok(done) => Ok(Some(
+                done.iter().skip(1).map(|op| op.rows_affected).collect(),
+            )),
+            Err(failure) if failure.guard == Some(Guard::RunStatus) => Ok(None),
+            Err(failure) => Err(database::api_error(&failure.error)),
         }
     }
 
@@ -238,7 +239,7 @@ impl Events {
                     integer(RUN_SIGNALS_MAX),
                 ],
             ),
-            // For a run that has already looked for the signal, and is about to sleep.
+            // This flag wakes a run that has already checked for the signal, and is about to sleep.
             platform_op(
                 "UPDATE _orama_runs SET signalled = 1 WHERE run = ?1",
                 vec![text(id)],
@@ -248,7 +249,7 @@ impl Events {
                 vec![text(id), now],
             ),
         ];
-        // A failed run may be retried, and must not miss what happened meanwhile.
+        // A failed run may be retried, so it must keep receiving signals.
         let receiving = [RunStatus::Running, RunStatus::Sleeping, RunStatus::Failed];
         match self
             .change_run(namespace, id, &receiving, ops)
@@ -289,7 +290,7 @@ impl Events {
             .await?
             .is_some()
         {
-            self.0.metrics.run_became("cancelled");
+            self.metrics.count_run("cancelled");
         }
         match self.run(namespace, id).await? {
             run if run.status == RunStatus::Cancelled => Ok(run),
@@ -313,9 +314,8 @@ impl Events {
             None => &[RunStatus::Failed],
         };
         let version = version.unwrap_or(run.version);
-        self.0.meta.catch_up().await?;
+        self.meta.catch_up().await?;
         if self
-            .0
             .meta
             .function(namespace, &run.function, Some(version))
             .is_none()
@@ -325,7 +325,7 @@ impl Events {
                 "Function not found: \"{function}@{version}\"; name another version"
             )));
         }
-        self.0.pin(namespace, &run.function, version).await?;
+        self.pin(namespace, &run.function, version).await?;
         // If a step started after a failure, the workflow may have handled that, perhaps by a refund. The row is kept,
         // since its own start may be such a step.
         let reset = "UPDATE _orama_steps SET status = 'waiting', attempts = 0, ended_at = NULL, due = started_at, \

@@ -12,7 +12,8 @@ use super::json_within;
 use super::protocol::{Interruption, Request, Response, StepResponse, raw, retry_pause};
 use crate::database::{Headroom, TransactionRequest};
 use crate::events::options::{DELAY_MAX, duration};
-use crate::events::outcome::{after, shortened};
+use crate::events::queue::attempt::truncate_error;
+use crate::events::time::after;
 
 const DETAILS_MAX_BYTES: usize = KIB;
 const TIMEOUT_DETAILS: &str = r#"{"name":"TimeoutError","code":"TIMEOUT"}"#;
@@ -82,7 +83,7 @@ impl Stepper<'_> {
     }
 
     async fn replay(&mut self, position: usize, ended_at: u64) -> Response {
-        let (queue, namespace) = (&self.events.queue, self.context.namespace());
+        let (queue, namespace) = (&self.workflows.queue, self.context.namespace());
         let (history, run) = (&mut self.execution.history, &self.execution.run);
         match history.take_result(queue, namespace, run, position).await? {
             (details, Some(error)) => self.failed(error, details, ended_at),
@@ -145,8 +146,8 @@ impl Stepper<'_> {
 
     async fn end(&mut self, name: &str, payload: &[u8]) -> Response {
         let (position, running) = self.stop_running(name)?;
-        let what = format!("the result of step {name:?}");
-        let done = State::Done(json_within(&what, payload, STEP_RESULT_MAX_BYTES)?);
+        let label = format!("the result of step {name:?}");
+        let done = State::Done(json_within(&label, payload, STEP_RESULT_MAX_BYTES)?);
         match self.record(position, done, Headroom::Reserve).await {
             // Unless the attempt is recorded, it would be repeated without end.
             Err(Interruption::Database(error)) if error.code == SqlCode::StorageQuotaExceeded => {
@@ -164,7 +165,7 @@ impl Stepper<'_> {
         details: Option<&str>,
         backoff: Option<Duration>,
     ) -> Response {
-        let error = shortened(error);
+        let error = truncate_error(error);
         let state = match backoff {
             Some(pause) => State::Waiting(Some(after(Timestamp::now(), pause).0), Some(&error)),
             None => State::Failed(&error, details),
@@ -198,9 +199,9 @@ impl Stepper<'_> {
         self.execution.history.steps[position].attempts = 1;
         let (done, now) = (State::Done("null"), self.execution.history.tick());
         let error = match TransactionRequest::parse(payload) {
-            Ok(TransactionRequest { mut ops }) => {
-                ops.push(self.checkpoint(position, done, now));
-                match self.commit(ops, Headroom::None).await {
+            Ok(TransactionRequest { ops }) => {
+                let checkpoint = vec![self.checkpoint(position, done, now)];
+                match self.commit_after(ops, checkpoint, Headroom::None).await {
                     Ok(Ok(_)) => return self.recorded(position, done, now),
                     // A statement that has used up its budget would do so again.
                     Ok(Err(error)) if error.code == SqlCode::DeadlineExceeded => error,
@@ -216,7 +217,7 @@ impl Stepper<'_> {
             Err(error) => error,
         };
         let code = error.code.as_str();
-        let error = shortened(&format!("{code}: {error}"));
+        let error = truncate_error(&format!("{code}: {error}"));
         let details = serde_json::json!({ "code": code }).to_string();
         let failed = State::Failed(&error, Some(&details));
         self.record(position, failed, Headroom::None).await

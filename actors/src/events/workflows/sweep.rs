@@ -1,6 +1,5 @@
 //! Deletes expired runs and invocation ids, and keeps exactly the versions pinned that runs use.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use orama_cluster::meta::pin_setting;
@@ -12,12 +11,12 @@ use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use super::Workflows;
 use crate::database::{self, platform_op};
 use crate::errors;
-use crate::events::queue::{integer, text};
-use crate::events::{Events, Inner};
+use crate::events::queue::statements::{integer, text};
 
-const RUN_KEPT: Duration = Duration::from_secs(RUN_KEPT_DAYS * 86_400);
+const RUN_RETENTION: Duration = Duration::from_secs(RUN_KEPT_DAYS * 86_400);
 
 /// A query of a batch of rows, and the statement that changes them.
 macro_rules! in_batches {
@@ -27,12 +26,12 @@ macro_rules! in_batches {
 }
 
 #[derive(Deserialize)]
-struct Used {
+struct UsedVersion {
     function: FunctionName,
     version: u64,
 }
 
-impl Inner {
+impl Workflows {
     /// Keeps deploys from pruning a version.
     pub(super) async fn pin(
         &self,
@@ -72,14 +71,19 @@ impl Inner {
             "DELETE FROM _orama_runs",
             "SELECT id FROM _orama_runs WHERE ended_at < ?1 LIMIT 100"
         );
-        let expired = now.saturating_sub(RUN_KEPT.as_secs() * 1_000_000);
+        let expired = now.saturating_sub(RUN_RETENTION.as_secs() * 1_000_000);
         self.repeat(database, runs, vec![integer(expired)]).await?;
 
         // Read before the runs, so that a version which is pinned meanwhile stays pinned.
         let mut unused = self.meta.pinned_versions(namespace);
         let sql = "SELECT DISTINCT function, version FROM _orama_runs WHERE status IN ('running', 'sleeping', 'failed')";
-        let used = self.queue.rows::<Used>(namespace, sql, Vec::new()).await;
-        for Used { function, version } in used.map_err(|error| database::api_error(&error))? {
+        let used = self
+            .queue
+            .rows::<UsedVersion>(namespace, sql, Vec::new())
+            .await;
+        for UsedVersion { function, version } in
+            used.map_err(|error| database::api_error(&error))?
+        {
             if self
                 .meta
                 .function(namespace, &function, Some(version))
@@ -89,7 +93,7 @@ impl Inner {
                 unused.retain(|pin| (&pin.0, pin.1) != (&function, version));
                 continue;
             }
-            // Its runs fail when they wake, which should not take a year.
+            // The version was deleted. Wake its runs, so that they fail now and not up to a year later.
             let wake = in_batches!(
                 "UPDATE _orama_timers SET due = ?1",
                 "SELECT id FROM _orama_timers WHERE due > ?1 AND kind = 'workflow' AND function = ?2 AND version = ?3 \
@@ -137,7 +141,7 @@ impl Inner {
                 .queue
                 .rows::<IgnoredAny>(&database.namespace, select, args.clone())
                 .await;
-            if rows.map_err(failed)?.is_empty() || !self.exists(database) {
+            if rows.map_err(failed)?.is_empty() || !self.queue.exists(database) {
                 return Ok(());
             }
             let ops = vec![platform_op(change, args.clone())];
@@ -147,21 +151,15 @@ impl Inner {
                 .map_err(failed)?;
         }
     }
-}
 
-impl Events {
     /// Fails the runs of deleted versions in the background, without waiting for the next sweep.
     pub(crate) fn function_deleted(&self, namespace: &Namespace) {
-        let entry = self.0.meta.namespace(namespace);
-        if let Some(entry) = entry.filter(|_| !self.0.meta.pinned_versions(namespace).is_empty()) {
-            let database = DatabaseId {
-                namespace: namespace.clone(),
-                born: entry.created_at,
-            };
-            let events = Arc::clone(&self.0);
-            self.0
-                .runtime
-                .spawn(async move { events.sweep_runs(&database).await });
+        if let Some(database) = self.queue.database_of(namespace)
+            && !self.meta.pinned_versions(namespace).is_empty()
+        {
+            let workflows = self.clone();
+            self.runtime
+                .spawn(async move { workflows.sweep_runs(&database).await });
         }
     }
 }

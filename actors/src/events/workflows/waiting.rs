@@ -14,9 +14,8 @@ use super::protocol::{Response, StepResponse};
 use super::steps::yielded;
 use crate::database::{Headroom, platform_op, read_rows};
 use crate::events::options::{DELAY_MAX, check_name, due_time, duration};
-use crate::events::outcome::after;
-use crate::events::queue::{integer, text};
-use crate::events::wrong_clock::is_ahead;
+use crate::events::queue::statements::{integer, text};
+use crate::events::time::{after, is_ahead};
 
 /// How often an invocation looks for signals while the code of other steps runs.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,7 +58,7 @@ impl Stepper<'_> {
         if !self.execution.waits.is_empty() {
             let sql = "SELECT name, at FROM _orama_signals WHERE run = ?1 ORDER BY id";
             let (namespace, run) = (self.context.namespace(), text(&self.execution.run));
-            signals = self.events.queue.rows(namespace, sql, vec![run]).await?;
+            signals = self.workflows.queue.rows(namespace, sql, vec![run]).await?;
         }
         let signalled = signals
             .iter()

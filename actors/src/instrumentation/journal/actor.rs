@@ -16,31 +16,31 @@ use super::handle::{Shared, Sink};
 
 /// How often lost records are reported in the node's log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
-/// How often it is written what was used last.
+/// How often last-use times are written.
 const USES_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a busy worker collects records. Each of its batches costs a member a commit, and many workers may send
 /// to one member.
-const BUSY_WORKER_GATHER: Duration = Duration::from_millis(250);
+const BUSY_WORKER_BATCH_DELAY: Duration = Duration::from_millis(250);
 /// The pause before an actor that panicked is replaced.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// Records that were taken from the queue and are not written yet. They outlive the actor, so that its
 /// successor after a panic writes them.
 #[derive(Default)]
-pub(super) struct Intake {
+pub(super) struct PendingBatch {
     batch: Arc<Vec<InvocationRecord>>,
     /// The empty vector of an earlier batch, which the queue uses again.
     spare: Vec<InvocationRecord>,
     waiters: Vec<oneshot::Sender<()>>,
-    /// How often writing this batch was tried.
+    /// The number of attempts to write this batch.
     tries: u32,
     /// Whether the last batch had several records.
     is_busy: bool,
 }
 
-impl Intake {
+impl PendingBatch {
     /// Waits for a batch. Returns false when the queue is closed and everything is taken.
-    async fn gather(&mut self, shared: &Shared, is_worker: bool) -> bool {
+    async fn fill(&mut self, shared: &Shared, is_worker: bool) -> bool {
         if !self.batch.is_empty() || !self.waiters.is_empty() {
             return true;
         }
@@ -48,8 +48,8 @@ impl Intake {
             return false;
         }
         let wait = match is_worker && self.is_busy {
-            true => BUSY_WORKER_GATHER,
-            false => shared.options.gather,
+            true => BUSY_WORKER_BATCH_DELAY,
+            false => shared.options.batch_delay,
         };
         shared
             .queue
@@ -62,8 +62,8 @@ impl Intake {
     }
 
     /// Gives each record its id. This happens here because ids must rise in the order in which records become
-    /// visible: a reader who follows a log asks for the records after the last id that it has seen.
-    fn stamp(&mut self) {
+    /// visible: a client that follows a log requests the records after the last id that it has seen.
+    fn assign_ids(&mut self) {
         let Some(records) = Arc::get_mut(&mut self.batch) else {
             return;
         };
@@ -72,18 +72,21 @@ impl Intake {
         }
         #[cfg(test)]
         assert!(
-            self.tries > 1 || records.iter().all(|r| r.error_message != tests::BOMB),
-            "a record that the test made to bring the actor down"
+            self.tries > 1
+                || records
+                    .iter()
+                    .all(|r| r.error_message != tests::PANIC_MARKER),
+            "the test has injected a panic"
         );
     }
 }
 
-/// The actor. Nobody sends it messages: the queue is its mailbox, because invocations must be able to add a
-/// record from any thread.
+/// The actor. It receives no messages: the queue is its mailbox, because invocations must be able to add a record from
+/// any thread.
 pub(super) struct JournalActor {
     shared: Arc<Shared>,
     sink: Arc<dyn Sink>,
-    intake: Arc<Mutex<Intake>>,
+    pending: Arc<Mutex<PendingBatch>>,
     reported: u64,
 }
 
@@ -91,12 +94,12 @@ impl JournalActor {
     pub(super) fn new(
         shared: Arc<Shared>,
         sink: Arc<dyn Sink>,
-        intake: Arc<Mutex<Intake>>,
+        pending: Arc<Mutex<PendingBatch>>,
     ) -> Self {
         Self {
             shared,
             sink,
-            intake,
+            pending,
             reported: 0,
         }
     }
@@ -133,9 +136,9 @@ impl Actor for JournalActor {
         let work = run(
             Arc::clone(&self.shared),
             Arc::clone(&self.sink),
-            Arc::clone(&self.intake),
+            Arc::clone(&self.pending),
         );
-        // Ends when the last handle is gone and everything is written.
+        // The work ends when the last handle is dropped and all records are written.
         ctx.spawn(
             wrap_future(work).map(|(), actor: &mut Self, ctx: &mut Context<Self>| {
                 actor.report(ctx);
@@ -143,7 +146,7 @@ impl Actor for JournalActor {
             }),
         );
         self.prune(ctx);
-        ctx.run_interval(self.shared.options.prune_every, Self::prune);
+        ctx.run_interval(self.shared.options.prune_interval, Self::prune);
         ctx.run_interval(REPORT_INTERVAL, Self::report);
         ctx.run_interval(USES_INTERVAL, Self::write_uses);
     }
@@ -152,16 +155,16 @@ impl Actor for JournalActor {
 /// Runs the journal's actor on the current thread until the journal is closed and written, and replaces one
 /// that panics. The actor library's own supervisor would be torn down by the panic together with its actor.
 pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
-    let intake = Arc::new(Mutex::new(Intake::default()));
+    let pending = Arc::new(Mutex::new(PendingBatch::default()));
     loop {
-        let actor = JournalActor::new(Arc::clone(&shared), Arc::clone(&sink), Arc::clone(&intake));
+        let actor = JournalActor::new(Arc::clone(&shared), Arc::clone(&sink), Arc::clone(&pending));
         match actix::spawn(Context::new().into_future(actor)).await {
             Err(error) if error.is_panic() => {
                 tracing::error!(%error, "the journal panicked; restarting it");
                 shared.restarts.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(RESTART_DELAY).await;
             }
-            // The thread's only purpose has ended.
+            // The thread exists only for the journal.
             _ => {
                 actix::Arbiter::current().stop();
                 return;
@@ -170,9 +173,9 @@ pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
     }
 }
 
-/// Deletes what is older or more than is kept.
+/// Deletes records beyond the retention period or the size limit.
 async fn prune(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
-    let keep = u64::try_from(shared.options.keep_for.as_micros()).unwrap_or(u64::MAX);
+    let keep = u64::try_from(shared.options.retention.as_micros()).unwrap_or(u64::MAX);
     let before = Timestamp(Timestamp::now().0.saturating_sub(keep));
     match tokio::task::spawn_blocking(move || sink.prune(before)).await {
         Ok(Ok(removed)) => {
@@ -184,58 +187,58 @@ async fn prune(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
     }
 }
 
-async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, intake: Arc<Mutex<Intake>>) {
+async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<PendingBatch>>) {
     // Held for as long as this actor lives: there is one reader of the queue.
-    let mut intake = intake.lock().await;
+    let mut pending = pending.lock().await;
     let options = &shared.options;
-    while intake.gather(&shared, !sink.keeps()).await {
-        // Counted before it is tried: whatever brings this actor down must not do so for ever.
-        intake.tries += 1;
-        intake.stamp();
-        let written = if intake.tries > options.tries {
+    while pending.fill(&shared, !sink.is_local()).await {
+        // The attempt is counted first, so that a batch that causes a panic is eventually dropped.
+        pending.tries += 1;
+        pending.assign_ids();
+        let written = if pending.tries > options.tries {
             Err(JournalError::Storage(
                 "the retry limit was reached".to_owned(),
             ))
         } else {
-            write(&shared, &sink, &intake.batch).await
+            write(&shared, &sink, &pending.batch).await
         };
         if let Err(error) = written {
             shared.metrics.commit_failures.inc();
-            if intake.tries < options.tries {
-                if intake.tries == 1 {
+            if pending.tries < options.tries {
+                if pending.tries == 1 {
                     tracing::warn!(%error, "failed to write a batch of invocation records; retrying");
                 }
-                // What came first stays first. Nothing further is taken from
-                // the queue meanwhile, so what is held here stays one batch.
-                let pause = options.retry_after * 2_u32.pow((intake.tries - 1).min(5));
+                // No further records are taken during retries, which preserves the order and bounds memory to one
+                // batch.
+                let pause = options.retry_after * 2_u32.pow((pending.tries - 1).min(5));
                 tokio::time::sleep(pause).await;
                 continue;
             }
-            let records = intake.batch.len();
+            let records = pending.batch.len();
             shared.metrics.not_written.inc_by(records as u64);
             tracing::error!(%error, records, "dropped a batch of invocation records after repeated write failures");
         }
-        intake.tries = 0;
-        let batch = std::mem::take(&mut intake.batch);
+        pending.tries = 0;
+        let batch = std::mem::take(&mut pending.batch);
         shared.release(&batch);
-        if sink.keeps() {
-            shared.figures.count(&batch);
+        if sink.is_local() {
+            shared.stats.count(&batch);
             for record in batch.iter() {
                 let function = Used::Function(record.function.clone());
                 let at = record.completed_at;
-                shared.uses.note_at(&record.namespace, function, at);
+                shared.uses.record_at(&record.namespace, function, at);
             }
         }
         shared
             .handled
             .fetch_add(batch.len() as u64, Ordering::Relaxed);
-        // The blocking thread has let go of it; where it has not, there is one room less.
-        if let Some(mut room) = Arc::into_inner(batch) {
-            room.clear();
-            intake.spare = room;
+        // Reuse the vector's allocation, unless the blocking thread still references it.
+        if let Some(mut buffer) = Arc::into_inner(batch) {
+            buffer.clear();
+            pending.spare = buffer;
         }
-        for done in intake.waiters.drain(..) {
-            // Whoever waited may have gone.
+        for done in pending.waiters.drain(..) {
+            // The waiter may have timed out.
             let _ = done.send(());
         }
         if sink.has_grown() {

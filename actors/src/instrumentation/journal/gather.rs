@@ -29,33 +29,33 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::Journal;
 use super::pages::{merge, read, trim, write, write_older};
 
-/// How long a member may take to answer.
+/// How long a member may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a member may take to say how functions were called. This is short, since a list of functions waits for it.
+/// The timeout for a member's statistics. It is short, since listing functions waits for them.
 const CALLS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a member may take to delete records.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a reader waits until earlier records are on disk.
 pub(crate) const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same for a request of another node, which must be answered before that node gives up.
+/// The flush timeout for a peer's request, which must complete before the peer times out.
 const PEER_FLUSH_TIMEOUT: Duration = Duration::from_millis(1_200);
-/// Queries that collect records at once. This bounds memory, since a query holds an answer of each member.
-const GATHERS_AT_ONCE: usize = 4;
-/// Requests of other nodes that are answered at once. The others wait until their sender has given up.
+/// The maximum number of concurrent queries. This bounds memory, since a query holds a response from each member.
+const CONCURRENT_QUERIES: usize = 4;
+/// The maximum number of peer requests that are handled concurrently. Further requests wait until their deadline.
 const CONCURRENT_RESPONSES: usize = 4;
-/// How long a query waits until it may collect records. After that it returns only this node's.
+/// How long a query waits for a permit. After that it returns only this node's records.
 const GATHER_PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long one request may search. A node searches for one request at a time, so that searching takes at most one
 /// core from the functions, and none for long.
 const SEARCH_TIME: Duration = Duration::from_millis(200);
 
-/// Collects records from other nodes, and answers their requests.
+/// Collects records from other nodes, and handles their requests.
 pub(crate) struct Gather {
     journal: Journal,
     store: JournalStore,
-    asking: Semaphore,
-    answering: Semaphore,
-    searching: Semaphore,
+    query_permits: Semaphore,
+    response_permits: Semaphore,
+    search_permit: Semaphore,
 }
 
 impl Gather {
@@ -63,13 +63,13 @@ impl Gather {
         Self {
             journal,
             store,
-            asking: Semaphore::new(GATHERS_AT_ONCE),
-            answering: Semaphore::new(CONCURRENT_RESPONSES),
-            searching: Semaphore::new(1),
+            query_permits: Semaphore::new(CONCURRENT_QUERIES),
+            response_permits: Semaphore::new(CONCURRENT_RESPONSES),
+            search_permit: Semaphore::new(1),
         }
     }
 
-    /// Answers other nodes for as long as this exists.
+    /// Serves requests from other nodes until this is dropped.
     pub(crate) fn serve(self: &Arc<Self>, cluster: &Cluster) {
         if let Some(mesh) = cluster.mesh() {
             mesh.serve(
@@ -89,20 +89,20 @@ impl Gather {
     ) -> Result<(Found, Vec<String>), JournalError> {
         query.limit = query.limit.min(LOGS_MAX);
         if cluster.is_worker() {
-            // What it ran is on its way to a member, which is asked below.
+            // A worker sends its records to a member, which is queried below.
             self.journal.flush(FLUSH_TIMEOUT).await;
         }
         let limit = query.limit;
         if cluster.mesh().is_none() || cluster.others().is_empty() {
-            return Ok((self.here(query, FLUSH_TIMEOUT).await?, Vec::new()));
+            return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, Vec::new()));
         }
-        let Some(_place) =
-            acquire_permit(&self.asking, Instant::now() + GATHER_PERMIT_TIMEOUT).await
+        let Some(_permit) =
+            acquire_permit(&self.query_permits, Instant::now() + GATHER_PERMIT_TIMEOUT).await
         else {
             // Returns at least this node's records, and names the other members as silent.
             let mut silent: Vec<String> = cluster.others().into_iter().map(|m| m.name).collect();
             silent.sort();
-            return Ok((self.here(query, FLUSH_TIMEOUT).await?, silent));
+            return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, silent));
         };
         let older = query.for_older();
         let older = older.filter(|_| !cluster.topology().all_know(Release::LOGS));
@@ -110,15 +110,16 @@ impl Gather {
             Some(older) => record::encode(GATHER_VERSION, &older),
             None => record::encode(JOURNAL_VERSION, &JournalRequest::Search(query.clone())),
         };
-        let theirs = ask_others(
+        let remote = call_others(
             cluster,
-            request.map_err(unwritable)?,
+            request.map_err(encode_error)?,
             RESPONSE_TIMEOUT,
             |reply| read(reply, limit),
         );
-        let (ours, (mut answers, silent)) = futures::join!(self.here(query, FLUSH_TIMEOUT), theirs);
-        answers.push(trim(ours?));
-        Ok((merge(answers, limit), silent))
+        let (local, (mut responses, silent)) =
+            futures::join!(self.search_local(query, FLUSH_TIMEOUT), remote);
+        responses.push(trim(local?));
+        Ok((merge(responses, limit), silent))
     }
 
     /// Deletes records on all members. Returns how many, and the names of members that may still have them.
@@ -128,9 +129,9 @@ impl Gather {
         range: JournalRange,
     ) -> Result<(u64, Vec<String>), JournalError> {
         let request = record::encode(JOURNAL_VERSION, &JournalRequest::Delete(range.clone()));
-        let theirs = ask_others(
+        let remote = call_others(
             cluster,
-            request.map_err(unwritable)?,
+            request.map_err(encode_error)?,
             DELETE_TIMEOUT,
             |reply| {
                 record::decode::<u64>(JOURNAL_VERSION, &reply?).map_err(|error| {
@@ -141,67 +142,72 @@ impl Gather {
                 })
             },
         );
-        let (ours, (theirs, silent)) = futures::join!(self.delete_here(range), theirs);
-        Ok((ours? + theirs.iter().sum::<u64>(), silent))
+        let (local, (remote, silent)) = futures::join!(self.delete_local(range), remote);
+        Ok((local? + remote.iter().sum::<u64>(), silent))
     }
 
-    /// How the functions of a namespace were called in the last day on all members, and the names of members that did
-    /// not answer.
+    /// The invocation statistics of a namespace's functions for the last day, summed over all members. Also returns the
+    /// names of members that did not respond.
     pub(crate) async fn calls(
         &self,
         cluster: &Cluster,
         namespace: &Namespace,
     ) -> Result<(HashMap<FunctionName, FunctionCalls>, Vec<String>), JournalError> {
         let request = JournalRequest::Calls(namespace.clone());
-        let request = record::encode(JOURNAL_VERSION, &request).map_err(unwritable)?;
-        let theirs = ask_others(cluster, request, CALLS_TIMEOUT, decode);
-        let (mut answers, silent): (Vec<Vec<_>>, _) = theirs.await;
-        answers.push(self.journal.calls(namespace));
+        let request = record::encode(JOURNAL_VERSION, &request).map_err(encode_error)?;
+        let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
+        let (mut responses, silent): (Vec<Vec<_>>, _) = remote.await;
+        responses.push(self.journal.calls(namespace));
         let mut all: HashMap<FunctionName, FunctionCalls> = HashMap::new();
-        for (name, calls) in answers.into_iter().flatten() {
+        for (name, calls) in responses.into_iter().flatten() {
             all.entry(name).or_default().add(calls);
         }
         Ok((all, silent))
     }
 
     /// The bytes of records of each namespace on all members together, and the names of members that did not
-    /// answer.
+    /// respond.
     pub(crate) async fn sizes(
         &self,
         cluster: &Cluster,
     ) -> Result<(BTreeMap<Namespace, u64>, Vec<String>), JournalError> {
         let request = record::encode(JOURNAL_VERSION, &JournalRequest::Sizes);
-        let theirs = ask_others(cluster, request.map_err(unwritable)?, CALLS_TIMEOUT, decode);
-        let (ours, (theirs, silent)) = futures::join!(self.sizes_here(), theirs);
-        let theirs: Vec<BTreeMap<Namespace, u64>> = theirs;
-        let mut all = ours?;
-        for (namespace, bytes) in theirs.into_iter().flatten() {
+        let remote = call_others(
+            cluster,
+            request.map_err(encode_error)?,
+            CALLS_TIMEOUT,
+            decode,
+        );
+        let (local, (remote, silent)) = futures::join!(self.local_sizes(), remote);
+        let remote: Vec<BTreeMap<Namespace, u64>> = remote;
+        let mut all = local?;
+        for (namespace, bytes) in remote.into_iter().flatten() {
             *all.entry(namespace).or_insert(0) += bytes;
         }
         Ok((all, silent))
     }
 
     /// When a namespace last used its functions, secrets and files on any member, and the names of members that did
-    /// not answer.
+    /// not respond.
     pub(crate) async fn uses(
         &self,
         cluster: &Cluster,
         namespace: &Namespace,
     ) -> Result<(HashMap<Used, Timestamp>, Vec<String>), JournalError> {
         let request = JournalRequest::Uses(namespace.clone());
-        let request = record::encode(JOURNAL_VERSION, &request).map_err(unwritable)?;
-        let theirs = ask_others(cluster, request, CALLS_TIMEOUT, decode);
-        let (ours, (mut answers, silent)) = futures::join!(self.uses_here(namespace), theirs);
-        answers.push(ours?);
+        let request = record::encode(JOURNAL_VERSION, &request).map_err(encode_error)?;
+        let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
+        let (local, (mut responses, silent)) = futures::join!(self.local_uses(namespace), remote);
+        responses.push(local?);
         let mut all: HashMap<Used, Timestamp> = HashMap::new();
-        for (used, at) in answers.into_iter().flatten() {
+        for (used, at) in responses.into_iter().flatten() {
             let last = all.entry(used).or_insert(at);
             *last = at.max(*last);
         }
         Ok((all, silent))
     }
 
-    async fn uses_here(
+    async fn local_uses(
         &self,
         namespace: &Namespace,
     ) -> Result<Vec<(Used, Timestamp)>, JournalError> {
@@ -214,12 +220,12 @@ impl Gather {
         .await
     }
 
-    async fn sizes_here(&self) -> Result<BTreeMap<Namespace, u64>, JournalError> {
+    async fn local_sizes(&self) -> Result<BTreeMap<Namespace, u64>, JournalError> {
         let store = self.store.clone();
         blocking(move || store.sizes()).await
     }
 
-    async fn delete_here(&self, range: JournalRange) -> Result<u64, JournalError> {
+    async fn delete_local(&self, range: JournalRange) -> Result<u64, JournalError> {
         if !self.journal.flush(FLUSH_TIMEOUT).await {
             let why = "records that are not written yet could not be deleted";
             return Err(JournalError::Storage(why.to_owned()));
@@ -228,31 +234,35 @@ impl Gather {
         blocking(move || store.delete(&range)).await
     }
 
-    async fn here(&self, query: JournalQuery, within: Duration) -> Result<Found, JournalError> {
-        if !self.journal.flush(within).await {
+    async fn search_local(
+        &self,
+        query: JournalQuery,
+        timeout: Duration,
+    ) -> Result<Found, JournalError> {
+        if !self.journal.flush(timeout).await {
             tracing::warn!("the journal is behind; the query returns only the records on disk");
         }
-        let _turn = self.searching.acquire().await;
+        let _permit = self.search_permit.acquire().await;
         let store = self.store.clone();
         blocking(move || store.search(&query, SEARCH_TIME)).await
     }
 
     /// Writes records of a worker. Returns how many, when they are on disk.
-    async fn keep(&self, records: &[ByteBuf]) -> Result<u64, String> {
+    async fn store_records(&self, records: &[ByteBuf]) -> Result<u64, String> {
         for bytes in records {
             let record = record::decode::<InvocationRecord>(RECORD_VERSION, bytes);
             self.journal.record(record.map_err(|e| e.to_string())?);
         }
         match self.journal.flush(PEER_FLUSH_TIMEOUT).await {
             true => Ok(records.len() as u64),
-            // It may send them again: a record that is there already is replaced.
+            // The worker may safely resend them, because a duplicate replaces the stored record.
             false => Err("the journal is behind".to_owned()),
         }
     }
 
-    async fn answer(&self, incoming: Incoming) -> Result<Bytes, Declined> {
+    async fn handle(&self, incoming: Incoming) -> Result<Bytes, Declined> {
         let declined = |error: &dyn std::fmt::Display| Declined(error.to_string());
-        let _place = acquire_permit(&self.answering, incoming.deadline)
+        let _permit = acquire_permit(&self.response_permits, incoming.deadline)
             .await
             .ok_or_else(|| Declined("too many concurrent journal queries".into()))?;
         let is_older = incoming.body.first() == Some(&GATHER_VERSION);
@@ -269,7 +279,7 @@ impl Gather {
         let reply = match request.map_err(|error| declined(&error))? {
             JournalRequest::Search(query) => {
                 let limit = query.limit;
-                let found = self.here(query, PEER_FLUSH_TIMEOUT).await;
+                let found = self.search_local(query, PEER_FLUSH_TIMEOUT).await;
                 let found = trim(found.map_err(failed)?);
                 match is_older {
                     true => write_older(&found, limit),
@@ -277,19 +287,19 @@ impl Gather {
                 }
             }
             JournalRequest::Delete(range) => {
-                let deleted = self.delete_here(range).await.map_err(failed)?;
+                let deleted = self.delete_local(range).await.map_err(failed)?;
                 record::encode(JOURNAL_VERSION, &deleted)
             }
             JournalRequest::Sizes => {
-                let sizes = self.sizes_here().await.map_err(failed)?;
+                let sizes = self.local_sizes().await.map_err(failed)?;
                 record::encode(JOURNAL_VERSION, &sizes)
             }
             JournalRequest::Keep(records) => {
-                let kept = self.keep(&records).await.map_err(Declined)?;
-                record::encode(JOURNAL_VERSION, &kept)
+                let count = self.store_records(&records).await.map_err(Declined)?;
+                record::encode(JOURNAL_VERSION, &count)
             }
             JournalRequest::Uses(namespace) => {
-                let uses = self.uses_here(&namespace).await.map_err(failed)?;
+                let uses = self.local_uses(&namespace).await.map_err(failed)?;
                 record::encode(JOURNAL_VERSION, &uses)
             }
             JournalRequest::NoteUses(uses) => {
@@ -304,7 +314,7 @@ impl Gather {
     }
 }
 
-fn unwritable(error: RecordError) -> JournalError {
+fn encode_error(error: RecordError) -> JournalError {
     JournalError::Storage(error.to_string())
 }
 
@@ -317,9 +327,9 @@ async fn blocking<T: Send + 'static>(
 }
 
 /// Waits for a permit until the deadline.
-async fn acquire_permit(places: &Semaphore, deadline: Instant) -> Option<SemaphorePermit<'_>> {
-    let place = tokio::time::timeout_at(deadline.into(), places.acquire());
-    place.await.ok()?.ok()
+async fn acquire_permit(semaphore: &Semaphore, deadline: Instant) -> Option<SemaphorePermit<'_>> {
+    let permit = tokio::time::timeout_at(deadline.into(), semaphore.acquire());
+    permit.await.ok()?.ok()
 }
 
 /// Holds the journal weakly, so that the mesh does not keep its file open.
@@ -330,7 +340,7 @@ impl Handler for RequestHandler {
         let gather = self.0.upgrade();
         Box::pin(async move {
             match gather {
-                Some(gather) => gather.answer(incoming).await,
+                Some(gather) => gather.handle(incoming).await,
                 None => Err(Declined("the node is stopping".to_owned())),
             }
         })
@@ -346,42 +356,42 @@ fn decode<T: DeserializeOwned>(reply: Result<Bytes, CallError>) -> Result<T, Cal
 }
 
 /// Sends a request to all other members.
-async fn ask_others<T>(
+async fn call_others<T>(
     cluster: &Cluster,
     request: Vec<u8>,
-    within: Duration,
+    timeout: Duration,
     read: impl Fn(Result<Bytes, CallError>) -> Result<T, CallError>,
 ) -> (Vec<T>, Vec<String>) {
     let Some(mesh) = cluster.mesh() else {
         return (Vec::new(), Vec::new());
     };
-    let (body, deadline) = (Bytes::from(request), Instant::now() + within);
+    let (body, deadline) = (Bytes::from(request), Instant::now() + timeout);
     let others = cluster.others().into_iter().map(|m| (m.id, m.name));
     gather(others.collect(), |node| {
-        let asked = mesh.call(node, Lane::Calls, Service::Journal, body.clone(), deadline);
+        let pending = mesh.call(node, Lane::Calls, Service::Journal, body.clone(), deadline);
         let read = &read;
-        async move { read(asked.await) }
+        async move { read(pending.await) }
     })
     .await
 }
 
-/// Asks all members at once. Returns their answers, and the sorted names of those that did not answer.
-async fn gather<T, F, Fut>(members: BTreeMap<NodeId, String>, ask: F) -> (Vec<T>, Vec<String>)
+/// Calls all members concurrently. Returns their responses, and the sorted names of members that did not respond.
+async fn gather<T, F, Fut>(members: BTreeMap<NodeId, String>, call: F) -> (Vec<T>, Vec<String>)
 where
     F: Fn(NodeId) -> Fut,
     Fut: Future<Output = Result<T, CallError>>,
 {
-    let mut asked: FuturesUnordered<_> = members
+    let mut pending: FuturesUnordered<_> = members
         .into_iter()
         .map(|(node, name)| {
-            let asked = ask(node);
-            async move { (name, asked.await) }
+            let pending = call(node);
+            async move { (name, pending.await) }
         })
         .collect();
-    let (mut answers, mut silent) = (Vec::new(), Vec::new());
-    while let Some((name, answer)) = asked.next().await {
-        match answer {
-            Ok(answer) => answers.push(answer),
+    let (mut responses, mut silent) = (Vec::new(), Vec::new());
+    while let Some((name, response)) = pending.next().await {
+        match response {
+            Ok(response) => responses.push(response),
             Err(error) => {
                 tracing::debug!(member = name, %error, "a member's records are missing");
                 silent.push(name);
@@ -389,7 +399,7 @@ where
         }
     }
     silent.sort();
-    (answers, silent)
+    (responses, silent)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Merging answers, and naming the members that gave none.
+//! Tests of merging responses, and of listing unresponsive members.
 
 use orama_proto::Timestamp;
 use orama_proto::gather::GATHER_MAX_BYTES;
@@ -6,12 +6,12 @@ use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine, RECORD_VERSIO
 use orama_proto::journal::JournalPage;
 use orama_proto::limits::KIB;
 
-use super::super::handle::weight;
+use super::super::handle::estimated_size;
 use super::super::pages::MERGED_MAX_BYTES;
 use super::super::sample::record;
 use super::*;
 
-fn heavy(id: &str) -> InvocationRecord {
+fn large_record(id: &str) -> InvocationRecord {
     let line = LogLine {
         level: LogLevel::Info,
         message: "x".repeat(16 * KIB),
@@ -24,8 +24,8 @@ fn heavy(id: &str) -> InvocationRecord {
     }
 }
 
-/// The answer of a node, which may have more than that.
-fn answer(ids: &[&str], is_more: bool) -> Found {
+/// A node's response. With `is_more`, the node has older records too.
+fn response(ids: &[&str], is_more: bool) -> Found {
     Found {
         records: ids.iter().map(|id| record(id)).collect(),
         next: ids.last().filter(|_| is_more).map(|id| (*id).to_owned()),
@@ -38,51 +38,51 @@ fn ids(records: &[InvocationRecord]) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_a_turn_beyond_its_deadline() {
-    let places = Semaphore::new(1);
+async fn waiting_for_a_permit_stops_at_the_deadline() {
+    let semaphore = Semaphore::new(1);
     let soon = || Instant::now() + Duration::from_millis(10);
-    let first = acquire_permit(&places, soon()).await;
+    let first = acquire_permit(&semaphore, soon()).await;
     assert!(first.is_some());
-    assert!(acquire_permit(&places, soon()).await.is_none());
+    assert!(acquire_permit(&semaphore, soon()).await.is_none());
     drop(first);
-    assert!(acquire_permit(&places, soon()).await.is_some());
+    assert!(acquire_permit(&semaphore, soon()).await.is_some());
 }
 
 #[test]
-fn the_newest_of_all_come_first_and_each_once() {
-    let answers = || {
+fn merge_sorts_newest_first_and_removes_duplicates() {
+    let responses = || {
         vec![
-            answer(&["9", "4", "1"], false),
-            answer(&[], false),
-            answer(&["8", "4", "3"], false),
+            response(&["9", "4", "1"], false),
+            response(&[], false),
+            response(&["8", "4", "3"], false),
         ]
     };
-    let all = merge(answers(), 9);
+    let all = merge(responses(), 9);
     assert_eq!(ids(&all.records), ["9", "8", "4", "3", "1"]);
     assert_eq!(all.next, None);
-    let first = merge(answers(), 2);
+    let first = merge(responses(), 2);
     assert_eq!(ids(&first.records), ["9", "8"]);
     assert_eq!(first.next.as_deref(), Some("8"));
     assert_eq!(merge(Vec::new(), 5), Found::default());
 }
 
 #[test]
-fn a_cut_answer_leaves_no_hole() {
-    let answers = vec![
-        answer(&["9", "6"], true),
-        answer(&["8", "5", "2"], false),
-        answer(&["7", "3"], true),
+fn merging_truncated_responses_leaves_no_gap() {
+    let responses = vec![
+        response(&["9", "6"], true),
+        response(&["8", "5", "2"], false),
+        response(&["7", "3"], true),
     ];
-    // Between 6 and 3 the first node had more: what the others have there is left out.
-    let merged = merge(answers, 9);
+    // The first node has more records below 6, so the other nodes' records below 6 are left out.
+    let merged = merge(responses, 9);
     assert_eq!(ids(&merged.records), ["9", "8", "7", "6"]);
     assert_eq!(merged.next.as_deref(), Some("6"));
-    // A node that found nothing may have searched a part only.
+    // A node that found nothing may have searched only part of its journal.
     let nothing = Found {
         next: Some("5".into()),
         ..Found::default()
     };
-    let merged = merge(vec![answer(&["9", "4"], false), nothing], 9);
+    let merged = merge(vec![response(&["9", "4"], false), nothing], 9);
     assert_eq!(
         (ids(&merged.records), merged.next.as_deref()),
         (vec!["9"], Some("5"))
@@ -90,13 +90,13 @@ fn a_cut_answer_leaves_no_hole() {
 }
 
 #[test]
-fn an_answer_fits_a_frame_and_says_where_it_ends() {
+fn large_response_is_trimmed_to_a_frame_and_has_a_cursor() {
     let found = |records: Vec<InvocationRecord>| Found {
         records,
         ..Found::default()
     };
     let many = (0..100)
-        .map(|i| heavy(&format!("{:03}", 999 - i)))
+        .map(|i| large_record(&format!("{:03}", 999 - i)))
         .collect();
     let trimmed = trim(found(many));
     let count = trimmed.records.len();
@@ -105,22 +105,22 @@ fn an_answer_fits_a_frame_and_says_where_it_ends() {
     let bytes = write(&trimmed).unwrap();
     assert!(bytes.len() <= GATHER_MAX_BYTES && bytes.len() < Lane::Calls.frame_max());
     assert_eq!(read(Ok(bytes.into()), LOGS_MAX).unwrap(), trimmed);
-    assert_eq!(trim(found(vec![heavy("1")])).next, None);
-    // The most there can be of gathered answers.
-    let answers = (0..3)
+    assert_eq!(trim(found(vec![large_record("1")])).next, None);
+    // The merged response has a size limit too.
+    let responses = (0..3)
         .map(|node| {
             let ids = (0..40).map(|i| format!("{i:02}{node}"));
-            found(ids.rev().map(|id| heavy(&id)).collect())
+            found(ids.rev().map(|id| large_record(&id)).collect())
         })
         .collect();
-    let merged = merge(answers, LOGS_MAX).records;
-    assert!(merged.iter().map(weight).sum::<usize>() <= MERGED_MAX_BYTES);
+    let merged = merge(responses, LOGS_MAX).records;
+    assert!(merged.iter().map(estimated_size).sum::<usize>() <= MERGED_MAX_BYTES);
     assert_eq!(merged[0].id, "392");
 }
 
 #[test]
-fn an_older_node_does_not_say_where_its_answer_ends() {
-    let found = answer(&["3", "2", "1"], true);
+fn cursor_is_inferred_for_the_older_response_format() {
+    let found = response(&["3", "2", "1"], true);
     let bytes = Bytes::from(write_older(&found, 3).unwrap());
     assert_eq!(read(Ok(bytes.clone()), 3).unwrap(), found);
     assert_eq!(read(Ok(bytes), 9).unwrap().next, None);
@@ -129,7 +129,7 @@ fn an_older_node_does_not_say_where_its_answer_ends() {
 }
 
 #[test]
-fn what_another_version_wrote_is_passed_over() {
+fn records_of_an_unknown_version_are_skipped() {
     let records = ["2", "1"].map(|id| record::encode(RECORD_VERSION, &record(id)).unwrap());
     let mut page = JournalPage {
         records: records.map(Into::into).into(),
@@ -138,8 +138,8 @@ fn what_another_version_wrote_is_passed_over() {
     };
     page.records[0][0] = RECORD_VERSION + 1;
     let bytes = record::encode(JOURNAL_VERSION, &page).unwrap();
-    let answer = read(Ok(bytes.into()), 9).unwrap();
-    assert_eq!(ids(&answer.records), ["1"]);
+    let response = read(Ok(bytes.into()), 9).unwrap();
+    assert_eq!(ids(&response.records), ["1"]);
     for garbage in [&b"\x01\xff\xff"[..], b"\x02\xff", b"\x03", b""] {
         let garbage = read(Ok(Bytes::from_static(garbage)), 9);
         assert!(matches!(garbage, Err(CallError::Declined { .. })));
@@ -147,7 +147,7 @@ fn what_another_version_wrote_is_passed_over() {
 }
 
 #[tokio::test]
-async fn members_that_do_not_answer_are_named() {
+async fn unresponsive_members_are_listed() {
     let members = [
         (1, "one"),
         (2, "two"),
@@ -156,9 +156,9 @@ async fn members_that_do_not_answer_are_named() {
         (5, "five"),
     ];
     let members = members.map(|(id, name)| (NodeId(id), name.to_owned()));
-    let (answers, silent) = gather(members.into(), |node| async move {
+    let (responses, silent) = gather(members.into(), |node| async move {
         match node.0 {
-            1 => Ok(answer(&["1"], false)),
+            1 => Ok(response(&["1"], false)),
             2 => Err(CallError::NotSent(node)),
             3 => Err(CallError::Deadline(node)),
             4 => Err(CallError::Declined {
@@ -166,13 +166,13 @@ async fn members_that_do_not_answer_are_named() {
                 why: "its journal cannot be read".into(),
             }),
             _ => {
-                // After all the others.
+                // This member responds last.
                 tokio::task::yield_now().await;
-                Ok(answer(&["2"], false))
+                Ok(response(&["2"], false))
             }
         }
     })
     .await;
     assert_eq!(silent, ["four", "three", "two"]);
-    assert_eq!(ids(&merge(answers, 9).records), ["2", "1"]);
+    assert_eq!(ids(&merge(responses, 9).records), ["2", "1"]);
 }

@@ -23,22 +23,22 @@ use crate::last_uses::Uses;
 
 #[derive(Debug, Clone)]
 pub(crate) struct JournalOptions {
-    /// Most records in the queue.
+    /// The maximum number of queued records.
     pub(crate) queue: usize,
-    /// Most bytes of records in the queue.
+    /// The maximum size of the queued records.
     pub(crate) queue_bytes: usize,
     /// Records in one commit.
     pub(crate) batch: usize,
-    /// How long a record waits for others of its batch.
-    pub(crate) gather: Duration,
-    /// How often writing a batch is tried before it is given up.
+    /// How long a record waits for its batch to fill.
+    pub(crate) batch_delay: Duration,
+    /// The number of attempts to write a batch before it is dropped.
     pub(crate) tries: u32,
-    /// The pause after a failed try; grows to 32 times this.
+    /// The initial backoff after a failed write. It grows to 32 times this value.
     pub(crate) retry_after: Duration,
     /// How often old records are deleted.
-    pub(crate) prune_every: Duration,
+    pub(crate) prune_interval: Duration,
     /// The age at which a record is deleted.
-    pub(crate) keep_for: Duration,
+    pub(crate) retention: Duration,
 }
 
 impl Default for JournalOptions {
@@ -47,24 +47,24 @@ impl Default for JournalOptions {
             queue: 8_192,
             queue_bytes: 64 * MIB,
             batch: 4_096,
-            gather: Duration::from_millis(20),
+            batch_delay: Duration::from_millis(20),
             tries: 20,
             retry_after: Duration::from_millis(100),
-            prune_every: Duration::from_secs(10 * 60),
-            keep_for: Duration::from_secs(u64::from(LOGS_KEPT_DAYS) * 24 * 60 * 60),
+            prune_interval: Duration::from_secs(10 * 60),
+            retention: Duration::from_secs(u64::from(LOGS_KEPT_DAYS) * 24 * 60 * 60),
         }
     }
 }
 
-/// Writes batches, and blocks meanwhile. This is the file of the node, or a fake in tests.
+/// The destination of batches: the node's journal file, a member, or a fake in tests. Its methods block.
 pub(super) trait Sink: Send + Sync + 'static {
     fn append(&self, records: &[InvocationRecord]) -> Result<(), JournalError>;
-    /// Whether there is so much that it should be pruned now.
+    /// Whether the journal has grown enough to be pruned now.
     fn has_grown(&self) -> bool;
     fn prune(&self, before: Timestamp) -> Result<u64, JournalError>;
     fn note_uses(&self, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError>;
     /// Whether the records stay on this node. The node that keeps them counts them.
-    fn keeps(&self) -> bool {
+    fn is_local(&self) -> bool {
         true
     }
 }
@@ -88,7 +88,7 @@ impl Sink for JournalStore {
 pub(super) struct Shared {
     pub(super) options: JournalOptions,
     pub(super) metrics: Metrics,
-    pub(super) figures: InvocationStats,
+    pub(super) stats: InvocationStats,
     pub(super) uses: Arc<Uses>,
     pub(super) queue: Queue,
     pub(super) bytes: AtomicUsize,
@@ -107,9 +107,9 @@ impl Shared {
         Ok(())
     }
 
-    /// Frees the room of records that left the queue because they were written or lost.
+    /// Releases the queue capacity of records that were written or dropped.
     pub(super) fn release(&self, records: &[InvocationRecord]) {
-        let bytes = records.iter().map(weight).sum();
+        let bytes = records.iter().map(estimated_size).sum();
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.metrics.queued_bytes.sub(bytes as i64);
         self.metrics.queued.sub(records.len() as i64);
@@ -117,19 +117,19 @@ impl Shared {
 }
 
 /// Roughly the bytes that a record takes in memory.
-pub(super) fn weight(record: &InvocationRecord) -> usize {
+pub(super) fn estimated_size(record: &InvocationRecord) -> usize {
     let lines: usize = record.wasm_logs.iter().map(|l| l.message.len() + 48).sum();
     512 + record.error_message.len() + record.caller_wallet.len() + lines
 }
 
-struct Parts {
+struct Inner {
     shared: Arc<Shared>,
     sink: Arc<dyn Sink>,
     /// Kept to end the thread on [`Journal::stop`].
     thread: Mutex<Option<Arbiter>>,
 }
 
-impl Drop for Parts {
+impl Drop for Inner {
     fn drop(&mut self) {
         self.shared.queue.close();
     }
@@ -137,7 +137,7 @@ impl Drop for Parts {
 
 /// The journal. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Journal(Arc<Parts>);
+pub(crate) struct Journal(Arc<Inner>);
 
 impl Journal {
     /// Starts the journal on `thread`, which ends with it. It writes `uses` too.
@@ -151,8 +151,8 @@ impl Journal {
         Self::with_sink(Arc::new(store), uses, options, thread, registry)
     }
 
-    /// Starts the journal of a worker, whose records members keep.
-    pub(crate) fn of_worker(
+    /// Starts the journal of a worker, which sends its records to members.
+    pub(crate) fn start_on_worker(
         cluster: Cluster,
         uses: Arc<Uses>,
         options: JournalOptions,
@@ -179,7 +179,7 @@ impl Journal {
             queue: Queue::new(options.queue, options.batch),
             options,
             metrics: Metrics::register(registry)?,
-            figures: InvocationStats::default(),
+            stats: InvocationStats::default(),
             uses,
             bytes: AtomicUsize::new(0),
             handled: AtomicU64::new(0),
@@ -189,7 +189,7 @@ impl Journal {
         thread.spawn_fn(move || {
             actix::spawn(supervise(for_actor.0, for_actor.1));
         });
-        Ok(Self(Arc::new(Parts {
+        Ok(Self(Arc::new(Inner {
             shared,
             sink,
             thread: Mutex::new(Some(thread)),
@@ -199,7 +199,7 @@ impl Journal {
     /// Puts a record into the queue, or counts it as lost. Never waits.
     pub(crate) fn record(&self, record: InvocationRecord) {
         let shared = &*self.0.shared;
-        let bytes = weight(&record);
+        let bytes = estimated_size(&record);
         let before = shared.bytes.fetch_add(bytes, Ordering::Relaxed);
         if before + bytes > shared.options.queue_bytes {
             shared.bytes.fetch_sub(bytes, Ordering::Relaxed);
@@ -216,18 +216,18 @@ impl Journal {
         }
     }
 
-    /// Waits until every earlier record is on disk or given up. Returns whether that happened in time.
-    pub(crate) async fn flush(&self, within: Duration) -> bool {
+    /// Waits until every earlier record is written or dropped. Returns whether that happened in time.
+    pub(crate) async fn flush(&self, timeout: Duration) -> bool {
         let flushed = async {
             let written = self.0.shared.queue.flush()?;
             written.await.ok()
         };
-        matches!(tokio::time::timeout(within, flushed).await, Ok(Some(())))
+        matches!(tokio::time::timeout(timeout, flushed).await, Ok(Some(())))
     }
 
-    /// How the functions of a namespace were called on this node in the last day.
+    /// The invocation statistics of a namespace's functions on this node, for the last day.
     pub(super) fn calls(&self, namespace: &Namespace) -> Vec<(FunctionName, FunctionCalls)> {
-        self.0.shared.figures.of(namespace)
+        self.0.shared.stats.for_namespace(namespace)
     }
 
     /// Writes when functions, secrets and files were last used. Blocks meanwhile.
@@ -235,10 +235,10 @@ impl Journal {
         self.0.shared.write_uses(&*self.0.sink)
     }
 
-    /// Notes what functions on a worker used last.
+    /// Records the last-use times that a worker has reported.
     pub(super) fn note_uses(&self, uses: Vec<(Namespace, Used, Timestamp)>) {
         for (namespace, used, at) in uses {
-            self.0.shared.uses.note_at(&namespace, used, at);
+            self.0.shared.uses.record_at(&namespace, used, at);
         }
     }
 

@@ -10,12 +10,12 @@ use orama_proto::limits::{LOGS_MAX, MIB};
 use orama_proto::record::{self, RecordError};
 use serde_bytes::ByteBuf;
 
-use super::handle::weight;
+use super::handle::estimated_size;
 
-/// Roughly the bytes of all records in one answer. Older ones are left out.
+/// The approximate size limit of a merged response. Older records are left out.
 pub(super) const MERGED_MAX_BYTES: usize = 16 * MIB;
 
-/// Leaves out the oldest records beyond the limit of an answer.
+/// Drops the oldest records that exceed the size limit of a response.
 pub(super) fn trim(found: Found) -> Found {
     newest(found, GATHER_MAX_BYTES)
 }
@@ -25,16 +25,16 @@ pub(super) fn trim(found: Found) -> Found {
 fn newest(mut found: Found, max: usize) -> Found {
     let mut bytes = 0;
     let fit = found.records.iter().take_while(|record| {
-        bytes += weight(record);
+        bytes += estimated_size(record);
         bytes <= max
     });
     let fit = fit.count().max(1);
-    keep(&mut found, fit);
+    truncate(&mut found, fit);
     found
 }
 
-/// Leaves out all but the first records, and says where they end.
-fn keep(found: &mut Found, count: usize) {
+/// Keeps the first `count` records, and sets the cursor after them.
+fn truncate(found: &mut Found, count: usize) {
     if found.records.len() > count {
         found.records.truncate(count);
         found.next = found.records.last().map(|record| record.id.clone());
@@ -50,7 +50,7 @@ pub(super) fn write(found: &Found) -> Result<Vec<u8>, RecordError> {
     record::encode(JOURNAL_VERSION, &page)
 }
 
-/// The same for a node of an earlier release, which knows by itself that there may be more than it asked for.
+/// Encodes a page for a node of an earlier release, which assumes that more records may follow a full page.
 pub(super) fn write_older(found: &Found, limit: usize) -> Result<Vec<u8>, RecordError> {
     let response = GatherResponse {
         records: encoded(&found.records)?,
@@ -64,17 +64,17 @@ fn encoded(records: &[InvocationRecord]) -> Result<Vec<ByteBuf>, RecordError> {
     records.iter().map(encode).collect()
 }
 
-/// Reads the answer of a node of this release or of an earlier one, which was asked for `limit` records.
+/// Decodes the response to a request for `limit` records, in the current or the older format.
 pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Found, CallError> {
     let bytes = reply?;
     let page = match bytes.first() {
         Some(&GATHER_VERSION) => record::decode::<GatherResponse>(GATHER_VERSION, &bytes)
             .map(|older| (older.cut || older.records.len() >= limit, older.records))
-            .map(|(is_cut, records)| (records, is_cut, None, None)),
+            .map(|(is_truncated, records)| (records, is_truncated, None, None)),
         _ => record::decode::<JournalPage>(JOURNAL_VERSION, &bytes)
             .map(|page| (page.records, false, page.next, page.since)),
     };
-    let (encoded, is_cut, next, since) = page.map_err(|error| CallError::Declined {
+    let (encoded, is_truncated, next, since) = page.map_err(|error| CallError::Declined {
         // The log has the node's name, so the id is not used.
         node: NodeId::default(),
         why: error.to_string(),
@@ -90,7 +90,7 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Foun
     if unreadable > 0 {
         tracing::warn!(unreadable, "a member's records have an unsupported version");
     }
-    let last = records.last().filter(|_| is_cut);
+    let last = records.last().filter(|_| is_truncated);
     Ok(Found {
         next: next.or_else(|| last.map(|record| record.id.clone())),
         records,
@@ -98,13 +98,13 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Foun
     })
 }
 
-/// The newest records of all answers, newest first: sorted by id, which begins with the time at which a record
+/// The newest records of all responses, newest first: sorted by id, which begins with the time at which a record
 /// was queued, as in each node's own journal.
-pub(super) fn merge(answers: Vec<Found>, limit: usize) -> Found {
-    // Where one node's answer ends, those of the others end too, so that there is no gap.
-    let next = answers.iter().filter_map(|a| a.next.clone()).max();
-    let since = answers.iter().filter_map(|answer| answer.since).min();
-    let mut records: Vec<_> = answers.into_iter().flat_map(|a| a.records).collect();
+pub(super) fn merge(responses: Vec<Found>, limit: usize) -> Found {
+    // The merged page ends at the newest cursor of any node, so that it has no gap.
+    let next = responses.iter().filter_map(|a| a.next.clone()).max();
+    let since = responses.iter().filter_map(|response| response.since).min();
+    let mut records: Vec<_> = responses.into_iter().flat_map(|a| a.records).collect();
     if let Some(next) = &next {
         records.retain(|record| record.id >= *next);
     }
@@ -115,6 +115,6 @@ pub(super) fn merge(answers: Vec<Found>, limit: usize) -> Found {
         next,
         since,
     };
-    keep(&mut all, limit);
+    truncate(&mut all, limit);
     newest(all, MERGED_MAX_BYTES)
 }

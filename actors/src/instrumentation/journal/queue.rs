@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// The records in the queue.
 #[derive(Default)]
-struct Waiting {
+struct State {
     records: Vec<InvocationRecord>,
     /// Callers that wait until all records before their call are written, so that they can read them.
     flushes: Vec<oneshot::Sender<()>>,
@@ -21,9 +21,9 @@ struct Waiting {
 /// A queue with many writers and one reader.
 pub(super) struct Queue {
     /// Locked only to add or swap records, never during slow work.
-    waiting: Mutex<Waiting>,
+    state: Mutex<State>,
     wake: Notify,
-    /// Most records in the queue.
+    /// The maximum number of queued records.
     capacity: usize,
     /// Records in a batch.
     batch: usize,
@@ -32,7 +32,7 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(capacity: usize, batch: usize) -> Self {
         Self {
-            waiting: Mutex::new(Waiting::default()),
+            state: Mutex::new(State::default()),
             wake: Notify::new(),
             capacity,
             batch: batch.max(1),
@@ -41,13 +41,13 @@ impl Queue {
 
     /// Adds a record. Returns it when the queue is full or closed.
     pub(super) fn push(&self, record: InvocationRecord) -> Result<(), Box<InvocationRecord>> {
-        let mut waiting = self.waiting.lock();
-        if waiting.closed || waiting.records.len() >= self.capacity {
+        let mut state = self.state.lock();
+        if state.closed || state.records.len() >= self.capacity {
             return Err(Box::new(record));
         }
-        waiting.records.push(record);
-        let count = waiting.records.len();
-        drop(waiting);
+        state.records.push(record);
+        let count = state.records.len();
+        drop(state);
         if count == 1 || count == self.batch {
             self.wake.notify_one();
         }
@@ -56,36 +56,36 @@ impl Queue {
 
     /// Resolves when all earlier records are written. `None` when the queue is closed.
     pub(super) fn flush(&self) -> Option<oneshot::Receiver<()>> {
-        let (done, when) = oneshot::channel();
-        let mut waiting = self.waiting.lock();
-        if waiting.closed {
+        let (done, flushed) = oneshot::channel();
+        let mut state = self.state.lock();
+        if state.closed {
             return None;
         }
-        waiting.flushes.push(done);
-        drop(waiting);
+        state.flushes.push(done);
+        drop(state);
         self.wake.notify_one();
-        Some(when)
+        Some(flushed)
     }
 
-    /// Accepts no more records. The reader takes those that are left and ends.
+    /// Stops accepting records. The reader drains the queue and exits.
     pub(super) fn close(&self) {
-        self.waiting.lock().closed = true;
+        self.state.lock().closed = true;
         self.wake.notify_one();
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.waiting.lock().closed
+        self.state.lock().closed
     }
 
     /// Waits until there is something to do. Returns false when the queue is closed and empty.
     pub(super) async fn ready(&self) -> bool {
         loop {
             {
-                let waiting = self.waiting.lock();
-                if !waiting.records.is_empty() || !waiting.flushes.is_empty() {
+                let state = self.state.lock();
+                if !state.records.is_empty() || !state.flushes.is_empty() {
                     return true;
                 }
-                if waiting.closed {
+                if state.closed {
                     return false;
                 }
             }
@@ -93,13 +93,13 @@ impl Queue {
         }
     }
 
-    /// Waits until a batch is full, somebody waits for the disk, or it is `until`.
+    /// Waits until a batch is full, a flush is requested, or `until` has passed.
     pub(super) async fn wait_for_batch(&self, until: Instant) {
         loop {
             {
-                let waiting = self.waiting.lock();
-                let full = waiting.records.len() >= self.batch;
-                if full || !waiting.flushes.is_empty() || waiting.closed {
+                let state = self.state.lock();
+                let full = state.records.len() >= self.batch;
+                if full || !state.flushes.is_empty() || state.closed {
                     return;
                 }
             }
@@ -118,15 +118,15 @@ impl Queue {
         &self,
         spare: Vec<InvocationRecord>,
     ) -> (Vec<InvocationRecord>, Vec<oneshot::Sender<()>>) {
-        let mut waiting = self.waiting.lock();
-        if waiting.records.len() > self.batch {
-            let rest = waiting.records.split_off(self.batch);
-            let batch = std::mem::replace(&mut waiting.records, rest);
+        let mut state = self.state.lock();
+        if state.records.len() > self.batch {
+            let rest = state.records.split_off(self.batch);
+            let batch = std::mem::replace(&mut state.records, rest);
             return (batch, Vec::new());
         }
         (
-            std::mem::replace(&mut waiting.records, spare),
-            std::mem::take(&mut waiting.flushes),
+            std::mem::replace(&mut state.records, spare),
+            std::mem::take(&mut state.flushes),
         )
     }
 }

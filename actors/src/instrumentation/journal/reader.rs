@@ -20,9 +20,9 @@ pub struct Logs {
     pub records: Vec<InvocationRecord>,
     /// Everything from this record id on was searched. `None` when there is nothing older.
     pub next: Option<String>,
-    /// The time of the oldest record that is kept of the namespace or of the function.
+    /// The time of the oldest retained record of the namespace or function.
     pub since: Option<Timestamp>,
-    /// The names of members whose records are missing because they did not answer.
+    /// The names of members whose records are missing because they did not respond.
     pub silent: Vec<String>,
 }
 
@@ -34,13 +34,13 @@ pub struct LogReader {
 
 impl LogReader {
     /// Deletes records of invocations on every member. Returns how many, and the names of members that did not
-    /// answer and may still have them.
+    /// respond and may still have them.
     pub async fn delete(&self, range: JournalRange) -> Result<(u64, Vec<String>), ApiError> {
         let deleted = self.gather.delete(&self.cluster, range).await;
         deleted.map_err(|error| errors::journal(&error))
     }
 
-    /// How the functions of a namespace were called in the last day, and the names of members that did not answer.
+    /// The invocation statistics of a namespace's functions for the last day, and the names of unresponsive members.
     pub async fn calls(
         &self,
         namespace: &Namespace,
@@ -49,7 +49,7 @@ impl LogReader {
         calls.map_err(|error| errors::journal(&error))
     }
 
-    /// When a namespace last used its functions, secrets and files, and the names of members that did not answer.
+    /// When a namespace last used its functions, secrets and files, and the names of unresponsive members.
     pub async fn uses(
         &self,
         namespace: &Namespace,
@@ -57,29 +57,31 @@ impl LogReader {
         let uses = self.gather.uses(&self.cluster, namespace).await;
         let (mut uses, silent) = uses.map_err(|error| errors::journal(&error))?;
         // An earlier namespace with the same name may have had secrets with these names.
-        let born = self.meta.namespace(namespace).map(|e| e.created_at);
-        uses.retain(|_, at| Some(*at) >= born);
+        let created_at = self.meta.namespace(namespace).map(|e| e.created_at);
+        uses.retain(|_, at| Some(*at) >= created_at);
         Ok((uses, silent))
     }
 
-    /// Invocation records of every member. They include every invocation that was answered before the call,
-    /// except for those of members that do not answer.
+    /// The invocation records of all members that respond. They include every invocation that completed before this
+    /// call.
     pub async fn query(&self, mut query: JournalQuery) -> Result<Logs, ApiError> {
         query.limit = query.limit.min(LOGS_MAX);
         if query.for_older().is_none() {
             self.meta.require(Release::LOGS)?;
         }
         // A new namespace must not show records of an earlier one with the same name, which a node that was
-        // away may still have on disk.
-        let born = self.meta.namespace(&query.namespace).map(|e| e.created_at);
-        let first = born.map(|at| first_id_at(at.0 / 1_000));
+        // offline may still have on disk.
+        let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);
+        let first = created_at.map(|at| first_id_at(at.0 / 1_000));
         query.after = query.after.max(first);
         let gathered = self.gather.logs(&self.cluster, query).await;
         let (found, silent) = gathered.map_err(|error| errors::journal(&error))?;
         Ok(Logs {
             records: found.records,
             next: found.next,
-            since: found.since.max(born.filter(|_| found.since.is_some())),
+            since: found
+                .since
+                .max(created_at.filter(|_| found.since.is_some())),
             silent,
         })
     }

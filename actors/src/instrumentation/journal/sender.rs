@@ -25,7 +25,7 @@ impl Sender {
         Self { cluster }
     }
 
-    /// Sends a request to one member after the other until one has answered it.
+    /// Tries one member after another until the request succeeds.
     async fn send(&self, request: JournalRequest) -> Result<(), JournalError> {
         let failed = |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
         let request = record::encode(JOURNAL_VERSION, &request);
@@ -33,7 +33,7 @@ impl Sender {
         let mesh = self.cluster.mesh();
         let mesh = mesh.ok_or_else(|| failed(&"the worker has no mesh connections"))?;
         let mut members: Vec<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
-        // Each worker begins with another one, so that all get their share.
+        // Each worker tries the members in a different order, which spreads the load.
         let own = self.cluster.node_id();
         members.sort_by_key(|member| member.0 ^ own.0);
         let mut result = Err(failed(&"no member can be reached"));
@@ -91,7 +91,7 @@ impl Sink for Sender {
         tokio::runtime::Handle::current().block_on(self.send(request))
     }
 
-    fn keeps(&self) -> bool {
+    fn is_local(&self) -> bool {
         false
     }
 }

@@ -11,7 +11,7 @@ use orama_proto::{FunctionName, Namespace, Timestamp};
 use parking_lot::Mutex;
 
 const HOURS: usize = 24;
-/// Functions with statistics. Those that nobody called for a day make room for others.
+/// The maximum number of functions with statistics. At this limit, functions that were idle for a day are evicted.
 const FUNCTIONS_MAX: usize = 10_000;
 
 /// The statistics of one function in one hour.
@@ -42,7 +42,7 @@ impl InvocationStats {
             let key = (record.namespace.clone(), record.function.clone());
             if !functions.contains_key(&key) {
                 if functions.len() >= FUNCTIONS_MAX {
-                    functions.retain(|_, function| function.in_day(at).count > 0);
+                    functions.retain(|_, function| function.last_day(at).count > 0);
                 }
                 if functions.len() >= FUNCTIONS_MAX {
                     continue;
@@ -53,11 +53,16 @@ impl InvocationStats {
     }
 
     /// The functions of a namespace that were called in the last day.
-    pub(super) fn of(&self, namespace: &Namespace) -> Vec<(FunctionName, FunctionCalls)> {
+    pub(super) fn for_namespace(
+        &self,
+        namespace: &Namespace,
+    ) -> Vec<(FunctionName, FunctionCalls)> {
         let now = hour_of(Timestamp::now());
         let functions = self.functions.lock();
-        let of_it = functions.iter().filter(|((of, _), _)| of == namespace);
-        let calls = of_it.map(|((_, name), function)| (name.clone(), function.in_day(now)));
+        let matching = functions
+            .iter()
+            .filter(|((owner, _), _)| owner == namespace);
+        let calls = matching.map(|((_, name), function)| (name.clone(), function.last_day(now)));
         calls.filter(|(_, calls)| calls.count > 0).collect()
     }
 }
@@ -82,7 +87,7 @@ impl Function {
         }
     }
 
-    fn in_day(&self, now: u64) -> FunctionCalls {
+    fn last_day(&self, now: u64) -> FunctionCalls {
         let mut calls = FunctionCalls::default();
         let hours = self.hours.iter();
         let hours = hours.filter(|hour| hour.at + HOURS as u64 > now);
@@ -101,8 +106,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_is_counted() {
-        let figures = InvocationStats::default();
+    fn statistics_cover_the_last_24_hours() {
+        let stats = InvocationStats::default();
         let now = Timestamp::now().0;
         let ran = |hours: u64, seconds: u64, status| InvocationRecord {
             started_at: Timestamp(now - hours * 3_600_000_000 - seconds * 1_000_000),
@@ -110,7 +115,7 @@ mod tests {
             status,
             ..sample::record("1")
         };
-        figures.count(&[
+        stats.count(&[
             ran(30, 9, InvocationStatus::Error),
             ran(23, 2, InvocationStatus::Success),
             ran(1, 3, InvocationStatus::Timeout),
@@ -124,16 +129,20 @@ mod tests {
             slowest_ms: 3_000,
         };
         assert_eq!(
-            figures.of(&namespace),
+            stats.for_namespace(&namespace),
             [(FunctionName::parse("f").unwrap(), expected)]
         );
-        assert!(figures.of(&Namespace::parse("other").unwrap()).is_empty());
+        assert!(
+            stats
+                .for_namespace(&Namespace::parse("other").unwrap())
+                .is_empty()
+        );
 
         let many = (0..300).map(|n| InvocationRecord {
             function: FunctionName::parse(&format!("f{n}")).unwrap(),
             ..ran(0, 1, InvocationStatus::Success)
         });
-        figures.count(&many.collect::<Vec<_>>());
-        assert_eq!(figures.of(&namespace).len(), 301);
+        stats.count(&many.collect::<Vec<_>>());
+        assert_eq!(stats.for_namespace(&namespace).len(), 301);
     }
 }

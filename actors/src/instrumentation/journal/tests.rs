@@ -20,25 +20,25 @@ struct Disk {
     batches: Mutex<Vec<Vec<String>>>,
     failures: AtomicU32,
     pruned: AtomicU32,
-    shut: Mutex<bool>,
-    opened: Condvar,
+    blocked: Mutex<bool>,
+    unblocked: Condvar,
 }
 
 impl Disk {
     fn written(&self) -> Vec<String> {
         self.batches.lock().concat()
     }
-    fn open(&self) {
-        *self.shut.lock() = false;
-        self.opened.notify_all();
+    fn unblock(&self) {
+        *self.blocked.lock() = false;
+        self.unblocked.notify_all();
     }
 }
 
 impl Sink for Disk {
     fn append(&self, records: &[InvocationRecord]) -> Result<(), JournalError> {
-        let mut shut = self.shut.lock();
-        while *shut {
-            self.opened.wait(&mut shut);
+        let mut blocked = self.blocked.lock();
+        while *blocked {
+            self.unblocked.wait(&mut blocked);
         }
         let fails = self
             .failures
@@ -82,17 +82,17 @@ fn ids(range: std::ops::Range<usize>) -> Vec<String> {
 }
 
 /// A record with this error makes the actor panic, once.
-pub(super) const BOMB: &str = "bomb";
+pub(super) const PANIC_MARKER: &str = "bomb";
 
 const LONG: Duration = Duration::from_secs(10);
 
 #[actix::test]
-async fn a_flush_waits_for_what_came_before() {
+async fn flush_waits_for_earlier_records() {
     let disk = Arc::new(Disk::default());
     let journal = start(
         &disk,
         JournalOptions {
-            gather: LONG,
+            batch_delay: LONG,
             batch: 512,
             ..JournalOptions::default()
         },
@@ -123,7 +123,7 @@ async fn records_reach_the_disk_without_a_flush() {
 }
 
 #[actix::test]
-async fn what_is_queued_is_written_after_the_last_handle_is_gone() {
+async fn queued_records_are_written_after_the_last_handle_is_dropped() {
     let disk = Arc::new(Disk::default());
     let journal = start(&disk, JournalOptions::default());
     for i in 0..2_000 {
@@ -139,7 +139,7 @@ async fn what_is_queued_is_written_after_the_last_handle_is_gone() {
 #[actix::test]
 async fn overflow_is_counted_and_never_waits() {
     let disk = Arc::new(Disk::default());
-    *disk.shut.lock() = true;
+    *disk.blocked.lock() = true;
     let options = JournalOptions {
         queue: 16,
         batch: 4,
@@ -153,16 +153,16 @@ async fn overflow_is_counted_and_never_waits() {
     let dropped = journal.dropped();
     assert!((80..=84).contains(&dropped), "{dropped}");
     assert!(!journal.flush(Duration::from_millis(20)).await);
-    disk.open();
+    disk.unblock();
     while !journal.flush(LONG).await {}
     assert_eq!(disk.written().len() as u64 + journal.dropped(), 100);
     assert_eq!(journal.info().mailbox, 0);
 }
 
 #[actix::test]
-async fn bytes_are_bounded_too() {
+async fn queue_is_bounded_in_bytes() {
     let disk = Arc::new(Disk::default());
-    *disk.shut.lock() = true;
+    *disk.blocked.lock() = true;
     let options = JournalOptions {
         queue_bytes: 10_000,
         ..JournalOptions::default()
@@ -174,7 +174,7 @@ async fn bytes_are_bounded_too() {
         journal.record(big);
     }
     assert_eq!(journal.dropped(), 2);
-    disk.open();
+    disk.unblock();
     assert!(journal.flush(LONG).await);
     let mut big = record(3);
     big.error_message = "x".repeat(6_000);
@@ -183,7 +183,7 @@ async fn bytes_are_bounded_too() {
 }
 
 #[actix::test]
-async fn a_failed_batch_is_kept_in_order() {
+async fn failed_batch_is_retried_in_order() {
     let disk = Arc::new(Disk::default());
     disk.failures.store(3, Ordering::SeqCst);
     let options = JournalOptions {
@@ -200,13 +200,13 @@ async fn a_failed_batch_is_kept_in_order() {
 }
 
 #[actix::test]
-async fn a_batch_that_never_succeeds_is_given_up_and_counted() {
+async fn batch_is_dropped_and_counted_after_its_last_retry() {
     let disk = Arc::new(Disk::default());
     disk.failures.store(2, Ordering::SeqCst);
     let options = JournalOptions {
         retry_after: Duration::from_millis(1),
         tries: 2,
-        gather: LONG,
+        batch_delay: LONG,
         ..JournalOptions::default()
     };
     let journal = start(&disk, options);
@@ -219,13 +219,13 @@ async fn a_batch_that_never_succeeds_is_given_up_and_counted() {
 }
 
 #[actix::test]
-async fn a_journal_that_panics_comes_back_with_everything() {
+async fn journal_restarts_after_a_panic_without_losing_records() {
     let disk = Arc::new(Disk::default());
     let journal = start(&disk, JournalOptions::default());
     for i in 0..10 {
         let mut record = record(i);
         if i == 4 {
-            record.error_message = BOMB.to_owned();
+            record.error_message = PANIC_MARKER.to_owned();
         }
         journal.record(record);
     }
@@ -238,7 +238,7 @@ async fn a_journal_that_panics_comes_back_with_everything() {
 }
 
 #[actix::test]
-async fn ids_rise_in_the_order_of_writing() {
+async fn ids_increase_in_write_order() {
     let disk = Arc::new(Disk::default());
     let journal = start(&disk, JournalOptions::default());
     for _ in 0..1_000 {

@@ -22,6 +22,7 @@ impl Account {
     }
 
     /// Whether this is the account of `namespace`, and the namespace is not known to be deleted.
+    // RENAME is_of belongs_to
     pub fn is_of(&self, namespace: &str) -> bool {
         self.namespace.as_str() == namespace && !self.tally.is_deleted.load(Ordering::Relaxed)
     }
@@ -32,7 +33,7 @@ impl Account {
     }
 }
 
-/// Counts for one function and its namespace. Nothing reads the default one.
+/// Counts for one function and its namespace. The counts of a default account are never read.
 #[derive(Clone, Default)]
 pub(crate) struct FunctionAccount {
     pub(super) namespace: Arc<Tally>,
@@ -40,7 +41,7 @@ pub(crate) struct FunctionAccount {
 }
 
 impl FunctionAccount {
-    /// A guest starts.
+    /// Counts the start of a guest.
     pub(crate) fn started(&self) {
         self.namespace.add(Quantity::Invocations, 1);
     }
@@ -56,11 +57,11 @@ impl FunctionAccount {
     pub(crate) fn ended(
         &self,
         has_failed: bool,
-        took: Duration,
+        duration: Duration,
         memory_peak: usize,
         sql_wait: Duration,
     ) {
-        let micros = micros(took);
+        let micros = micros(duration);
         self.observe(has_failed, micros);
         let memory = micros.saturating_mul(memory_peak.div_ceil(MIB) as u64);
         self.namespace.add_parts(Quantity::MemoryMibMillis, memory);
@@ -73,7 +74,8 @@ impl FunctionAccount {
         }
     }
 
-    /// An attempt has failed without an outcome of its guest. It shows in the error rate, and costs nothing.
+    /// Counts an attempt that failed without a guest outcome. It affects the error rate, but is not billed.
+    // RENAME gave_up failed_without_guest
     pub(crate) fn gave_up(&self, after: Duration) {
         self.observe(true, micros(after));
     }

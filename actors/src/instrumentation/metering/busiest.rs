@@ -8,19 +8,19 @@ use std::hash::Hash;
 use super::Quantity;
 use super::tally::Sample;
 
-/// Namespaces, or functions, with series of their own.
+/// The maximum number of namespaces, or functions, with their own series.
 pub(super) const NAMED_MAX: usize = 100;
-/// Most of them that one scrape replaces. That scrape reports both the old and the new ones.
+/// The maximum number of series that one scrape replaces. That scrape reports both the old and the new series.
 pub(super) const REPLACED_MAX: usize = 10;
 /// The share of a score that is left after [`Busiest::decay`]: a half-life of about a minute.
 const DECAY: f64 = 0.9;
-/// Lower scores are forgotten.
+/// Lower scores are dropped.
 const SCORE_MIN: f64 = 0.1;
-/// A newcomer needs twice the score of the one that it replaces, plus this, so that similar ones do not take turns.
+/// Replacing a series takes twice its score plus this margin, which prevents flapping between similar keys.
 const MARGIN: f64 = 10.0;
 
 pub(super) struct Busiest<K> {
-    /// The use since each got its series.
+    /// The usage of each key since it got its series.
     named: HashMap<K, Sample>,
     other: Sample,
     scores: HashMap<K, f64>,
@@ -28,13 +28,13 @@ pub(super) struct Busiest<K> {
 
 /// One point for each request, attempt and message, each millisecond of CPU or SQL time, and each 100 kB.
 fn score(sample: &Sample) -> f64 {
-    let of = |quantity| sample.totals[quantity] as f64;
+    let total = |quantity| sample.totals[quantity] as f64;
     let attempts: u64 = sample.durations.iter().flat_map(|it| it.buckets).sum();
     attempts as f64
-        + of(Quantity::Requests)
-        + of(Quantity::Messages)
-        + (of(Quantity::CpuMicros) + of(Quantity::SqlMicros)) / 1e3
-        + (of(Quantity::BytesIn) + of(Quantity::BytesOut)) / 1e5
+        + total(Quantity::Requests)
+        + total(Quantity::Messages)
+        + (total(Quantity::CpuMicros) + total(Quantity::SqlMicros)) / 1e3
+        + (total(Quantity::BytesIn) + total(Quantity::BytesOut)) / 1e5
 }
 
 impl<K: Hash + Eq + Clone> Busiest<K> {
@@ -66,8 +66,8 @@ impl<K: Hash + Eq + Clone> Busiest<K> {
         self.scores.retain(|key, _| exists(key));
     }
 
-    /// The values of all series; the one without a key is the sum of the others. Series are replaced only here, so
-    /// that Prometheus sees the last value of an old one, and a new one at 0.
+    /// The values of all series. The entry without a key sums up the unnamed keys. Series are replaced only here, so
+    /// that Prometheus sees the last value of an old series, and sees a new series start at 0.
     pub(super) fn scrape(&mut self) -> Vec<(Option<K>, Sample)> {
         let mut series = vec![(None, self.other)];
         let mut named = Vec::new();

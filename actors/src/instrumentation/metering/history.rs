@@ -12,7 +12,7 @@ use super::{FunctionKey, Quantity};
 
 /// The minutes that are kept, including the current one.
 pub const HISTORY_MINUTES: u64 = 60;
-/// Namespaces, and functions, that a past minute keeps: those with the most CPU time.
+/// A past minute keeps this many namespaces and functions, ranked by CPU time.
 const KEPT_MAX: usize = 500;
 /// The length of a ranking.
 const RANKED_MAX: usize = 100;
@@ -89,7 +89,7 @@ impl Counts {
         for (at, count) in self.buckets.iter().map(|count| *count as f64).enumerate() {
             let upper = BUCKETS.get(at).map_or(lower, |bound| *bound as f64);
             if count > 0.0 && rank <= count {
-                // No invocation took longer than all together.
+                // No invocation took longer than the sum of all durations.
                 return Some(
                     (lower + (upper - lower) * rank / count).min(self.duration_micros as f64),
                 );
@@ -131,10 +131,10 @@ impl Excerpt {
     }
 }
 
-/// Adds up the entries by key, and returns those with the most CPU time.
+/// Sums the entries by key, and returns the `limit` keys with the most CPU time.
 fn busiest<K: Ord>(
     entries: impl IntoIterator<Item = (K, Counts)>,
-    most: usize,
+    limit: usize,
 ) -> Vec<(K, Counts)> {
     let mut sums = BTreeMap::<K, Counts>::new();
     for (key, counts) in entries {
@@ -142,7 +142,7 @@ fn busiest<K: Ord>(
     }
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, counts)| std::cmp::Reverse((counts.cpu_micros, counts.requests)));
-    sums.truncate(most);
+    sums.truncate(limit);
     sums
 }
 
@@ -180,7 +180,8 @@ impl Minute {
 pub(super) struct History(BTreeMap<u64, Minute>);
 
 impl History {
-    /// The minute to add to. A new one closes the others, and drops those that a wrong clock put in the future.
+    /// The current minute. Starting a new minute trims earlier minutes, and drops any that a wrong clock put in the
+    /// future.
     pub(super) fn at(&mut self, now: Timestamp) -> &mut Minute {
         let now = minute_of(now);
         if !self.0.contains_key(&now) {
@@ -204,12 +205,13 @@ impl History {
                 minute.functions.get(&key).copied()
             }
         };
-        let is_selected = |of: &Namespace| namespace.is_none_or(|namespace| namespace == of);
+        let is_selected = |owner: &Namespace| namespace.is_none_or(|namespace| namespace == owner);
         let namespaces = minutes().flat_map(|(_, minute)| &minute.namespaces);
-        let namespaces = namespaces.filter(|(of, _)| is_selected(of));
+        let namespaces = namespaces.filter(|(owner, _)| is_selected(owner));
         let functions = minutes().flat_map(|(_, minute)| &minute.functions);
-        let functions = functions
-            .filter(|((of, name), _)| is_selected(of) && function.is_none_or(|it| it == name));
+        let functions = functions.filter(|((owner, name), _)| {
+            is_selected(owner) && function.is_none_or(|it| it == name)
+        });
         let series = minutes().filter_map(|(at, minute)| Some((*at, counts(minute)?)));
         Excerpt {
             minutes: series.collect(),
@@ -246,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_past_minute_keeps_the_busiest_and_the_total() {
+    fn past_minute_keeps_the_busiest_entries_and_the_total() {
         let mut history = History::default();
         for number in 0..600 {
             add(&mut history, 7, &format!("shop{number}"), number);
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_hour_is_kept_also_when_the_clock_jumps() {
+    fn only_the_last_hour_is_kept_even_if_the_clock_jumps() {
         let mut history = History::default();
         for minute in [9_000, 100, 101, 160] {
             add(&mut history, minute, "shop", 1);

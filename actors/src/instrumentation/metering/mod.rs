@@ -34,7 +34,7 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(10);
 type FunctionKey = (Namespace, FunctionName);
 /// Whether a namespace exists, or a function of it.
 type Exists = Box<dyn Fn(&Namespace, Option<&FunctionName>) -> bool + Send + Sync>;
-/// The use that a cursor has not taken yet.
+/// The usage that a cursor has not read yet.
 type Unread = Mutex<HashMap<Namespace, Totals>>;
 
 /// The counters of a node. Cheap to clone.
@@ -49,7 +49,7 @@ struct Inner {
     readers: Mutex<Readers>,
 }
 
-/// Everything that receives what is drained from the tables.
+/// The consumers of the drained counters.
 struct Readers {
     cursors: Vec<Weak<Unread>>,
     namespaces: Busiest<Namespace>,
@@ -67,7 +67,7 @@ impl Metering {
     /// Registers the metrics, and starts to count the time of the node's databases.
     pub(crate) fn new(cluster: &Cluster, registry: &Registry) -> Result<Self, prometheus::Error> {
         let meta = cluster.meta().clone();
-        let metering = Self::of(Box::new(move |namespace, function| match function {
+        let metering = Self::with_lookup(Box::new(move |namespace, function| match function {
             Some(function) => meta.function(namespace, function, None).is_some(),
             None => meta.namespace(namespace).is_some(),
         }));
@@ -83,7 +83,7 @@ impl Metering {
         Ok(metering)
     }
 
-    fn of(exists: Exists) -> Self {
+    fn with_lookup(exists: Exists) -> Self {
         Self(Arc::new(Inner {
             exists,
             namespaces: Table::new(),
@@ -159,12 +159,12 @@ impl Metering {
 #[cfg(test)]
 impl Default for Metering {
     fn default() -> Self {
-        Self::of(Box::new(|_, _| true))
+        Self::with_lookup(Box::new(|_, _| true))
     }
 }
 
 impl Cursor {
-    /// The use since the last call, without idle namespaces. A namespace may have been deleted since.
+    /// The usage since the last call, without idle namespaces. A namespace may have been deleted since.
     pub fn take(&mut self) -> Vec<(Namespace, Totals)> {
         drop(self.metering.0.drain());
         self.unread.lock().drain().collect()
@@ -172,7 +172,7 @@ impl Cursor {
 }
 
 impl Inner {
-    /// Passes the use of the namespaces to all readers.
+    /// Passes the usage of the namespaces to all readers.
     fn drain(&self) -> MutexGuard<'_, Readers> {
         let mut readers = self.readers.lock();
         readers.cursors.retain(|cursor| cursor.strong_count() > 0);
@@ -190,7 +190,7 @@ impl Inner {
         readers
     }
 
-    /// Also passes on the use of the functions.
+    /// Like [`Self::drain`], but includes the usage of the functions.
     fn drain_all(&self) -> MutexGuard<'_, Readers> {
         let (mut readers, now) = (self.drain(), Timestamp::now());
         self.functions.drain(|function, sample| {
@@ -200,7 +200,7 @@ impl Inner {
         readers
     }
 
-    /// Drains both tables, and then forgets what is idle or deleted.
+    /// Drains both tables, and then removes idle and deleted entries.
     fn prune(&self) -> MutexGuard<'_, Readers> {
         let mut readers = self.drain_all();
         let has_namespace = |namespace: &Namespace| (self.exists)(namespace, None);

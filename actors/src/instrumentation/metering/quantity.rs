@@ -9,7 +9,7 @@ pub enum Quantity {
     Requests,
     /// Attempts that started on this node.
     Invocations,
-    /// Those of them that ended with an error or a timeout, or were cancelled.
+    /// Attempts that failed, timed out or were cancelled.
     FailedInvocations,
     CpuMicros,
     /// The peak memory of each attempt times its duration.

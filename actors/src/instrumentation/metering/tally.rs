@@ -36,7 +36,7 @@ pub(super) struct Durations<T = u64> {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Sample {
     pub(super) totals: Totals,
-    /// Of successful attempts, then of failed ones.
+    /// The durations of successful attempts, then of failed attempts.
     pub(super) durations: [Durations; 2],
 }
 
@@ -52,7 +52,7 @@ impl AddAssign<&Self> for Sample {
     }
 }
 
-/// The use since the last [`Table::drain`].
+/// The usage since the last [`Table::drain`].
 #[derive(Default)]
 pub(super) struct Tally {
     parts: [AtomicU64; Quantity::ALL.len()],
@@ -107,7 +107,7 @@ impl Tally {
     }
 }
 
-/// The tallies that are in use, or hold something.
+/// The tallies that are referenced or not empty.
 pub(super) struct Table<K>(RwLock<HashMap<K, Arc<Tally>, DefaultHashBuilder>>);
 
 impl<K: Hash + Eq + Clone> Table<K> {
@@ -124,14 +124,14 @@ impl<K: Hash + Eq + Clone> Table<K> {
         Some((key.clone(), Arc::clone(tally)))
     }
 
-    /// The tally of something that is known to exist.
+    /// The tally of a key that is known to exist.
     pub(super) fn entry(&self, key: K) -> Arc<Tally> {
         let tally = Arc::clone(self.0.write().entry(key).or_default());
         tally.is_deleted.store(false, Relaxed);
         tally
     }
 
-    /// Takes what was counted since the last call. Calls must not overlap.
+    /// Takes the counts since the last call. Calls must not overlap.
     pub(super) fn drain(&self, mut each: impl FnMut(&K, &Sample)) {
         for (key, tally) in self.0.read().iter() {
             if let Some(sample) = tally.take() {
@@ -140,7 +140,7 @@ impl<K: Hash + Eq + Clone> Table<K> {
         }
     }
 
-    /// Removes the empty tallies that nobody holds, and marks those of deleted things.
+    /// Removes empty, unreferenced tallies, and marks the tallies of deleted keys.
     pub(super) fn prune(&self, exists: impl Fn(&K) -> bool) {
         self.0
             .write()

@@ -15,20 +15,20 @@ fn ns(name: &str) -> Namespace {
 }
 
 /// Metering in which everything exists, except for the namespaces and functions in `deleted`.
-struct World {
+struct Fixture {
     metering: Metering,
     registry: Registry,
     deleted: Arc<Mutex<HashSet<&'static str>>>,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         let deleted = Arc::new(Mutex::new(HashSet::new()));
-        let gone = Arc::clone(&deleted);
-        let metering = Metering::of(Box::new(move |namespace, function| {
-            let gone = gone.lock();
-            !gone.contains(namespace.as_str())
-                && function.is_none_or(|f| !gone.contains(f.as_str()))
+        let removed = Arc::clone(&deleted);
+        let metering = Metering::with_lookup(Box::new(move |namespace, function| {
+            let removed = removed.lock();
+            !removed.contains(namespace.as_str())
+                && function.is_none_or(|f| !removed.contains(f.as_str()))
         }));
         let registry = Registry::new();
         metrics::register(&metering, &registry).unwrap();
@@ -50,27 +50,27 @@ impl World {
     }
 }
 
-fn succeed(account: &FunctionAccount, took: Duration) {
+fn succeed(account: &FunctionAccount, duration: Duration) {
     account.started();
-    account.ended(false, took, MIB, Duration::ZERO);
+    account.ended(false, duration, MIB, Duration::ZERO);
 }
 
 #[test]
 fn every_cursor_gets_every_increment_once() {
-    let world = World::new();
-    world.metering.add(&ns("shop"), Quantity::Requests, 7);
-    let (mut often, mut once) = (world.metering.cursor(), world.metering.cursor());
+    let fixture = Fixture::new();
+    fixture.metering.add(&ns("shop"), Quantity::Requests, 7);
+    let (mut often, mut once) = (fixture.metering.cursor(), fixture.metering.cursor());
     let sum = |taken: Vec<(Namespace, Totals)>| -> u64 {
         taken.iter().map(|(_, it)| it[Quantity::Requests]).sum()
     };
     let mut seen = 0;
     std::thread::scope(|scope| {
         let add =
-            || (0..5_000).for_each(|_| world.metering.add(&ns("shop"), Quantity::Requests, 1));
+            || (0..5_000).for_each(|_| fixture.metering.add(&ns("shop"), Quantity::Requests, 1));
         let writers = [scope.spawn(add), scope.spawn(add)];
         while !writers.iter().all(|writer| writer.is_finished()) {
             seen += sum(often.take());
-            drop(world.metering.0.prune());
+            drop(fixture.metering.0.prune());
         }
     });
     assert_eq!(
@@ -79,7 +79,7 @@ fn every_cursor_gets_every_increment_once() {
     );
     assert!(often.take().is_empty());
     assert!(
-        world
+        fixture
             .scrape()
             .contains("_requests_total{namespace=\"shop\"} 10007\n")
     );
@@ -87,8 +87,8 @@ fn every_cursor_gets_every_increment_once() {
 
 #[test]
 fn fractions_of_a_unit_add_up() {
-    let world = World::new();
-    let (account, mut cursor) = (world.function("shop", "f"), world.metering.cursor());
+    let fixture = Fixture::new();
+    let (account, mut cursor) = (fixture.function("shop", "f"), fixture.metering.cursor());
     let mut totals = Totals::default();
     for _ in 0..100 {
         account.used_cpu(Duration::from_nanos(250));
@@ -101,37 +101,37 @@ fn fractions_of_a_unit_add_up() {
 }
 
 #[test]
-fn deleted_things_lose_their_series_and_entries_but_not_their_last_use() {
-    let world = World::new();
-    let mut cursor = world.metering.cursor();
-    let connection = world.metering.account("shop").unwrap();
-    succeed(&world.function("shop", "cart"), Duration::ZERO);
-    succeed(&world.function("blog", "feed"), Duration::ZERO);
-    let text = world.scrape();
+fn deletion_removes_series_but_cursors_still_get_the_final_usage() {
+    let fixture = Fixture::new();
+    let mut cursor = fixture.metering.cursor();
+    let connection = fixture.metering.account("shop").unwrap();
+    succeed(&fixture.function("shop", "cart"), Duration::ZERO);
+    succeed(&fixture.function("blog", "feed"), Duration::ZERO);
+    let text = fixture.scrape();
     assert!(text.contains("\"shop/cart\"") && text.contains("\"blog/feed\""));
 
-    succeed(&world.function("shop", "cart"), Duration::ZERO);
-    world.deleted.lock().extend(["shop", "feed"]);
-    let text = world.scrape();
+    succeed(&fixture.function("shop", "cart"), Duration::ZERO);
+    fixture.deleted.lock().extend(["shop", "feed"]);
+    let text = fixture.scrape();
     assert!(!text.contains("shop") && !text.contains("feed") && text.contains("\"blog\""));
     let taken: BTreeMap<_, _> = cursor.take().into_iter().collect();
     assert_eq!(taken[&ns("shop")][Quantity::Invocations], 2);
     assert!(!connection.is_of("shop"));
-    assert!(world.metering.account("shop").is_none() && world.metering.account("?").is_none());
+    assert!(fixture.metering.account("shop").is_none() && fixture.metering.account("?").is_none());
     drop(connection);
-    let text = world.scrape();
+    let text = fixture.scrape();
     assert!(text.contains("{of=\"namespaces\"} 0\n") && text.contains("{of=\"functions\"} 0\n"));
 }
 
 #[test]
 fn durations_are_a_cumulative_histogram() {
-    let world = World::new();
-    let account = world.function("shop", "f");
+    let fixture = Fixture::new();
+    let account = fixture.function("shop", "f");
     for millis in [10, 11, 20_000] {
         succeed(&account, Duration::from_millis(millis));
     }
     account.gave_up(Duration::ZERO);
-    let text = world.scrape();
+    let text = fixture.scrape();
     for (series, rest) in [
         ("bucket", "\"success\",le=\"0.001\"} 0"),
         ("bucket", "\"success\",le=\"0.01\"} 1"),
@@ -146,26 +146,26 @@ fn durations_are_a_cumulative_histogram() {
 }
 
 #[test]
-fn a_busy_latecomer_replaces_a_quiet_function() {
-    let world = World::new();
+fn newly_busy_function_replaces_a_quiet_series() {
+    let fixture = Fixture::new();
     for number in 0..3 * NAMED_MAX {
         succeed(
-            &world.function("quiet", &format!("f{number}")),
+            &fixture.function("quiet", &format!("f{number}")),
             Duration::ZERO,
         );
     }
     let series = |text: &str| text.matches("orama_function_seconds_count{").count();
-    assert_eq!(series(&world.scrape()), 2 * (NAMED_MAX + 1));
+    assert_eq!(series(&fixture.scrape()), 2 * (NAMED_MAX + 1));
 
-    let flood = world.function("loud", "flood");
+    let flood = fixture.function("loud", "flood");
     let count = |function: &str, value: usize| {
         format!("seconds_count{{function=\"{function}\",status=\"success\"}} {value}\n")
     };
     (0..50).for_each(|_| succeed(&flood, Duration::ZERO));
-    let text = world.scrape();
+    let text = fixture.scrape();
     assert!(text.contains(&count("loud/flood", 0)) && text.contains(&count("other", 250)));
     (0..50).for_each(|_| succeed(&flood, Duration::ZERO));
-    let text = world.scrape();
+    let text = fixture.scrape();
     assert!(text.contains(&count("loud/flood", 50)) && text.contains(&count("other", 250)));
     assert_eq!(series(&text), 2 * (NAMED_MAX + 1));
 }
@@ -177,7 +177,7 @@ fn requests(amount: u64) -> Sample {
 }
 
 #[test]
-fn an_old_flood_is_forgotten() {
+fn scores_of_past_traffic_decay() {
     let mut busiest = Busiest::new();
     (0..NAMED_MAX).for_each(|key| busiest.add(&key, &requests(1_000_000)));
     let is_named = |busiest: &mut Busiest<usize>| {
@@ -195,7 +195,7 @@ proptest! {
 
     /// Adds up the increases between scrapes, as `rate()` does.
     #[test]
-    fn the_increases_of_all_series_add_up_to_the_use(
+    fn series_increases_add_up_to_total_usage(
         rounds in prop::collection::vec(prop::collection::vec((0..300_usize, 1..1_000_u64), 0..60), 1..20),
     ) {
         let mut busiest = Busiest::new();

@@ -74,7 +74,7 @@ impl Span {
         });
     }
 
-    /// A wait for something that is often free at once. It ends when the span is dropped.
+    /// A wait for a resource that is often available immediately. It ends when the span is dropped.
     pub(crate) fn wait(id: &RequestId, name: &'static str) -> Self {
         Self::start(id, SpanKind::Internal, |span| {
             span.data.name = name.to_owned();
@@ -109,7 +109,7 @@ impl Span {
         })
     }
 
-    /// Ends the call to a peer that did not start the function, which is no error.
+    /// Ends the call to a peer that declined the invocation, which is not an error.
     pub(crate) fn end_declined(self) {
         self.end_with(|span| span.data.name += " (declined)");
     }

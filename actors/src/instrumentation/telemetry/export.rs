@@ -22,7 +22,7 @@ use super::queue::{Entry, Queue};
 
 /// The first pause between two tries. It doubles until the export times out.
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
-/// The statuses after which OTLP asks for another try.
+/// The statuses that OTLP defines as retryable.
 const RETRYABLE: [u16; 4] = [429, 502, 503, 504];
 const RESPONSE_MAX_BYTES: usize = 64 * KIB;
 const REASON_MAX_BYTES: usize = 300;
@@ -93,7 +93,7 @@ struct Exporter {
 /// A request that did not succeed.
 struct Failure {
     reason: String,
-    /// The shortest pause before another try; `None` if that would fail too.
+    /// The minimum pause before a retry; `None` if the failure is permanent.
     retry_after: Option<Duration>,
 }
 
@@ -188,8 +188,11 @@ impl Exporter {
         let request = self.client.post(self.target.url.clone()).body(body);
         let mut response = request.send().await?;
         let status = response.status();
-        let pause = response.headers().get(RETRY_AFTER).and_then(pause_of);
-        // The batch may have been accepted, so a body that breaks off is no reason to send it again.
+        let pause = response
+            .headers()
+            .get(RETRY_AFTER)
+            .and_then(parse_retry_after);
+        // The batch may have been accepted, so a truncated body does not cause a retry.
         let mut body = Vec::new();
         while let Ok(Some(chunk)) = response.chunk().await
             && body.len() + chunk.len() <= RESPONSE_MAX_BYTES
@@ -209,7 +212,7 @@ impl Exporter {
 }
 
 /// Reads `Retry-After`, which has seconds or a date.
-pub(super) fn pause_of(header: &HeaderValue) -> Option<Duration> {
+pub(super) fn parse_retry_after(header: &HeaderValue) -> Option<Duration> {
     let text = header.to_str().ok()?;
     let until = || {
         httpdate::parse_http_date(text)

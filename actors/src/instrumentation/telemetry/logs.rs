@@ -25,7 +25,7 @@ pub(super) struct AttemptLog {
 }
 
 impl AttemptLog {
-    pub(super) fn of(record: &InvocationRecord) -> Self {
+    pub(super) fn from_record(record: &InvocationRecord) -> Self {
         let shortened = |level, message: &str, timestamp| LogLine {
             level,
             message: match summary(message) {

@@ -1,10 +1,22 @@
 //! Metrics that show whether the export works.
 
 use orama_proto::metrics::Counters;
-use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Registry};
 
 const SIGNALS: [&str; 2] = ["traces", "logs"];
 const REASONS: [&str; 4] = ["queue_full", "export_failed", "rejected", "span_limit"];
+
+orama_proto::metrics! {
+    struct Families {
+        /// Spans and log records that the OpenTelemetry collector accepted.
+        exported: Counters("orama_telemetry_exported_total", &[("signal", &SIGNALS)]),
+        /// Spans and log records that were dropped, by reason: the queue was full, the export failed, the collector
+        /// rejected a part of it, or a request had too many spans.
+        dropped: Counters("orama_telemetry_dropped_total", &[("signal", &SIGNALS), ("reason", &REASONS)]),
+        /// Memory of the spans and log records that wait for their export.
+        queued: IntGaugeVec("orama_telemetry_queued_bytes", &["signal"]),
+    }
+}
 
 /// The series of one signal.
 pub(super) struct Metrics {
@@ -20,36 +32,18 @@ pub(super) struct Metrics {
 impl Metrics {
     /// The metrics of traces and of logs.
     pub(super) fn register(registry: &Registry) -> Result<[Self; 2], prometheus::Error> {
-        let exported = Counters::register(
-            registry,
-            "orama_telemetry_exported_total",
-            "Spans and log records that the OpenTelemetry collector accepted.",
-            &[("signal", &SIGNALS)],
-        )?;
-        let dropped = Counters::register(
-            registry,
-            "orama_telemetry_dropped_total",
-            "Spans and log records that were dropped, by reason: the queue was full, the export failed, the \
-             collector rejected a part of it, or a request had too many spans.",
-            &[("signal", &SIGNALS), ("reason", &REASONS)],
-        )?;
-        let queued = Opts::new(
-            "orama_telemetry_queued_bytes",
-            "Memory of the spans and log records that wait for their export.",
-        );
-        let queued = IntGaugeVec::new(queued, &["signal"])?;
-        registry.register(Box::new(queued.clone()))?;
+        let families = Families::register(registry)?;
         Ok(SIGNALS.map(|signal| {
             let [queue_full, export_failed, rejected, over_limit] =
-                REASONS.map(|reason| dropped.with_label_values(&[signal, reason]));
+                REASONS.map(|reason| families.dropped.with_label_values(&[signal, reason]));
             Self {
                 signal,
-                exported: exported.with_label_values(&[signal]),
+                exported: families.exported.with_label_values(&[signal]),
                 queue_full,
                 export_failed,
                 rejected,
                 over_limit,
-                queued_bytes: queued.with_label_values(&[signal]),
+                queued_bytes: families.queued.with_label_values(&[signal]),
             }
         }))
     }

@@ -119,7 +119,7 @@ impl Telemetry {
         if let Some(queue) = &self.logs
             && !(record.wasm_logs.is_empty() && record.error_message.is_empty())
         {
-            queue.push(AttemptLog::of(record));
+            queue.push(AttemptLog::from_record(record));
         }
     }
 

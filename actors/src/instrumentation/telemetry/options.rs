@@ -1,7 +1,7 @@
 //! Reads the standard `OTEL_*` environment variables.
 //!
-//! Kubernetes operators inject them into pods that never asked for them. So a value that cannot be used is a warning,
-//! and never keeps a node from starting.
+//! Kubernetes operators may inject them into any pod. So an invalid value only causes a warning, and never keeps a node
+//! from starting.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -138,7 +138,7 @@ impl Variables<'_> {
         };
         let gzip = self.parse(&self.name(signal, "COMPRESSION"), "gzip or none", is_gzip);
         let timeout = match self.millis(&self.name(signal, "TIMEOUT")) {
-            // It means no timeout.
+            // Zero means no timeout.
             Some(0) => u32::MAX,
             millis => millis.unwrap_or(DEFAULT_TIMEOUT_MILLIS),
         };

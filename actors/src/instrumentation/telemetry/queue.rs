@@ -40,7 +40,7 @@ impl Size {
     }
 }
 
-/// What the queue of a signal holds.
+/// An entry in the queue of a signal.
 pub(super) trait Entry: Sized + Send + 'static {
     fn size(&self) -> Size;
     /// The body of an export request.

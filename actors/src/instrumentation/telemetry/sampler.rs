@@ -24,7 +24,9 @@ impl Sampler {
     pub(super) fn samples_request(self, id: &RequestId) -> bool {
         match id.parent() {
             // As OpenTelemetry specifies: the trace id's last 56 bits are random, and the highest values are sampled.
-            Some(parent) if !self.parent_based => self.takes(!(parent.trace_id() >> 24) as u32),
+            Some(parent) if !self.parent_based => {
+                self.is_within_ratio(!(parent.trace_id() >> 24) as u32)
+            }
             _ => self.samples(id),
         }
     }
@@ -36,10 +38,10 @@ impl Sampler {
             return parent.is_sampled();
         }
         let digits = id.as_str().get(..8).unwrap_or_default();
-        u32::from_str_radix(digits, 16).is_ok_and(|draw| self.takes(draw))
+        u32::from_str_radix(digits, 16).is_ok_and(|draw| self.is_within_ratio(draw))
     }
 
-    fn takes(self, draw: u32) -> bool {
+    fn is_within_ratio(self, draw: u32) -> bool {
         f64::from(draw) < self.ratio * (f64::from(u32::MAX) + 1.0)
     }
 }

@@ -111,12 +111,12 @@ impl Span {
         self.end_with(|open| error.into_iter().for_each(|error| open.fail(error, "")));
     }
 
-    /// The `traceparent` for what happens within this span, if it is recorded.
+    /// The `traceparent` for children of this span, if it is recorded.
     pub(crate) fn context(&self) -> Option<TraceParent> {
         self.0.as_ref().map(|open| open.context)
     }
 
-    /// The same id, for what happens within this span.
+    /// The same request id, for children of this span.
     #[inline]
     pub(crate) fn id_within(&self, id: &RequestId) -> RequestId {
         match &self.0 {

@@ -1,6 +1,6 @@
 //! Removes the values from SQL text, so that a span can show the statement.
 
-/// Most bytes of a statement in a span.
+/// The maximum length of a statement in a span.
 const TEXT_MAX_BYTES: usize = 2048;
 
 const OPERATIONS: [&str; 9] = [
@@ -17,7 +17,7 @@ pub(super) fn without_literals(sql: &str) -> String {
             let found = rest[skip..].find(end);
             found.map_or(rest.len(), |at| skip + at + end.len())
         };
-        let run = |goes_on: fn(char) -> bool| rest.find(|c| !goes_on(c)).unwrap_or(rest.len());
+        let run = |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
         let (length, replacement) = match first {
             '\'' => (until(1, "'"), Some('?')),
             '"' => (until(1, "\""), Some('?')),
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn values_and_comments_are_removed() {
-        for (sql, shown) in [
+        for (sql, redacted) in [
             (
                 "SELECT a1 FROM t\n  WHERE b = ?1",
                 "SELECT a1 FROM t WHERE b = ?",
@@ -75,7 +75,7 @@ mod tests {
             ("SELECT [it's], `it's`, 'a'", "SELECT [it's], `it's`, ?"),
             ("SELECT é, 'no end", "SELECT é, ?"),
         ] {
-            assert_eq!(without_literals(sql), shown);
+            assert_eq!(without_literals(sql), redacted);
         }
         assert_eq!(without_literals(&"é".repeat(5_000)).len(), TEXT_MAX_BYTES);
         assert_eq!(operation("select(?)"), Some("SELECT"));
@@ -84,10 +84,10 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn no_value_remains(
-            pieces in proptest::collection::vec((0..6_usize, "[-'\"`\\[\\]/* \né]{0,4}"), 0..12),
+        fn literals_never_survive_redaction(
+            tokens in proptest::collection::vec((0..6_usize, "[-'\"`\\[\\]/* \né]{0,4}"), 0..12),
         ) {
-            let piece = |(kind, text): &(usize, String)| match kind {
+            let token = |(kind, text): &(usize, String)| match kind {
                 0 => format!("'{}secret'", text.replace('\'', "''")),
                 1 => format!("\"{}secret\"", text.replace('"', "\"\"")),
                 2 => format!("--{}secret\n", text.replace('\n', "")),
@@ -95,12 +95,12 @@ mod tests {
                 4 => format!("[{}]", text.replace(']', "")),
                 _ => "=4711,".to_owned(),
             };
-            let shown = without_literals(&pieces.iter().map(piece).collect::<String>());
-            proptest::prop_assert!(!shown.contains("secret") && !shown.contains("4711"), "{shown}");
+            let redacted = without_literals(&tokens.iter().map(token).collect::<String>());
+            proptest::prop_assert!(!redacted.contains("secret") && !redacted.contains("4711"), "{redacted}");
         }
 
         #[test]
-        fn any_text_is_accepted(sql in "[-'\"`\\[\\]/* \né\u{a0}?.0a]{0,40}") {
+        fn redaction_handles_arbitrary_text(sql in "[-'\"`\\[\\]/* \né\u{a0}?.0a]{0,40}") {
             proptest::prop_assert!(without_literals(&sql).len() <= sql.len());
         }
     }

@@ -78,7 +78,7 @@ fn each_signal_gets_its_endpoint_or_a_warning() {
 }
 
 #[test]
-fn the_variables_of_a_signal_override_the_general_ones() {
+fn signal_variables_override_general_variables() {
     let options = options(
         "~ENDPOINT=http://c ~HEADERS=a=1 ~TRACES_HEADERS=Authorization=Basic%20eA==,b=zo%C3%AB ~TIMEOUT=5 \
          ~LOGS_TIMEOUT=7 ~LOGS_COMPRESSION=gzip OTEL_BLRP_SCHEDULE_DELAY=0 OTEL_SERVICE_NAME=edge \
@@ -96,7 +96,7 @@ fn the_variables_of_a_signal_override_the_general_ones() {
 
 proptest::proptest! {
     #[test]
-    fn any_value_is_accepted(value in "(http://)?[-a0-9%=,:/@.é\n\\[]{0,24}") {
+    fn invalid_variables_do_not_disable_the_export(value in "(http://)?[-a0-9%=,:/@.é\n\\[]{0,24}") {
         let options = TelemetryOptions::from_environment(&|name| match name {
             "OTEL_EXPORTER_OTLP_LOGS_ENDPOINT" => Some("http://c".into()),
             _ if name.ends_with("_EXPORTER") => None,
@@ -176,7 +176,9 @@ fn the_queue_is_bounded_in_items_and_in_bytes() {
 
 #[test]
 fn retry_after_has_seconds_or_a_date() {
-    let pause = |text: &str| super::export::pause_of(&text.parse().unwrap()).map(|it| it.as_secs());
+    let pause = |text: &str| {
+        super::export::parse_retry_after(&text.parse().unwrap()).map(|it| it.as_secs())
+    };
     let in_a_minute = std::time::SystemTime::now() + std::time::Duration::from_secs(60);
     assert!(matches!(
         pause(&httpdate::fmt_http_date(in_a_minute)),

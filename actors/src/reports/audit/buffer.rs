@@ -1,10 +1,10 @@
-//! Records that wait in this node's memory. A crash would lose them, so those that wait for long are logged.
+//! Buffers audit records in memory. A crash would lose them, so records that cannot be stored soon are also logged.
 
 use std::collections::VecDeque;
 
 use orama_proto::audit::{AuditRecord, OPERATOR};
 
-/// Records of the keys of one namespace, and of all namespaces.
+/// The maximum number of buffered records from one tenant, and from all tenants.
 const PER_NAMESPACE: usize = 1_000;
 const FOR_TENANTS: usize = 5_000;
 /// The rest is reserved for the operator.

@@ -70,7 +70,7 @@ impl AuditLog {
         self.queue(record, false);
     }
 
-    /// Like [`Self::add`], for what can happen at a high rate. Returns whether the record was kept.
+    /// Like [`Self::add`], for actions that can occur at a high rate. Returns whether the record was kept.
     pub fn add_sampled(&self, record: AuditRecord) -> bool {
         let namespace = record.namespace.as_ref().map_or("", |name| name.as_str());
         let kind = format!("{namespace} {} {}", record.actor, record.action);
@@ -138,11 +138,11 @@ impl AuditLog {
         self.meta.catch_up().await?;
         let failed = |error| database::api_error(&error);
         self.flush().await.map_err(failed)?;
-        let births = match &query.namespace {
-            Some(namespace) if query.is_of_tenant => self.births(namespace).await?,
+        let creation_times = match &query.namespace {
+            Some(namespace) if query.is_of_tenant => self.creation_times(namespace).await?,
             _ => Vec::new(),
         };
-        let (sql, args) = table::select(query, &births);
+        let (sql, args) = table::select(query, &creation_times);
         let mut events: Vec<AuditEvent> = self.db.rows(&sql, args).await.map_err(failed)?;
         // For a misspelt name, an empty page would look as if nothing had happened.
         if let Some(namespace) = query.namespace.as_ref().filter(|_| events.is_empty())
@@ -159,13 +159,17 @@ impl AuditLog {
         Ok((events, has_more))
     }
 
-    /// The creation times of a namespace and of those that it was restored from.
-    async fn births(&self, namespace: &Namespace) -> Result<Vec<Timestamp>, ApiError> {
+    /// The creation times of a namespace and of the namespaces that it was restored from.
+    async fn creation_times(&self, namespace: &Namespace) -> Result<Vec<Timestamp>, ApiError> {
         let failed = |error| database::api_error(&error);
-        let born = self.meta.existing_namespace(namespace)?.created_at;
-        let first = self.db.first_born(namespace, born).await.map_err(failed)?;
-        if first == born {
-            return Ok(vec![born]);
+        let created_at = self.meta.existing_namespace(namespace)?.created_at;
+        let first = self
+            .db
+            .original_created_at(namespace, created_at)
+            .await
+            .map_err(failed)?;
+        if first == created_at {
+            return Ok(vec![created_at]);
         }
         let (sql, args) = table::restored_from(namespace, first);
         let restored: Vec<table::Restored> = self.db.rows(sql, args).await.map_err(failed)?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Kinds are made of existing namespaces, keys and actions, and idle ones are forgotten, which bounds the table.
+/// The table is bounded, because kinds consist of existing namespaces, keys and actions, and idle kinds are evicted.
 pub(super) struct Sampler {
     window_start: Instant,
     kinds: HashMap<String, Counts>,
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn omitted_records_are_reported_in_the_next_minute_and_idle_kinds_are_forgotten() {
+    fn omitted_count_is_reported_next_minute_and_idle_kinds_are_evicted() {
         let start = Instant::now();
         let mut sampler = Sampler::new(start);
         let mut admit = |kind, secs| sampler.admit(kind, 2, start + Duration::from_secs(secs));

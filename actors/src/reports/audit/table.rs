@@ -10,7 +10,7 @@ use orama_proto::sql::SqlValue;
 use orama_proto::{Namespace, Timestamp};
 use serde::Deserialize;
 
-const KEEP_MICROS: u64 = 400 * 24 * 3600 * 1_000_000;
+const RETENTION_MICROS: u64 = 400 * 24 * 3600 * 1_000_000;
 const POOL_MAX: u64 = 10_000;
 const SAMPLED_POOL_MAX: u64 = 1_000;
 /// Above this, the largest pools are trimmed to a common size.
@@ -27,7 +27,7 @@ const SCHEMA: [&str; 3] = [
     "CREATE INDEX IF NOT EXISTS audit_pool ON audit (namespace, born, pool, sequence)",
 ];
 /// The sequence grows in the order of storage, so a follower misses no record that arrives late. It also stays near
-/// the time, so restored records keep their place among those of a new cluster.
+/// the time, so restored records sort correctly among the records of a new cluster.
 const INSERT: &str = "INSERT OR IGNORE INTO audit VALUES (?1, \
     max(?2, (SELECT coalesce(max(sequence), 0) + 1 FROM audit)), \
     ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14)";
@@ -49,6 +49,7 @@ const SELECT: &str = "SELECT id, sequence, namespace, actor, actor_label, action
 pub struct AuditQuery {
     pub namespace: Option<Namespace>,
     /// Whether the records of deleted namespaces with that name are hidden.
+    // RENAME is_of_tenant is_tenant_query
     pub is_of_tenant: bool,
     /// An action, or its part before the dot.
     pub action: Option<String>,
@@ -130,7 +131,7 @@ pub(super) fn insert(records: &[(&AuditRecord, bool)]) -> Vec<Statement> {
     statements
 }
 
-/// Deletes expired records, and those that exceed the total.
+/// Deletes expired records, and trims the largest pools if the total is over its limit.
 pub(super) fn prune(pools: &[Pool], now: Timestamp) -> Vec<Statement> {
     let Some(total) = pools.first().map(|pool| pool.total) else {
         return Vec::new();
@@ -141,7 +142,7 @@ pub(super) fn prune(pools: &[Pool], now: Timestamp) -> Vec<Statement> {
     let keep = sizes.partition_point(|keep| freed(*keep) >= excess) as u64;
     let large = pools.iter().filter(|pool| pool.records > keep);
     let trims = large.map(|pool| trim(&pool.namespace, pool.born, &pool.pool, keep));
-    let expire = (EXPIRE, vec![number(now.0.saturating_sub(KEEP_MICROS))]);
+    let expire = (EXPIRE, vec![number(now.0.saturating_sub(RETENTION_MICROS))]);
     std::iter::once(expire).chain(trims).collect()
 }
 
@@ -152,17 +153,20 @@ pub(super) fn restored_from(namespace: &Namespace, first: Timestamp) -> Statemen
     (sql, vec![text(namespace.as_str()), number(first.0)])
 }
 
-/// Reads one record more than the limit, which shows whether there is another page. Only records with one of these
-/// `births` match, if there are any.
-pub(super) fn select(query: &AuditQuery, births: &[Timestamp]) -> (String, Vec<SqlValue>) {
-    let given = |value: &Option<String>| value.as_deref().map(text);
+/// Reads one record more than the limit, which shows whether there is another page. If `creation_times` is not empty,
+/// only namespaces that were created at those times match.
+pub(super) fn select(query: &AuditQuery, creation_times: &[Timestamp]) -> (String, Vec<SqlValue>) {
+    let optional_text = |value: &Option<String>| value.as_deref().map(text);
     let namespace = query.namespace.as_ref().map(|name| text(name.as_str()));
     let conditions = [
         ("namespace = ?", namespace),
-        ("instr(action || '.', ? || '.') = 1", given(&query.action)),
-        ("? IN (actor, actor_label)", given(&query.principal)),
-        ("resource = ?", given(&query.resource)),
-        ("request_id = ?", given(&query.request_id)),
+        (
+            "instr(action || '.', ? || '.') = 1",
+            optional_text(&query.action),
+        ),
+        ("? IN (actor, actor_label)", optional_text(&query.principal)),
+        ("resource = ?", optional_text(&query.resource)),
+        ("request_id = ?", optional_text(&query.request_id)),
         ("(error != '') = ?", query.failed.map(u64::from).map(number)),
         ("at >= ?", query.since.map(|at| number(at.0))),
         ("at < ?", query.until.map(|at| number(at.0))),
@@ -176,9 +180,12 @@ pub(super) fn select(query: &AuditQuery, births: &[Timestamp]) -> (String, Vec<S
             args.push(value);
         }
     }
-    if !births.is_empty() {
-        sql += &format!(" AND born IN ({})", vec!["?"; births.len()].join(", "));
-        args.extend(births.iter().map(|born| number(born.0)));
+    if !creation_times.is_empty() {
+        sql += &format!(
+            " AND born IN ({})",
+            vec!["?"; creation_times.len()].join(", ")
+        );
+        args.extend(creation_times.iter().map(|born| number(born.0)));
     }
     let order = if query.after.is_some() { "ASC" } else { "DESC" };
     sql += &format!(" ORDER BY sequence {order} LIMIT {}", query.limit + 1);
@@ -254,14 +261,14 @@ mod tests {
         assert_eq!(sizes(&db), [POOL_MAX, SAMPLED_POOL_MAX, 3, 2]);
 
         // The flood has lost its records from 100 to 109.
-        run(&db, prune(&pools(&db), Timestamp(KEEP_MICROS + 3)));
+        run(&db, prune(&pools(&db), Timestamp(RETENTION_MICROS + 3)));
         assert_eq!(sizes(&db), [POOL_MAX, SAMPLED_POOL_MAX, 1]);
-        run(&db, prune(&pools(&db), Timestamp(KEEP_MICROS + 111)));
+        run(&db, prune(&pools(&db), Timestamp(RETENTION_MICROS + 111)));
         assert_eq!(sizes(&db), [POOL_MAX - 1, SAMPLED_POOL_MAX]);
     }
 
     #[test]
-    fn above_the_total_the_largest_pools_shrink_to_one_size() {
+    fn largest_pools_are_trimmed_equally_above_the_total_limit() {
         let db = Connection::open_in_memory().unwrap();
         let times: Vec<u64> = (1..=100).collect();
         for (namespace, count) in [("aa", 100), ("bb", 60), ("cc", 10)] {

@@ -20,7 +20,7 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 static FAILURES: LogLimiter = LogLimiter::new();
 
 impl AuditLog {
-    /// Stores what waits on this node. The leader of the metadata also drains the outbox and prunes the log.
+    /// Stores this node's pending records. The leader of the metadata also drains the outbox and prunes the log.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut next_prune = Instant::now() + FIRST_PRUNE_DELAY;
         loop {
@@ -60,7 +60,7 @@ impl AuditLog {
         std::future::pending().await
     }
 
-    /// Stores the outbox and the buffer. Any node may, also concurrently, and a cancelled call loses nothing.
+    /// Stores the outbox and the buffer. Nodes may call this concurrently, and a cancelled call loses nothing.
     pub(super) async fn flush(&self) -> Result<(), SqlError> {
         let mut copied = self.copied.lock().await;
         loop {

@@ -12,12 +12,12 @@ pub(crate) const CREATE_RESTORED_NAMESPACES: &str = "CREATE TABLE IF NOT EXISTS 
     born INTEGER, namespace TEXT, first_born INTEGER NOT NULL, PRIMARY KEY (born, namespace)) WITHOUT ROWID";
 const LINK: &str = "INSERT OR IGNORE INTO restored_namespaces VALUES (?1, ?2, \
     coalesce((SELECT first_born FROM restored_namespaces WHERE born = ?3 AND namespace = ?2), ?3))";
-const FIRST_BORN: &str =
+const ORIGINAL_CREATED_AT: &str =
     "SELECT first_born AS born FROM restored_namespaces WHERE born = ?1 AND namespace = ?2";
 const KEEP_NEWEST_LINKS: &str = "DELETE FROM restored_namespaces \
     WHERE born < (SELECT born FROM restored_namespaces ORDER BY born DESC LIMIT 1 OFFSET 100000)";
 
-/// How the statements of a dump begin, and how they begin once they leave existing data alone.
+/// The prefixes of a dump's statements, and replacements that leave existing data unchanged.
 const MERGING: [(&str, &str); 4] = [
     ("CREATE TABLE ", "CREATE TABLE IF NOT EXISTS "),
     ("CREATE INDEX ", "CREATE INDEX IF NOT EXISTS "),
@@ -28,19 +28,19 @@ const MERGING: [(&str, &str); 4] = [
 impl PlatformDb {
     /// Runs statements from the dump of a backup. Existing tables and rows stay as they are, so this can be repeated.
     pub(crate) async fn merge(&self, dump: Vec<SqlOp>) -> Result<(), SqlError> {
-        let ops: Result<_, _> = dump.into_iter().map(merging).collect();
+        let ops: Result<_, _> = dump.into_iter().map(to_merge_statement).collect();
         self.commit(ops?).await.map(drop)
     }
 
-    /// Records that the namespace created at `born` was restored from the one created at `original`.
+    /// Records that the namespace created at `created_at` was restored from the namespace created at `original`.
     pub(crate) async fn link_restored(
         &self,
         namespace: &Namespace,
-        born: Timestamp,
+        created_at: Timestamp,
         original: Timestamp,
     ) -> Result<(), SqlError> {
         let args = vec![
-            SqlValue::Integer(born.0.cast_signed()),
+            SqlValue::Integer(created_at.0.cast_signed()),
             SqlValue::Text(namespace.to_string()),
             SqlValue::Integer(original.0.cast_signed()),
         ];
@@ -52,27 +52,27 @@ impl PlatformDb {
         self.execute(statements).await.map(drop)
     }
 
-    /// When a namespace was first created: `born`, unless it was restored.
-    pub(crate) async fn first_born(
+    /// When a namespace was first created: `created_at`, unless it was restored.
+    pub(crate) async fn original_created_at(
         &self,
         namespace: &Namespace,
-        born: Timestamp,
+        created_at: Timestamp,
     ) -> Result<Timestamp, SqlError> {
         #[derive(Deserialize)]
         struct Link {
             born: u64,
         }
         let args = vec![
-            SqlValue::Integer(born.0.cast_signed()),
+            SqlValue::Integer(created_at.0.cast_signed()),
             SqlValue::Text(namespace.to_string()),
         ];
-        let link = self.rows::<Link>(FIRST_BORN, args).await?.pop();
-        Ok(link.map_or(born, |link| Timestamp(link.born)))
+        let link = self.rows::<Link>(ORIGINAL_CREATED_AT, args).await?.pop();
+        Ok(link.map_or(created_at, |link| Timestamp(link.born)))
     }
 }
 
 /// Accepts only statements that add something, so that a restore cannot change or delete an audit record.
-fn merging(op: SqlOp) -> Result<SqlOp, SqlError> {
+fn to_merge_statement(op: SqlOp) -> Result<SqlOp, SqlError> {
     let rewritten = MERGING
         .iter()
         .find_map(|(old, new)| Some(format!("{new}{}", op.sql.strip_prefix(old)?)));
@@ -93,10 +93,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restore_only_adds() {
+    fn restore_rejects_statements_that_change_existing_rows() {
         let merged = |sql: &str| {
             let (kind, sql, args) = (OpKind::Exec, sql.to_owned(), Vec::new());
-            merging(SqlOp { kind, sql, args }).ok().map(|op| op.sql)
+            to_merge_statement(SqlOp { kind, sql, args })
+                .ok()
+                .map(|op| op.sql)
         };
         let insert = merged("INSERT INTO t VALUES(?)");
         assert_eq!(insert.unwrap(), "INSERT OR IGNORE INTO t VALUES(?)");

@@ -27,7 +27,7 @@ use process::{Reading, Readings, SAMPLE_INTERVAL};
 /// How long a request waits for a node.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a client asks for.
+/// Selects the statistics to return.
 pub struct StatsQuery {
     /// `None` selects all namespaces.
     pub namespace: Option<Namespace>,
@@ -136,11 +136,11 @@ impl Statistics {
             first_minute: first.max(created),
         };
         let topology = self.cluster.topology();
-        let asked = topology
+        let calls = topology
             .everyone()
             .map(|node| self.report_of(node.id, selection));
-        let asked: Vec<_> = asked.collect();
-        let reports = futures::future::join_all(asked).await;
+        let calls: Vec<_> = calls.collect();
+        let reports = futures::future::join_all(calls).await;
 
         let (mut merged, mut nodes, mut silent) = (Excerpt::default(), Vec::new(), Vec::new());
         for (node, report) in topology.everyone().zip(reports) {

@@ -18,7 +18,7 @@ pub(super) struct Backlog {
     cursor: Cursor,
     /// The namespaces' creation times when the cursor was last read. Metering knows only names, and the namespace
     /// that caused a count may have been deleted or replaced since.
-    born: HashMap<Namespace, Timestamp>,
+    created_at: HashMap<Namespace, Timestamp>,
     /// By hour, name and creation time.
     pub(super) rows: BTreeMap<(u64, Namespace, Timestamp), Totals>,
 }
@@ -27,7 +27,7 @@ impl Backlog {
     pub(super) fn new(cursor: Cursor, meta: &MetaStore) -> Self {
         Self {
             cursor,
-            born: creation_times(meta),
+            created_at: creation_times(meta),
             rows: BTreeMap::new(),
         }
     }
@@ -44,10 +44,16 @@ impl Usage {
         let hour = current_hour();
         let backlog = &mut *self.backlog.lock();
         let counted = backlog.cursor.take();
-        let before = std::mem::replace(&mut backlog.born, creation_times(&self.meta));
+        let before = std::mem::replace(&mut backlog.created_at, creation_times(&self.meta));
         for (namespace, totals) in counted {
-            if let Some(born) = before.get(&namespace).or(backlog.born.get(&namespace)) {
-                *backlog.rows.entry((hour, namespace, *born)).or_default() += totals;
+            if let Some(created_at) = before
+                .get(&namespace)
+                .or(backlog.created_at.get(&namespace))
+            {
+                *backlog
+                    .rows
+                    .entry((hour, namespace, *created_at))
+                    .or_default() += totals;
             }
         }
         while backlog.rows.len() > BACKLOG_ROWS_MAX {
@@ -62,7 +68,7 @@ impl Usage {
         let mut changes = self.meta.changes();
         loop {
             self.collect();
-            // A member can no longer write once it has been removed, which one of the next changes does.
+            // A leaving member flushes now, because it cannot write once it has been removed.
             let topology = self.cluster.topology();
             let own = topology.nodes.get(&self.cluster.node_id());
             if own.is_some_and(|member| member.state == NodeState::Leaving) {

@@ -16,11 +16,11 @@ use crate::instrumentation::metering::Quantity;
 
 /// A crash loses the counts of this much time.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(10);
-/// The least time between two flushes that write, however many reports ask for one.
+/// The minimum time between two flushes that write, however many reports request a flush.
 const FLUSH_SPACING: Duration = Duration::from_millis(200);
 /// How long a report or a stop waits for a flush.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same when the write probably cannot succeed, or when it will be tried again.
+/// The timeout when the write is unlikely to succeed, or will be retried later.
 const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
 /// Rows in one transaction. They have at most 300 bytes each.
 const BATCH_ROWS: usize = 1_000;
@@ -112,9 +112,14 @@ impl Usage {
     fn take_batch(&self) -> Vec<Value> {
         let mut backlog = self.backlog.lock();
         let oldest = std::iter::from_fn(|| backlog.rows.pop_first()).take(BATCH_ROWS);
-        let rows = oldest.map(|((hour, namespace, born), totals)| {
+        let rows = oldest.map(|((hour, namespace, created_at), totals)| {
             let month = month_of(hour).0;
-            let key = [json!(month), json!(namespace), json!(born.0), json!(hour)];
+            let key = [
+                json!(month),
+                json!(namespace),
+                json!(created_at.0),
+                json!(hour),
+            ];
             let counts = COLUMNS.map(|quantity| json!(totals[quantity]));
             key.into_iter().chain(counts).collect::<Value>()
         });

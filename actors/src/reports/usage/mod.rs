@@ -18,10 +18,10 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::task::AbortHandle;
 
-use crate::admin::Admin;
 use crate::instrumentation::metering::Metering;
 use crate::metadata::Metadata;
 use crate::reports::platform_db::PlatformDb;
+use crate::reports::storage_usage::StorageUsage;
 use backlog::Backlog;
 use flush::Writer;
 use metrics::Metrics;
@@ -58,11 +58,11 @@ impl Usage {
     }
 
     /// Starts the background tasks.
-    pub(crate) fn start(self: &Arc<Self>, admin: &Arc<Admin>) -> [AbortHandle; 3] {
+    pub(crate) fn start(self: &Arc<Self>, storage_usage: StorageUsage) -> [AbortHandle; 3] {
         [
             tokio::spawn(Arc::clone(self).follow_namespaces()),
             tokio::spawn(Arc::clone(self).flush_periodically()),
-            tokio::spawn(Arc::clone(self).sample_storage(Arc::clone(admin))),
+            tokio::spawn(Arc::clone(self).sample_storage(storage_usage)),
         ]
         .map(|task| task.abort_handle())
     }

@@ -15,7 +15,7 @@ use super::retention::MONTHS_KEPT;
 use super::tables::integer;
 use crate::database::api_error;
 
-/// A page ends with the namespace that reaches one of these.
+/// A page ends with the namespace that reaches either limit.
 pub(super) const PAGE_NAMESPACES: usize = 100;
 const PAGE_ROWS: usize = 5_000;
 
@@ -39,14 +39,16 @@ const STORAGE: &str = "SELECT coalesce(first_born, born) AS created, first_hour,
 pub struct UsageQuery {
     pub month: Month,
     pub by: UsagePeriod,
+    // RENAME of scope
     pub of: UsageOf,
 }
 
 /// The namespaces in a report.
+// RENAME UsageOf UsageScope
 pub enum UsageOf {
-    /// All, including deleted ones, whose names sort after the given one.
+    /// All namespaces, including deleted ones, whose names sort after `after`.
     All { after: Option<Namespace> },
-    /// All that have had this name.
+    /// All namespaces that have had this name.
     Named(Namespace),
     /// Only the existing namespace of this name.
     Tenant(Namespace),
@@ -58,7 +60,7 @@ struct NextName {
 }
 
 #[derive(Deserialize)]
-struct Counted {
+struct CountsRow {
     created: u64,
     start: u64,
     #[serde(flatten)]
@@ -99,8 +101,8 @@ impl Usage {
                 rows.map(|rows| (rows, None))
             }
             UsageOf::Tenant(name) => {
-                let born = self.meta.existing_namespace(&name)?.created_at;
-                let own = self.rows_of_tenant(&name, born, month, by).await;
+                let created_at = self.meta.existing_namespace(&name)?.created_at;
+                let own = self.rows_of_tenant(&name, created_at, month, by).await;
                 own.map(|rows| (rows, None))
             }
         };
@@ -128,7 +130,7 @@ impl Usage {
         Ok(())
     }
 
-    /// The rows of the next namespaces, and the last one's name unless it is known that none follows.
+    /// The rows of the next namespaces, and the cursor for the following page, if there may be one.
     async fn page(
         &self,
         month: Month,
@@ -153,13 +155,13 @@ impl Usage {
     async fn rows_of_tenant(
         &self,
         name: &Namespace,
-        born: Timestamp,
+        created_at: Timestamp,
         month: Month,
         by: UsagePeriod,
     ) -> Result<Vec<UsageRow>, SqlError> {
-        let created_at = self.db.first_born(name, born).await?;
+        let original = self.db.original_created_at(name, created_at).await?;
         let mut rows = self.rows_of(name, month, by).await?;
-        rows.retain(|row| row.created_at == created_at);
+        rows.retain(|row| row.created_at == original);
         Ok(rows)
     }
 
@@ -179,12 +181,12 @@ impl Usage {
         let key = vec![integer(month.0), SqlValue::Text(name.to_string())];
         let grouped = [key.clone(), vec![integer(hours.start), integer(step)]].concat();
         let (counted, spans) = futures::try_join!(
-            self.db.rows::<Counted>(COUNTS, grouped),
+            self.db.rows::<CountsRow>(COUNTS, grouped),
             self.db.rows::<Span>(STORAGE, key),
         )?;
         let mut periods = BTreeMap::<(u64, u64), UsageRow>::new();
-        for one in counted {
-            periods.entry((one.created, one.start)).or_default().counts = one.counts;
+        for row in counted {
+            periods.entry((row.created, row.start)).or_default().counts = row.counts;
         }
         // Spans can overlap after a restore, and an hour must count once.
         let mut samples = BTreeMap::new();

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::Usage;
 use super::retention::ROWS_MAX;
 use super::tables::{current_hour, integer, month_of};
-use crate::admin::{Admin, Stored};
+use crate::reports::storage_usage::{NamespaceSize, StorageUsage};
 
 /// How often a node checks whether it leads, and the shortest time between two samples.
 const TICK: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ const EXTEND: &str = "UPDATE OR IGNORE usage_storage SET last_hour = ?2 \
 const BEGIN: &str = "INSERT OR IGNORE INTO usage_storage \
     SELECT ?1, value->>0, value->>1, ?2, ?2, value->>2, value->>3, value->>4 FROM json_each(?3)";
 
-/// What this node has done in the current hour.
+/// This node's progress in the current hour.
 #[derive(Default)]
 struct Progress {
     hour: u64,
@@ -40,7 +40,7 @@ struct Progress {
 }
 
 impl Usage {
-    pub(super) async fn sample_storage(self: Arc<Self>, admin: Arc<Admin>) {
+    pub(super) async fn sample_storage(self: Arc<Self>, storage_usage: StorageUsage) {
         loop {
             while !self.db.is_led_here() {
                 sleep(TICK).await;
@@ -55,7 +55,7 @@ impl Usage {
                 if Instant::now() < due {
                     continue;
                 }
-                if let Err(error) = self.sample(&admin, &mut progress).await {
+                if let Err(error) = self.sample(&storage_usage, &mut progress).await {
                     tracing::warn!(%error, "cannot record the storage of namespaces or delete old usage; will retry");
                 }
                 // Samples are frequent at first, so that a new cluster has metrics soon.
@@ -68,20 +68,24 @@ impl Usage {
     }
 
     /// Updates the metrics, and records the first sample of each namespace in an hour.
-    async fn sample(&self, admin: &Admin, progress: &mut Progress) -> Result<(), SqlError> {
-        let (mut stored, platform_bytes) = admin.stored(&RequestId::random()).await;
-        stored.retain(|one| one.total() > 0);
-        stored.sort_by_key(|one| Reverse(one.total()));
+    async fn sample(
+        &self,
+        storage_usage: &StorageUsage,
+        progress: &mut Progress,
+    ) -> Result<(), SqlError> {
+        let (mut stored, platform_bytes) = storage_usage.measure(&RequestId::random()).await;
+        stored.retain(|size| size.total() > 0);
+        stored.sort_by_key(|size| Reverse(size.total()));
         self.metrics
             .database_bytes
             .set(platform_bytes.cast_signed());
         self.metrics.storage.reset();
-        for one in stored.iter().take(NAMESPACES_IN_METRICS) {
-            let (name, gauges) = (one.id.namespace.as_str(), &self.metrics.storage);
+        for size in stored.iter().take(NAMESPACES_IN_METRICS) {
+            let (name, gauges) = (size.id.namespace.as_str(), &self.metrics.storage);
             for (kind, bytes) in [
-                ("database", one.database_bytes),
-                ("files", one.file_bytes),
-                ("modules", one.module_bytes),
+                ("database", size.database_bytes),
+                ("files", size.file_bytes),
+                ("modules", size.module_bytes),
             ] {
                 gauges
                     .with_label_values(&[name, kind])
@@ -98,14 +102,14 @@ impl Usage {
                 ..Progress::default()
             };
         }
-        stored.retain(|one| !progress.recorded.contains(&one.id));
+        stored.retain(|size| !progress.recorded.contains(&size.id));
         let recorded = self.record_storage(hour, &stored).await;
         if recorded.is_ok() {
             progress
                 .recorded
-                .extend(stored.into_iter().map(|one| one.id));
+                .extend(stored.into_iter().map(|size| size.id));
         }
-        // Also after an error, because the database may be full.
+        // Prune even after an error, because the database may be full.
         if !progress.pruned {
             self.prune(month_of(hour), ROWS_MAX).await?;
             progress.pruned = true;
@@ -117,7 +121,7 @@ impl Usage {
     pub(super) async fn record_storage(
         &self,
         hour: u64,
-        stored: &[Stored],
+        stored: &[NamespaceSize],
     ) -> Result<(), SqlError> {
         for batch in stored.chunks(BATCH_ROWS) {
             let rows: Value = batch.iter().map(json_row).collect();
@@ -129,13 +133,13 @@ impl Usage {
     }
 }
 
-fn json_row(one: &Stored) -> Value {
-    let (name, born) = (&one.id.namespace, one.id.born.0);
+fn json_row(size: &NamespaceSize) -> Value {
+    let (name, born) = (&size.id.namespace, size.id.born.0);
     json!([
         name,
         born,
-        one.database_bytes,
-        one.file_bytes,
-        one.module_bytes
+        size.database_bytes,
+        size.file_bytes,
+        size.module_bytes
     ])
 }

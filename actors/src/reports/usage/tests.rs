@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use super::backlog::BACKLOG_ROWS_MAX;
 use super::report::PAGE_NAMESPACES;
 use super::*;
-use crate::admin::Stored;
 use crate::instrumentation::metering::{Quantity, Totals};
+use crate::reports::storage_usage::NamespaceSize;
 
-const BORN: Timestamp = Timestamp(1_790_000_000_123_456);
+const CREATED_AT: Timestamp = Timestamp(1_790_000_000_123_456);
 /// February 2026, which has 672 hours.
 const MONTH: Month = Month(56 * 12 + 1);
 
@@ -35,15 +35,15 @@ fn name(text: &str) -> Namespace {
 fn count(usage: &Usage, namespace: &str, hour: u64, invocations: u64) {
     let mut totals = Totals::default();
     totals[Quantity::Invocations] = invocations;
-    let key = (hour, name(namespace), BORN);
+    let key = (hour, name(namespace), CREATED_AT);
     *usage.backlog.lock().rows.entry(key).or_default() += totals;
 }
 
 async fn store(usage: &Usage, hour: u64, file_bytes: u64) {
-    let stored = Stored {
+    let stored = NamespaceSize {
         id: DatabaseId {
             namespace: name("shop"),
-            born: BORN,
+            born: CREATED_AT,
         },
         database_bytes: 1,
         file_bytes,
@@ -76,7 +76,21 @@ async fn a_repeated_batch_counts_once() {
     count(&usage, "shop", hour, 5);
     usage.flush().await.unwrap();
     // The state after a write that was committed, but whose response was lost.
-    let batch = json!([MONTH.0, "shop", BORN.0, hour, 0, 5, 0, 0, 0, 0, 0, 0, 0]);
+    let batch = json!([
+        MONTH.0,
+        "shop",
+        CREATED_AT.0,
+        hour,
+        0,
+        5,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0
+    ]);
     usage.writer.lock().await.unconfirmed = vec![batch];
     count(&usage, "shop", hour, 2);
     usage.flush().await.unwrap();
@@ -113,7 +127,7 @@ async fn hours_add_up_to_days_and_months() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_report_has_pages() {
+async fn report_is_paginated() {
     let (usage, _dir, _home) = start().await;
     for n in 0..=PAGE_NAMESPACES {
         count(&usage, &format!("{n:04}"), MONTH.hours().start, 1);
@@ -126,7 +140,7 @@ async fn a_report_has_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn old_months_expire_and_make_room() {
+async fn old_months_are_pruned_by_age_and_row_limit() {
     let (usage, _dir, _home) = start().await;
     let months = [14, 13, 1, 0].map(|ago| Month(MONTH.0 - ago));
     for month in months {

@@ -1,4 +1,4 @@
-//! Messages, triggers, dead letters and asynchronous calls.
+//! Handlers for messages, triggers, dead letters and asynchronous invocations.
 
 use std::borrow::Cow;
 
@@ -24,26 +24,26 @@ use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// Most bytes of a body with one message: the longest message in base64, and its topic.
+/// The size limit of a body with one message. It fits the largest message in base64, and its topic.
 const PUBLISH_BODY_MAX_BYTES: usize = 2 * MIB;
-/// Most bytes of a body with a batch.
+/// The size limit of a body with a batch.
 const BATCH_BODY_MAX_BYTES: usize = 16 * MIB;
 /// Dead letters in a page: default and maximum.
-const DEAD_LETTERS_LISTED: u64 = 100;
-const DEAD_LETTERS_LISTED_MAX: u64 = 1_000;
+const PAGE_SIZE_DEFAULT: u64 = 100;
+const PAGE_SIZE_MAX: u64 = 1_000;
 
 impl Api {
     pub(super) async fn publish(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         body::refuse_encoding(call.request.headers())?;
-        let (body, _share) = call
+        let (body, _reservation) = call
             .read_counted(
                 PUBLISH_BODY_MAX_BYTES,
                 self.platform.bodies().of(&namespace),
             )
             .await?;
-        let asked: PublishRequest = parse_json("publish", &body)?;
-        let (topic, data) = read(&asked)?;
+        let request: PublishRequest = parse_json("publish", &body)?;
+        let (topic, data) = decode_message(&request)?;
         self.platform
             .auth()
             .check_topic(&call.principal, &topic, TopicUse::Publish)?;
@@ -52,6 +52,7 @@ impl Api {
         let message = vec![(topic, data)];
         self.platform
             .events()
+            .topics()
             .publish_request(&call.request_id, &call.principal, &namespace, message)
             .await?;
         respond::ok(&Published {
@@ -62,11 +63,11 @@ impl Api {
     pub(super) async fn publish_batch(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         body::refuse_encoding(call.request.headers())?;
-        let (body, _share) = call
+        let (body, _reservation) = call
             .read_counted(BATCH_BODY_MAX_BYTES, self.platform.bodies().of(&namespace))
             .await?;
-        let asked: PublishBatchRequest = parse_json("publish", &body)?;
-        let count = asked.messages.len();
+        let request: PublishBatchRequest = parse_json("publish", &body)?;
+        let count = request.messages.len();
         if !(1..=MESSAGES_PER_BATCH).contains(&count) {
             return Err(ApiError::validation(format!(
                 "messages must have 1 to {MESSAGES_PER_BATCH} entries (got {count})"
@@ -74,14 +75,14 @@ impl Api {
         }
         let quotas = self.platform.quotas();
         quotas.admit_messages(namespace.as_str(), count)?;
-        let messages = asked.messages.iter().enumerate();
+        let messages = request.messages.iter().enumerate();
         let mut failed = Vec::new();
-        if asked.best_effort {
+        if request.best_effort {
             for (index, message) in messages {
-                let published = match read(message) {
+                let published = match decode_message(message) {
                     Ok(message) => {
                         let message = vec![message];
-                        let publish = self.platform.events().publish_request(
+                        let publish = self.platform.events().topics().publish_request(
                             &call.request_id,
                             &call.principal,
                             &namespace,
@@ -97,15 +98,16 @@ impl Api {
                 }));
             }
         } else {
-            let read = |(index, message)| {
-                read(message).map_err(|error| ApiError {
+            let decode_message = |(index, message)| {
+                decode_message(message).map_err(|error| ApiError {
                     message: format!("messages[{index}]: {}", error.message),
                     ..error
                 })
             };
-            let messages = messages.map(read).collect::<Result<_, _>>()?;
+            let messages = messages.map(decode_message).collect::<Result<_, _>>()?;
             self.platform
                 .events()
+                .topics()
                 .publish_request(&call.request_id, &call.principal, &namespace, messages)
                 .await?;
         }
@@ -121,9 +123,10 @@ impl Api {
         let function = FunctionRef::without_version(call.capture(0))?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let asked: AddTriggerRequest = parse_json("trigger", &body)?;
-        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
-        let (topic, cron_expression) = (given(asked.topic), given(asked.cron_expression));
+        let request: AddTriggerRequest = parse_json("trigger", &body)?;
+        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let (topic, cron_expression) =
+            (non_empty(request.topic), non_empty(request.cron_expression));
         let source = match (&topic, &cron_expression) {
             (Some(topic), None) => TriggerSource::Topic(topic.clone()),
             (None, Some(cron)) => TriggerSource::Schedule(cron.clone()),
@@ -136,21 +139,22 @@ impl Api {
         let added =
             self.platform
                 .events()
-                .add_trigger(&call.request_id, &namespace, &function, source);
+                .triggers()
+                .add(&call.request_id, &namespace, &function, source);
         let (trigger_id, is_new) = added.await?;
         let status = match is_new {
             true => StatusCode::CREATED,
             false => StatusCode::OK,
         };
         let deployer = self.platform.deployer();
-        let answer = AddTriggerResponse {
+        let response = AddTriggerResponse {
             warnings: deployer.missing_handlers(&namespace, &function).await,
             trigger_id,
             function: function.into(),
             topic,
             cron_expression,
         };
-        respond::json(status, &answer)
+        respond::json(status, &response)
     }
 
     pub(super) async fn list_triggers(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -159,7 +163,8 @@ impl Api {
         let triggers = self
             .platform
             .events()
-            .triggers(&namespace, &function)
+            .triggers()
+            .list(&namespace, &function)
             .await?;
         respond::ok(&TriggerList {
             count: triggers.len(),
@@ -173,7 +178,8 @@ impl Api {
         let id = call.capture(1);
         self.platform
             .events()
-            .delete_trigger(&call.request_id, &namespace, &function, id)
+            .triggers()
+            .delete(&call.request_id, &namespace, &function, id)
             .await?;
         respond::ok(&Message {
             message: "Trigger removed".into(),
@@ -182,27 +188,36 @@ impl Api {
 
     pub(super) async fn queues(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         self.await_consistency(call).await?;
-        respond::ok(&self.platform.events().queues(&call.namespace()?).await?)
+        respond::ok(
+            &self
+                .platform
+                .events()
+                .queue()
+                .list(&call.namespace()?)
+                .await?,
+        )
     }
 
     pub(super) async fn dead_letters(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
         let namespace = call.namespace()?;
-        let (choice, page) = dead_letters_query(call.request.query_string())?;
+        let (filter, page) = dead_letters_query(call.request.query_string())?;
         let found = self
             .platform
             .events()
-            .dead_letters(&namespace, &function, &choice, &page);
+            .queue()
+            .dead_letters(&namespace, &function, &filter, &page);
         respond::ok(&found.await?)
     }
 
     pub(super) async fn dead_letter(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
         let namespace = call.namespace()?;
-        let found = self
-            .platform
-            .events()
-            .dead_letter(&namespace, &function, call.capture(1));
+        let found =
+            self.platform
+                .events()
+                .queue()
+                .dead_letter(&namespace, &function, call.capture(1));
         respond::ok(&found.await?)
     }
 
@@ -212,18 +227,19 @@ impl Api {
         call: &Call,
         retry: bool,
     ) -> Result<HttpResponse, ApiError> {
-        // Whoever asks for some must not get all of them discarded.
+        // Ignoring a filter would discard all dead letters.
         if dead_letters_query(call.request.query_string())?.0 != DeadLetterChoice::default() {
             return Err(ApiError::validation(
                 "since, until and error are not supported here: send them to dead-letters/retry-chosen or discard-chosen",
             ));
         }
         let event = call.captures.get(1).map(String::as_str);
-        let choice = event.map_or_else(DeadLetterChoice::default, DeadLetterChoice::one);
-        self.move_chosen(call, &choice, retry).await
+        let filter = event.map_or_else(DeadLetterChoice::default, DeadLetterChoice::one);
+        self.move_matching(call, &filter, retry).await
     }
 
-    /// Retries or discards the dead letters that the body chooses.
+    /// Retries or discards the dead letters that match the filter in the body.
+    // RENAME move_chosen_dead_letters move_filtered_dead_letters
     pub(super) async fn move_chosen_dead_letters(
         &self,
         mut call: Call,
@@ -231,36 +247,38 @@ impl Api {
     ) -> Result<HttpResponse, ApiError> {
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let choice: DeadLetterChoice = parse_json("dead letters", &body)?;
-        if choice == DeadLetterChoice::default() {
+        let filter: DeadLetterChoice = parse_json("dead letters", &body)?;
+        if filter == DeadLetterChoice::default() {
             return Err(ApiError::validation(
                 "no filter given: event_id, since, until or error is required",
             ));
         }
-        self.move_chosen(&call, &choice, retry).await
+        self.move_matching(&call, &filter, retry).await
     }
 
-    async fn move_chosen(
+    async fn move_matching(
         &self,
         call: &Call,
-        choice: &DeadLetterChoice,
+        filter: &DeadLetterChoice,
         retry: bool,
     ) -> Result<HttpResponse, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
         let (platform, namespace) = (&self.platform, call.namespace()?);
-        let (how, count) = if retry {
+        let (action, count) = if retry {
             let moved = platform
                 .events()
-                .retry_dead_letters(&namespace, &function, choice);
+                .queue()
+                .retry_dead_letters(&namespace, &function, filter);
             ("sent again", moved.await?)
         } else {
             let moved = platform
                 .events()
-                .discard_dead_letters(&namespace, &function, choice);
+                .queue()
+                .discard_dead_letters(&namespace, &function, filter);
             ("discarded", moved.await?)
         };
         respond::ok(&DeadLettersMoved {
-            message: format!("{count} dead letter(s) {how}"),
+            message: format!("{count} dead letter(s) {action}"),
             count,
         })
     }
@@ -270,7 +288,8 @@ impl Api {
         let mut state = self
             .platform
             .events()
-            .called(&namespace, call.capture(0))
+            .invocations()
+            .state(&namespace, call.capture(0))
             .await?;
         // The function's error text is only for callers who may read its logs.
         if state.error.is_some() && !call.principal.has_scope(Scope::Read) {
@@ -284,21 +303,28 @@ impl Api {
         let (events, namespace) = (self.platform.events(), call.namespace()?);
         respond::ok(
             &events
-                .cancel_invocation(&namespace, call.capture(0))
+                .invocations()
+                .cancel(&namespace, call.capture(0))
                 .await?,
         )
     }
 
     pub(super) async fn delete_result(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let (events, namespace) = (self.platform.events(), call.namespace()?);
-        let count = events.delete_result(&namespace, call.capture(0)).await?;
+        let count = events
+            .invocations()
+            .delete_result(&namespace, call.capture(0))
+            .await?;
         respond::ok(&ResultsDeleted { count })
     }
 
     pub(super) async fn delete_results(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
         let (events, namespace) = (self.platform.events(), call.namespace()?);
-        let count = events.delete_results(&namespace, &function).await?;
+        let count = events
+            .invocations()
+            .delete_results(&namespace, &function)
+            .await?;
         respond::ok(&ResultsDeleted { count })
     }
 
@@ -315,7 +341,7 @@ impl Api {
     }
 }
 
-fn read(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> {
+fn decode_message(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> {
     let topic = Topic::parse(&message.topic)?;
     let data = STANDARD
         .decode(&message.data_base64)
@@ -323,7 +349,7 @@ fn read(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> {
     Ok((topic, data.into()))
 }
 
-/// What a list of dead letters has: which ones, and which page.
+/// Parses the filter and the page of a request that lists dead letters.
 fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage), ApiError> {
     let number = |name: &str| {
         let text = path::query(query, name)?;
@@ -338,7 +364,7 @@ fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage),
             ApiError::validation(format!("{name} must be {form}"))
         }),
     };
-    let choice = DeadLetterChoice {
+    let filter = DeadLetterChoice {
         event_id: None,
         since: time("since")?,
         until: time("until")?,
@@ -347,9 +373,9 @@ fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage),
     let page = DeadLetterPage {
         after: number("after")?,
         limit: number("limit")?
-            .unwrap_or(DEAD_LETTERS_LISTED)
-            .clamp(1, DEAD_LETTERS_LISTED_MAX),
+            .unwrap_or(PAGE_SIZE_DEFAULT)
+            .clamp(1, PAGE_SIZE_MAX),
         with_input: path::flag(query, "input")?,
     };
-    Ok((choice, page))
+    Ok((filter, page))
 }

@@ -19,7 +19,7 @@ use crate::gateway::pipeline::Call;
 use crate::gateway::{body, respond};
 
 /// The default size of a page of runs.
-const RUNS_LISTED: u64 = 100;
+const PAGE_SIZE_DEFAULT: u64 = 100;
 
 async fn read_body(call: &mut Call) -> Result<Bytes, ApiError> {
     body::refuse_encoding(call.request.headers())?;
@@ -45,8 +45,8 @@ impl Api {
             input,
             repeatable: false,
         };
-        let (events, invoker) = (self.platform.events(), self.platform.invoker());
-        let started = events.start_run(invoker, &invoke, id.as_deref()).await?;
+        let (workflows, invoker) = (self.platform.events().workflows(), self.platform.invoker());
+        let started = workflows.start_run(invoker, &invoke, id.as_deref()).await?;
         match started.duplicate {
             true => respond::ok(&started),
             false => respond::json(StatusCode::ACCEPTED, &started),
@@ -67,27 +67,27 @@ impl Api {
                 )
             })?,
             after: path::number(query, "after")?,
-            limit: path::number(query, "limit")?.unwrap_or(RUNS_LISTED),
+            limit: path::number(query, "limit")?.unwrap_or(PAGE_SIZE_DEFAULT),
         };
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        respond::ok(&events.runs(&namespace, &filter).await?)
+        let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
+        respond::ok(&workflows.runs(&namespace, &filter).await?)
     }
 
     pub(super) async fn run_details(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        respond::ok(&events.run_details(&namespace, call.capture(0)).await?)
+        let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
+        respond::ok(&workflows.run_details(&namespace, call.capture(0)).await?)
     }
 
     pub(super) async fn signal_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let payload = read_body(&mut call).await?;
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         let (id, name) = (call.capture(0), call.capture(1));
-        respond::ok(&events.signal_run(&namespace, id, name, &payload).await?)
+        respond::ok(&workflows.signal_run(&namespace, id, name, &payload).await?)
     }
 
     pub(super) async fn cancel_run(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        respond::ok(&events.cancel_run(&namespace, call.capture(0)).await?)
+        let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
+        respond::ok(&workflows.cancel_run(&namespace, call.capture(0)).await?)
     }
 
     pub(super) async fn retry_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
@@ -98,16 +98,16 @@ impl Api {
         if let Some(version) = version {
             AuditScope::describe(|record| record.detail("version", version));
         }
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         respond::ok(
-            &events
+            &workflows
                 .retry_run(&namespace, call.capture(0), version)
                 .await?,
         )
     }
 
     pub(super) async fn delete_run(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        respond::ok(&events.delete_run(&namespace, call.capture(0)).await?)
+        let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
+        respond::ok(&workflows.delete_run(&namespace, call.capture(0)).await?)
     }
 }

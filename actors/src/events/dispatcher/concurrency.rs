@@ -1,60 +1,60 @@
-//! Limits how many events of each function run at once: to its `concurrency`, and to what keeps the cluster's CPUs
-//! busy. Only the leader of a database starts its events, so the count here holds for the whole cluster.
+//! Limits how many events of each function run at once: to its `concurrency`, and to the number that keeps the
+//! cluster's CPUs busy. Only the leader of a database starts its events, so this count holds for the whole cluster.
 
 use std::collections::HashMap;
 
 use orama_proto::{FunctionName, Namespace};
 
-use super::Inner;
+use super::Dispatcher;
 
-/// Events that are read at once when nothing is known about the backlog.
+/// The batch size while the size of the backlog is unknown.
 const BATCH_MIN: usize = 4;
 
 /// How many events of a function may run at once.
 #[derive(Clone, Copy)]
 pub(super) struct Limit {
-    most: usize,
-    /// More are read when no more than this many run. Reading one event costs about as much as reading many.
+    max_running: usize,
+    /// More events are read once at most this many are running. Reading one event costs about as much as reading many.
     refill_at: usize,
 }
 
 impl Limit {
     fn new(capacity: usize, concurrency: Option<u32>) -> Self {
-        let set = concurrency.map_or(usize::MAX, |most| most as usize);
+        let configured = concurrency.map_or(usize::MAX, |max_running| max_running as usize);
         Self {
-            most: capacity.min(set),
-            refill_at: (capacity - capacity / 4).min(set).saturating_sub(1),
+            max_running: capacity.min(configured),
+            refill_at: (capacity - capacity / 4).min(configured).saturating_sub(1),
         }
     }
 }
 
-impl Inner {
+impl Dispatcher {
     pub(super) fn limit(&self, namespace: &Namespace, function: &FunctionName) -> Limit {
         match self.meta.resolve(namespace, function, None) {
             Some(version) => Limit::new(
                 self.router.event_capacity(&version),
                 version.spec.options.concurrency,
             ),
-            // It is deleted or disabled, so its events end without running.
-            None => Limit::new(self.most, None),
+            // The function is deleted or disabled, so its events finish without running.
+            None => Limit::new(self.max_running, None),
         }
     }
 }
 
-/// The events of a database whose functions run now.
+/// Counts the running events of a database, by function.
 #[derive(Default)]
 pub(super) struct Running {
     counts: HashMap<FunctionName, usize>,
     /// Functions whose further events wait because of their limit.
     limited: Vec<FunctionName>,
-    /// How many events to read next. It follows how many could be started.
+    /// The size of the next read, which follows the number of events that could be started.
     batch: usize,
 }
 
 impl Running {
     /// Whether another event of a function may start. If not, the function becomes limited.
     pub(super) fn has_room(&mut self, function: &FunctionName, limit: Limit) -> bool {
-        let has_room = self.counts.get(function).copied().unwrap_or(0) < limit.most;
+        let has_room = self.counts.get(function).copied().unwrap_or(0) < limit.max_running;
         if !has_room && !self.limited.contains(function) {
             self.limited.push(function.clone());
         }
@@ -76,7 +76,7 @@ impl Running {
         self.counts.values().sum()
     }
 
-    /// The functions whose events are not to be read now.
+    /// The functions that are at their limit. Scans skip their events.
     pub(super) fn limited(&self) -> &[FunctionName] {
         &self.limited
     }
@@ -95,12 +95,12 @@ impl Running {
     }
 
     /// Adapts the size of the next read to the last one.
-    pub(super) fn adapt_batch(&mut self, asked: usize, read: usize, started: usize) {
+    pub(super) fn adapt_batch(&mut self, requested: usize, read: usize, started: usize) {
         if started < read {
-            // Some more than can start, so that one read also shows that the function is at its limit.
+            // Read a few more than can start, so that one read also shows that the function is at its limit.
             self.batch = started + started / 2;
-        } else if read >= asked {
-            self.batch = self.batch.max(2 * asked);
+        } else if read >= requested {
+            self.batch = self.batch.max(2 * requested);
         }
     }
 }
@@ -148,9 +148,9 @@ mod tests {
     fn reads_grow_with_the_backlog_and_shrink_at_a_limit() {
         let mut running = Running::default();
         for expected in [4, 8, 16, 32, 50, 50] {
-            let asked = running.batch(50);
-            assert_eq!(asked, expected);
-            running.adapt_batch(asked, asked, asked);
+            let requested = running.batch(50);
+            assert_eq!(requested, expected);
+            running.adapt_batch(requested, requested, requested);
         }
         running.adapt_batch(50, 50, 1);
         assert_eq!(running.batch(50), BATCH_MIN);

@@ -7,12 +7,11 @@ use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::{RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
-use super::Inner;
-use super::queue::integer;
+use super::Dispatcher;
 use crate::database::platform_op;
+use crate::events::queue::statements::integer;
+use crate::events::time::{CLOCK_ERROR_MIN, is_ahead};
 
-/// A recorded time that is further in the future than this was read from a wrong clock.
-pub(super) const CLOCK_ERROR_MIN: Duration = Duration::from_secs(30);
 /// How often databases are corrected while another node's clock is wrong. That node still publishes events.
 const CORRECTION_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -31,10 +30,6 @@ const CORRECTIONS: [(&str, &str); 2] = [
     ),
 ];
 
-pub(super) fn is_ahead(at: Timestamp, now: Timestamp) -> bool {
-    at.0.saturating_sub(now.0) > CLOCK_ERROR_MIN.as_micros() as u64
-}
-
 /// Notices when this node's clock is set back, and when another node's clock is wrong.
 pub(super) struct ClockWatch {
     last_reading: Timestamp,
@@ -51,7 +46,7 @@ impl ClockWatch {
         }
     }
 
-    pub(super) fn round(&mut self, events: &Arc<Inner>) {
+    pub(super) fn round(&mut self, dispatcher: &Arc<Dispatcher>) {
         let now = Timestamp::now();
         let before = std::mem::replace(&mut self.last_reading, now);
         if is_ahead(before, now) {
@@ -61,33 +56,39 @@ impl ClockWatch {
                 "the clock was set back; schedules and timers continue from the new time"
             );
             self.is_pending = true;
-            // Their sleeps were measured by the wrong clock.
-            let servers = events.servers.lock();
+            // The servers computed their sleeps from the wrong clock.
+            let servers = dispatcher.servers.lock();
             servers
                 .values()
-                .for_each(|server| server.woken.notify_one());
+                .for_each(|server| server.wakeup.notify_one());
         }
-        self.is_pending |= !events.cluster.wrong_clocks().is_empty();
+        self.is_pending |= !dispatcher.cluster.wrong_clocks().is_empty();
         if self.is_pending && self.corrected_at.elapsed() >= CORRECTION_INTERVAL {
             (self.is_pending, self.corrected_at) = (false, Instant::now());
-            tokio::spawn(correct_all(Arc::downgrade(events), events.flagged()));
+            tokio::spawn(correct_all(
+                Arc::downgrade(dispatcher),
+                dispatcher.led_databases(),
+            ));
         }
     }
 }
 
-pub(super) async fn correct_all(events: Weak<Inner>, databases: Vec<DatabaseId>) {
+pub(super) async fn correct_all(dispatcher: Weak<Dispatcher>, databases: Vec<DatabaseId>) {
     for database in databases {
-        let Some(events) = events.upgrade().filter(|events| !events.has_wrong_clock()) else {
+        let Some(dispatcher) = dispatcher
+            .upgrade()
+            .filter(|dispatcher| !dispatcher.has_wrong_clock())
+        else {
             return;
         };
-        if let Err(error) = events.correct(&database).await {
+        if let Err(error) = dispatcher.correct(&database).await {
             tracing::debug!(%database, error = error.message, "cannot look for events from a wrong clock");
         }
     }
 }
 
-impl Inner {
-    /// Such a node starts no schedule or timer, and hands over its leaderships within a second.
+impl Dispatcher {
+    /// A node with a wrong clock starts no schedule or timer, and hands over its leaderships within a second.
     pub(super) fn has_wrong_clock(&self) -> bool {
         self.cluster
             .wrong_clocks()

@@ -1,5 +1,8 @@
 //! Runs cron schedules. Each tick runs once across the cluster.
 
+mod cron;
+mod ticks;
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,65 +14,35 @@ use orama_proto::trigger::TriggerSource;
 use orama_proto::{Namespace, RequestId, Timestamp};
 use tokio::sync::Mutex;
 
-use super::queue::{self, text};
-use super::wrong_clock::is_ahead;
-use super::{Inner, Schedule};
+use super::metrics::Metrics;
+use super::queue::Queue;
+use super::queue::statements::text;
+use super::time::is_ahead;
 use crate::database::Headroom;
+use crate::metadata::Metadata;
 
-/// A time that passed while leaders changed still gets its run within this time. Later it counts as missed.
+pub use cron::Schedule;
+
+/// A tick that was delayed by a leader change still runs if it is at most this late. Otherwise it counts as missed.
 const LATENESS_MAX: Duration = Duration::from_secs(60);
 
-/// The schedules that this node serves. Each waits for its own database only.
+/// Turns cron ticks into events.
+#[derive(Clone)]
+pub(super) struct Schedules {
+    pub(super) meta: Metadata,
+    pub(super) queue: Queue,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+/// The schedules that this node runs. Each has its own lock, so a slow database delays only its own schedules.
 #[derive(Default)]
-pub(super) struct Schedules(HashMap<(Namespace, String), Arc<Mutex<Option<ScheduleState>>>>);
+pub(super) struct ScheduleStates(HashMap<(Namespace, String), Arc<Mutex<Option<ScheduleState>>>>);
 
 struct ScheduleState {
     schedule: Schedule,
-    /// The last time that got a run or was counted as missed.
+    /// The last tick that ran or was counted as missed.
     last: Timestamp,
     next: Option<Timestamp>,
-}
-
-impl Schedules {
-    /// Starts the functions that are due.
-    pub(super) fn round(&mut self, events: &Arc<Inner>) {
-        let now = Timestamp::now();
-        let mut mine = HashSet::new();
-        for trigger in events.meta.schedules() {
-            let record = &trigger.record;
-            if !events
-                .database_of(&record.namespace)
-                .is_some_and(|it| events.serves(&it))
-            {
-                continue;
-            }
-            // A namespace that was restored under another name has triggers with the ids of the first one.
-            let id = (record.namespace.clone(), record.id.clone());
-            mine.insert(id.clone());
-            let timed = Arc::clone(self.0.entry(id).or_default());
-            // Skips a schedule that is still being served.
-            let Ok(mut timed) = timed.try_lock_owned() else {
-                continue;
-            };
-            if timed.as_ref().is_some_and(|timed| timed.is_idle(now)) {
-                continue;
-            }
-            let events = Arc::clone(events);
-            tokio::spawn(async move {
-                let seen_to = match timed.as_mut() {
-                    Some(timed) => events.start_due(&trigger, timed, now).await,
-                    None => events
-                        .read_state(&trigger)
-                        .await
-                        .map(|begun| *timed = begun),
-                };
-                if let Err(error) = seen_to {
-                    log_failure(&trigger.record.namespace, &error);
-                }
-            });
-        }
-        self.0.retain(|id, _| mine.contains(id));
-    }
 }
 
 impl ScheduleState {
@@ -88,15 +61,53 @@ impl ScheduleState {
     }
 }
 
-impl Inner {
-    fn database_of(&self, namespace: &Namespace) -> Option<DatabaseId> {
-        Some(DatabaseId {
-            born: self.meta.namespace(namespace)?.created_at,
-            namespace: namespace.clone(),
-        })
+impl Schedules {
+    /// Queues the due ticks of the databases for which `is_served` returns true.
+    pub(super) fn round(
+        &self,
+        states: &mut ScheduleStates,
+        is_served: impl Fn(&DatabaseId) -> bool,
+    ) {
+        let now = Timestamp::now();
+        let mut served = HashSet::new();
+        for trigger in self.meta.schedules() {
+            let record = &trigger.record;
+            if !self
+                .queue
+                .database_of(&record.namespace)
+                .is_some_and(|database| is_served(&database))
+            {
+                continue;
+            }
+            // A namespace that was restored under another name has the same trigger ids as the original.
+            let id = (record.namespace.clone(), record.id.clone());
+            served.insert(id.clone());
+            let state = Arc::clone(states.0.entry(id).or_default());
+            // Skip a schedule whose previous round has not finished.
+            let Ok(mut state) = state.try_lock_owned() else {
+                continue;
+            };
+            if state.as_ref().is_some_and(|state| state.is_idle(now)) {
+                continue;
+            }
+            let schedules = self.clone();
+            tokio::spawn(async move {
+                let result = match state.as_mut() {
+                    Some(state) => schedules.start_due(&trigger, state, now).await,
+                    None => schedules
+                        .read_state(&trigger)
+                        .await
+                        .map(|loaded| *state = loaded),
+                };
+                if let Err(error) = result {
+                    log_failure(&trigger.record.namespace, &error);
+                }
+            });
+        }
+        states.0.retain(|id, _| served.contains(id));
     }
 
-    /// Reads when a schedule ran last; `None` when it cannot be read.
+    /// Reads a schedule's last tick. Returns `None` if its expression cannot be parsed.
     async fn read_state(&self, trigger: &Trigger) -> Result<Option<ScheduleState>, SqlError> {
         let record = &trigger.record;
         let TriggerSource::Schedule(expression) = &record.source else {
@@ -121,22 +132,22 @@ impl Inner {
         )))
     }
 
-    /// Starts the function for the last time that has passed.
+    /// Queues the latest tick that is due.
     async fn start_due(
         &self,
         trigger: &Trigger,
-        timed: &mut ScheduleState,
+        state: &mut ScheduleState,
         now: Timestamp,
     ) -> Result<(), SqlError> {
-        if is_ahead(timed.last, now) {
+        if is_ahead(state.last, now) {
             let (namespace, function) = (&trigger.record.namespace, &trigger.record.function);
             tracing::warn!(%namespace, %function, "a schedule last ran by a clock that was ahead; it resumes now");
-            *timed = ScheduleState::new(timed.schedule.clone(), now);
+            *state = ScheduleState::new(state.schedule.clone(), now);
             return Ok(());
         }
-        if let Some((tick, earlier)) = timed.schedule.passed(timed.last, now) {
+        if let Some((tick, earlier)) = state.schedule.latest_tick(state.last, now) {
             self.tick(trigger, tick, earlier, now).await?;
-            *timed = ScheduleState::new(timed.schedule.clone(), tick);
+            *state = ScheduleState::new(state.schedule.clone(), tick);
         }
         Ok(())
     }
@@ -151,7 +162,7 @@ impl Inner {
         Ok(Timestamp(found.first().map_or(0, |last| last.ticked_at)))
     }
 
-    /// Starts a run for a time, or counts it as missed with those before it.
+    /// Queues a tick, or skips it if it is too late. The `earlier` ticks count as missed.
     async fn tick(
         &self,
         trigger: &Trigger,
@@ -168,8 +179,8 @@ impl Inner {
         let request_id = RequestId::random();
         let ops = match is_late || !is_active {
             // A disabled function is not started, and this does not count as missed.
-            true => queue::skip_run(&record.id, tick, if is_active { earlier + 1 } else { 0 }),
-            false => queue::tick(
+            true => ticks::skip(&record.id, tick, if is_active { earlier + 1 } else { 0 }),
+            false => ticks::enqueue(
                 (&record.id, record.source.as_str()),
                 &record.function,
                 tick,
@@ -177,14 +188,14 @@ impl Inner {
                 earlier,
             ),
         };
-        let Some(database) = self.database_of(&record.namespace) else {
+        let Some(database) = self.queue.database_of(&record.namespace) else {
             return Ok(());
         };
-        // Works also in a full database, because the function may be the one that cleans it up.
-        let noted = self
+        // This works even in a full database, because the function may be the one that frees space.
+        let committed = self
             .queue
-            .note(&database, &request_id, ops, Headroom::Platform);
-        if let Some(error) = noted.await? {
+            .try_commit_in(&database, &request_id, ops, Headroom::Platform);
+        if let Some(error) = committed.await? {
             return Err(error);
         }
         self.metrics.missed.inc_by(earlier + u64::from(is_late));

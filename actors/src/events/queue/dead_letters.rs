@@ -1,4 +1,4 @@
-//! Dead letters: listed in pages, queued again or deleted, one or all that were chosen.
+//! Lists, retries and discards dead letters.
 
 use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList};
 use orama_proto::limits::{EVENTS_UNCOUNTED_MAX, EVENTS_WAITING_MAX};
@@ -7,18 +7,17 @@ use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Events;
-use super::event::Event;
-use super::queue::{Queue, Room, integer, text};
-use super::requests::text_or_base64;
+use super::Queue;
+use super::event::{Event, text_or_base64};
+use super::statements::{Capacity, integer, text};
 use crate::database::{self, platform_op};
 use crate::errors;
 
-/// Dead letters that are moved in one transaction: how many, and how many bytes unless it is a single one.
-const MOVED_AT_ONCE: (usize, u64) = (1_000, 4 << 20);
+/// The maximum count and bytes of dead letters that one transaction moves. A single dead letter may be larger.
+const BATCH_MAX: (usize, u64) = (1_000, 4 << 20);
 
-/// A query of the chosen dead letters of a function: `?1` to `?5` are what [`chosen`] answers.
-macro_rules! chosen_letters {
+/// A query of the selected dead letters of a function. [`filter_args`] returns `?1` to `?5`.
+macro_rules! select_letters {
     ($columns:literal, $rest:literal) => {
         concat!(
             "SELECT ",
@@ -31,22 +30,22 @@ macro_rules! chosen_letters {
     };
 }
 
-const LISTED: &str = chosen_letters!(
+const LIST: &str = select_letters!(
     "id, event, function, kind, topic, at, attempts, failed_at, error, length(input) AS size",
     "id < ?6 ORDER BY id DESC LIMIT ?7"
 );
-const LISTED_WITH_INPUT: &str = chosen_letters!(
+const LIST_WITH_INPUT: &str = select_letters!(
     "id, event, function, version, kind, source, topic, depth, calls, caller, at, attempts, input, failed_at, \
      error, length(input) AS size",
     "id < ?6 ORDER BY id DESC LIMIT ?7"
 );
-const TO_MOVE: &str = chosen_letters!(
+const NEXT_BATCH: &str = select_letters!(
     "id, event, length(input) AS size",
     "id > ?6 AND id <= ?7 ORDER BY id LIMIT ?8"
 );
 
 /// The dead letters in `?1`, which has pairs of a row's id and its event.
-macro_rules! named_letters {
+macro_rules! letters_by_id {
     ($before:literal, $columns:literal, $after:literal) => {
         concat!(
             $before,
@@ -59,14 +58,14 @@ macro_rules! named_letters {
     };
 }
 
-/// A part of the chosen dead letters.
+/// Selects a page of dead letters.
 #[derive(Debug, Clone, Default)]
 pub struct DeadLetterPage {
-    /// Only what comes after this page's [`DeadLetterList::next`].
+    /// The previous page's [`DeadLetterList::next`].
     pub after: Option<u64>,
-    /// How many at most.
+    /// The maximum number of dead letters.
     pub limit: u64,
-    /// Whether to answer what the function got.
+    /// Whether to include the function's input.
     pub with_input: bool,
 }
 
@@ -102,31 +101,31 @@ impl From<DeadLetterRow> for DeadLetter {
     }
 }
 
-/// What becomes of dead letters.
+/// The action that removes dead letters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Move {
-    /// Their function gets them again.
+enum Move {
+    /// Queues them again.
     Retry,
     Discard,
 }
 
-fn chosen(function: &FunctionName, choice: &DeadLetterChoice) -> Vec<SqlValue> {
-    let optional = |of: Option<&String>| of.map_or(SqlValue::Null, |of| text(of));
-    let time = |of: Option<Timestamp>| of.map_or(SqlValue::Null, |at| integer(at.0));
+fn filter_args(function: &FunctionName, filter: &DeadLetterChoice) -> Vec<SqlValue> {
+    let optional = |value: Option<&String>| value.map_or(SqlValue::Null, |value| text(value));
+    let time = |value: Option<Timestamp>| value.map_or(SqlValue::Null, |at| integer(at.0));
     vec![
         text(function.as_str()),
-        optional(choice.event_id.as_ref()),
-        time(choice.since),
-        time(choice.until),
-        optional(choice.error.as_ref()),
+        optional(filter.event_id.as_ref()),
+        time(filter.since),
+        time(filter.until),
+        optional(filter.error.as_ref()),
     ]
 }
 
-/// The input of the function, from a row with all columns.
+/// Builds a dead letter that includes the function's input, from a row with all columns.
 fn with_input(row: &serde_json::Value, namespace: &Namespace) -> Option<DeadLetter> {
     let letter = DeadLetterRow::deserialize(row).ok()?;
     let event = Event::deserialize(row).ok()?;
-    let (input, input_base64) = text_or_base64(&event.given(namespace));
+    let (input, input_base64) = text_or_base64(&event.function_input(namespace));
     Some(DeadLetter {
         input,
         input_base64,
@@ -134,13 +133,13 @@ fn with_input(row: &serde_json::Value, namespace: &Namespace) -> Option<DeadLett
     })
 }
 
-impl Events {
-    /// A page of the chosen dead letters of a function, newest first.
+impl Queue {
+    /// A page of the selected dead letters of a function, newest first.
     pub async fn dead_letters(
         &self,
         namespace: &Namespace,
         function: &FunctionName,
-        choice: &DeadLetterChoice,
+        filter: &DeadLetterChoice,
         page: &DeadLetterPage,
     ) -> Result<DeadLetterList, ApiError> {
         #[derive(Deserialize)]
@@ -148,16 +147,16 @@ impl Events {
             dead: u64,
             dropped: u64,
         }
-        let queue = &self.0.queue;
-        let mut args = chosen(function, choice);
+
+        let mut args = filter_args(function, filter);
         args.push(integer(page.after.unwrap_or(u64::MAX)));
         args.push(integer(page.limit));
         let sql = match page.with_input {
-            true => LISTED_WITH_INPUT,
-            false => LISTED,
+            true => LIST_WITH_INPUT,
+            false => LIST,
         };
-        let found = queue.page::<serde_json::Value>(namespace, sql, args).await;
-        let (rows, cut) = found.map_err(|error| database::api_error(&error))?;
+        let found = self.page::<serde_json::Value>(namespace, sql, args).await;
+        let (rows, is_truncated) = found.map_err(|error| database::api_error(&error))?;
         let read = |row: &serde_json::Value| match page.with_input {
             true => with_input(row, namespace),
             false => DeadLetterRow::deserialize(row).ok().map(Into::into),
@@ -166,11 +165,11 @@ impl Events {
         let dead_letters = letters.ok_or_else(unreadable)?;
         let last = rows.last().and_then(|row| row["id"].as_u64());
         let sql = "SELECT dead, dropped FROM _orama_event_counts WHERE function = ?1";
-        let counts = queue.rows::<Counts>(namespace, sql, vec![text(function.as_str())]);
+        let counts = self.rows::<Counts>(namespace, sql, vec![text(function.as_str())]);
         let counts = counts.await.map_err(|error| database::api_error(&error))?;
         Ok(DeadLetterList {
             count: dead_letters.len(),
-            next: last.filter(|_| cut || rows.len() as u64 == page.limit),
+            next: last.filter(|_| is_truncated || rows.len() as u64 == page.limit),
             total: counts.first().map(|counts| counts.dead),
             dropped: counts.first().map_or(0, |counts| counts.dropped),
             dead_letters,
@@ -187,51 +186,51 @@ impl Events {
         function: &FunctionName,
         event: &str,
     ) -> Result<DeadLetter, ApiError> {
-        let choice = DeadLetterChoice::one(event);
+        let filter = DeadLetterChoice::one(event);
         let page = DeadLetterPage {
             limit: 1,
             with_input: true,
             after: None,
         };
-        let found = self.dead_letters(namespace, function, &choice, &page);
+        let found = self.dead_letters(namespace, function, &filter, &page);
         let letter = found.await?.dead_letters.pop();
-        letter.ok_or_else(|| no_letter(event))
+        letter.ok_or_else(|| not_found_error(event))
     }
 
-    /// Queues the chosen dead letters of a function again, or deletes them. Returns how many. Those that come
-    /// meanwhile are not among them.
+    /// Retries or discards the selected dead letters of a function, and returns their count. Dead letters that arrive
+    /// in the meantime are left alone.
     ///
     /// # Errors
-    /// `NOT_FOUND` when one was named that does not exist; `RATE_LIMITED` when too many events wait. The message says
-    /// how many were moved before.
-    pub(crate) async fn move_dead_letters(
+    /// `NOT_FOUND` if a dead letter was selected by id and does not exist; `RATE_LIMITED` if the queue is full. The
+    /// message says how many were moved before the error.
+    async fn move_dead_letters(
         &self,
         namespace: &Namespace,
         function: &FunctionName,
-        choice: &DeadLetterChoice,
-        to: Move,
+        filter: &DeadLetterChoice,
+        action: Move,
     ) -> Result<u64, ApiError> {
         let mut moved = 0;
-        let done = self.move_chosen(namespace, function, choice, to, &mut moved);
+        let done = self.move_in_batches(namespace, function, filter, action, &mut moved);
         if let Err(error) = done.await {
-            let mut error = self.0.refused(&error);
+            let mut error = self.rejected(&error);
             if moved > 0 {
                 error.message = format!("{moved} dead letters were moved, then: {}", error.message);
             }
             return Err(error);
         }
-        match &choice.event_id {
-            Some(event) if moved == 0 => Err(no_letter(event)),
+        match &filter.event_id {
+            Some(event) if moved == 0 => Err(not_found_error(event)),
             _ => Ok(moved),
         }
     }
 
-    async fn move_chosen(
+    async fn move_in_batches(
         &self,
         namespace: &Namespace,
         function: &FunctionName,
-        choice: &DeadLetterChoice,
-        to: Move,
+        filter: &DeadLetterChoice,
+        action: Move,
         moved: &mut u64,
     ) -> Result<(), SqlError> {
         #[derive(Deserialize)]
@@ -244,90 +243,79 @@ impl Events {
             event: String,
             size: u64,
         }
-        let queue = &self.0.queue;
+
         let sql = "SELECT id FROM _orama_dead_letters WHERE function = ?1 ORDER BY id DESC LIMIT 1";
-        let last = queue.rows::<Last>(namespace, sql, vec![text(function.as_str())]);
+        let last = self.rows::<Last>(namespace, sql, vec![text(function.as_str())]);
         let Some(Last { id: last }) = last.await?.pop() else {
             return Ok(());
         };
-        let mut behind = 0;
+        let mut cursor = 0;
         loop {
-            let mut args = chosen(function, choice);
-            args.extend([behind, last, MOVED_AT_ONCE.0 as u64].map(integer));
-            let letters: Vec<Letter> = queue.rows(namespace, TO_MOVE, args).await?;
+            let mut args = filter_args(function, filter);
+            args.extend([cursor, last, BATCH_MAX.0 as u64].map(integer));
+            let letters: Vec<Letter> = self.rows(namespace, NEXT_BATCH, args).await?;
             let mut bytes = 0;
             let fit = letters.iter().take_while(|letter| {
                 let is_first = bytes == 0;
                 bytes += letter.size + 1;
-                is_first || bytes <= MOVED_AT_ONCE.1
+                is_first || bytes <= BATCH_MAX.1
             });
             let batch: Vec<_> = fit.map(|letter| (letter.id, &letter.event)).collect();
             let Some((id, _)) = batch.last() else {
                 return Ok(());
             };
-            behind = *id;
-            let named = text(&json!(batch).to_string());
+            cursor = *id;
+            let ids = text(&json!(batch).to_string());
             let mut ops = Vec::new();
-            if to == Move::Retry {
-                ops.extend(queued_again(&named, self.0.room(namespace)));
+            if action == Move::Retry {
+                ops.extend(requeue(&ids, self.capacity(namespace)));
             }
             ops.push(platform_op(
-                named_letters!(
+                letters_by_id!(
                     "DELETE FROM _orama_dead_letters WHERE id IN (",
                     "letter.id",
                     ")"
                 ),
-                vec![named],
+                vec![ids],
             ));
             let request_id = RequestId::random();
-            let written = queue.change(namespace, &request_id, ops).await?;
+            let written = self.change(namespace, &request_id, ops).await?;
             if let SqlOutcome::Committed(done) = written.outcome {
                 *moved += done.last().map_or(0, |done| done.rows_affected);
             }
         }
     }
-}
 
-/// The statements that queue dead letters again, for all of them or for none.
-fn queued_again(named: &SqlValue, room: Room) -> [SqlOp; 2] {
-    let pending = platform_op(
-        named_letters!(
-            "UPDATE _orama_calls SET status = 'pending', ended_at = NULL, error = NULL WHERE id IN (",
-            "letter.event",
-            ")"
-        ),
-        vec![named.clone()],
-    );
-    let mut args = vec![named.clone(), integer(Timestamp::now().0)];
-    let sql = match room {
-        Room::OfFunction { bytes } => {
-            args.extend([EVENTS_WAITING_MAX, bytes].map(integer));
-            named_letters!(
-                "INSERT INTO _orama_events \
-                 (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input)",
-                "CASE WHEN NOT EXISTS (SELECT 1 FROM _orama_event_counts AS c WHERE c.function = letter.function \
-                 AND (c.waiting >= ?3 OR c.waiting_bytes >= ?4)) THEN letter.event END, function, version, kind, \
-                 source, topic, depth, calls, caller, at, ?2, 0, input",
-                ""
-            )
-        }
-        Room::OfNamespace => {
-            args.push(integer(EVENTS_UNCOUNTED_MAX));
-            named_letters!(
-                "INSERT INTO _orama_events \
-                 (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input)",
-                "CASE WHEN (SELECT waiting FROM _orama_queue WHERE id = 1) < ?3 THEN letter.event END, function, \
-                 version, kind, source, topic, depth, calls, caller, at, ?2, 0, input",
-                ""
-            )
-        }
-    };
-    [pending, platform_op(sql, args)]
-}
+    /// Queues the selected dead letters of a function again, and returns their count.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`, `RATE_LIMITED`.
+    pub async fn retry_dead_letters(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        choice: &DeadLetterChoice,
+    ) -> Result<u64, ApiError> {
+        self.move_dead_letters(namespace, function, choice, Move::Retry)
+            .await
+    }
 
-impl Queue {
-    /// Deletes the oldest dead letters of a function, which have together about this many bytes. Returns how many.
-    pub(super) async fn drop_dead_letters(
+    /// Deletes the selected dead letters of a function, and returns their count.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`.
+    pub async fn discard_dead_letters(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        choice: &DeadLetterChoice,
+    ) -> Result<u64, ApiError> {
+        self.move_dead_letters(namespace, function, choice, Move::Discard)
+            .await
+    }
+
+    /// Deletes about `bytes` of a function's oldest dead letters, and returns their count.
+    pub(crate) async fn drop_dead_letters(
         &self,
         namespace: &Namespace,
         function: &FunctionName,
@@ -368,10 +356,47 @@ impl Queue {
     }
 }
 
+/// The statements that queue dead letters again, atomically.
+fn requeue(ids: &SqlValue, capacity: Capacity) -> [SqlOp; 2] {
+    let pending = platform_op(
+        letters_by_id!(
+            "UPDATE _orama_calls SET status = 'pending', ended_at = NULL, error = NULL WHERE id IN (",
+            "letter.event",
+            ")"
+        ),
+        vec![ids.clone()],
+    );
+    let mut args = vec![ids.clone(), integer(Timestamp::now().0)];
+    let sql = match capacity {
+        Capacity::PerFunction { bytes } => {
+            args.extend([EVENTS_WAITING_MAX, bytes].map(integer));
+            letters_by_id!(
+                "INSERT INTO _orama_events \
+                 (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input)",
+                "CASE WHEN NOT EXISTS (SELECT 1 FROM _orama_event_counts AS c WHERE c.function = letter.function \
+                 AND (c.waiting >= ?3 OR c.waiting_bytes >= ?4)) THEN letter.event END, function, version, kind, \
+                 source, topic, depth, calls, caller, at, ?2, 0, input",
+                ""
+            )
+        }
+        Capacity::PerNamespace => {
+            args.push(integer(EVENTS_UNCOUNTED_MAX));
+            letters_by_id!(
+                "INSERT INTO _orama_events \
+                 (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input)",
+                "CASE WHEN (SELECT waiting FROM _orama_queue WHERE id = 1) < ?3 THEN letter.event END, function, \
+                 version, kind, source, topic, depth, calls, caller, at, ?2, 0, input",
+                ""
+            )
+        }
+    };
+    [pending, platform_op(sql, args)]
+}
+
 fn unreadable() -> ApiError {
     errors::unexpected("a dead letter cannot be read")
 }
 
-fn no_letter(event: &str) -> ApiError {
+fn not_found_error(event: &str) -> ApiError {
     ApiError::not_found(format!("Dead letter not found: {event:?}"))
 }

@@ -2,28 +2,22 @@
 //!
 //! Results are promised for a day, so none is evicted early. A full quota rejects new invocations instead.
 
-use std::sync::{Arc, Weak};
-use std::time::Duration;
-
-use orama_proto::api::NamespaceState;
-use orama_proto::limits::{ANONYMOUS_CALLS_SHARE, ASYNC_CALL_KEPT_HOURS};
+use orama_proto::limits::{ANONYMOUS_CALLS_SHARE, ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
 use orama_proto::sql::{DatabaseId, SqlError, SqlOp, SqlValue};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::event::Event;
-use super::queue::{integer, text};
-use super::{AsyncCall, Events, Inner};
+use super::{AsyncCall, AsyncInvocations};
 use crate::database::{self, platform_op};
+use crate::events::queue::event::Event;
+use crate::events::queue::guard::{Guard, GuardedTransaction, WriteError};
+use crate::events::queue::statements::{blob, integer, text};
+use crate::invoke::Completed;
 
-/// How often the leader of a database deletes its expired results.
-pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
-/// Bytes of outputs that one transaction deletes, unless it is a single one.
-const DELETED_AT_ONCE: u64 = 4 << 20;
-/// SQLite's error when [`RECORD_WITHIN_QUOTA`] finds the quota used up.
-const FULL: &str = "NOT NULL constraint failed: _orama_calls.function";
+/// The maximum bytes of outputs that one transaction deletes. A single output may be larger.
+const BATCH_MAX_BYTES: u64 = 4 << 20;
 const FULL_RETRY_SECS: f64 = 60.0;
 
 const RECORD: &str = "INSERT INTO _orama_calls (id, function, version, status, at) VALUES (?1, ?2, ?3, 'pending', ?4)";
@@ -50,38 +44,26 @@ macro_rules! results_where {
 }
 
 /// Results of invocations before this time have expired.
-pub(super) fn kept_since(now: Timestamp) -> Timestamp {
+pub(super) fn expiry_cutoff(now: Timestamp) -> Timestamp {
     let kept = ASYNC_CALL_KEPT_HOURS * 3_600 * 1_000_000;
     Timestamp(now.0.saturating_sub(kept))
 }
 
-/// Deletes the expired results of one database after the other.
-pub(super) async fn delete_expired_in(events: Weak<Inner>, databases: Vec<DatabaseId>) {
-    for database in databases {
-        if let Some(events) = events.upgrade().filter(|events| events.sweeps(&database)) {
-            events.delete_expired(&database).await;
-            events.sweep_runs(&database).await;
-        }
-    }
-}
-
-impl Inner {
-    /// Whether this node deletes the expired results of a database. They expire in a paused namespace too, but nothing
-    /// is deleted while a restore writes its rows.
-    fn sweeps(&self, database: &DatabaseId) -> bool {
-        self.leads(database)
-            && self.meta.namespace_state(&database.namespace) != NamespaceState::Restoring
-    }
-
+impl AsyncInvocations {
     /// The quotas of anonymous callers and of all others in bytes, once every member counts the usage.
     fn result_quotas(&self, namespace: &Namespace) -> Option<(u64, u64)> {
         let anonymous = self.queue.sql.max_bytes_of(namespace) / ANONYMOUS_CALLS_SHARE;
         let is_counted = self.meta.topology().all_know(Release::RESULT_QUOTAS);
-        is_counted.then(|| (anonymous, self.results_share(namespace)))
+        is_counted.then(|| (anonymous, self.queue.results_max_bytes(namespace)))
     }
 
-    /// The statements that record a new invocation as pending.
-    pub(super) fn record_call(&self, call: &AsyncCall<'_>, now: Timestamp) -> Vec<SqlOp> {
+    /// Adds the statements that record a new invocation as pending.
+    pub(super) fn record_pending(
+        &self,
+        call: &AsyncCall<'_>,
+        now: Timestamp,
+        transaction: &mut GuardedTransaction,
+    ) {
         let id = text(call.id.as_str());
         let mut args = vec![
             id.clone(),
@@ -90,25 +72,26 @@ impl Inner {
             integer(now.0),
         ];
         let Some((anonymous, others)) = self.result_quotas(call.namespace) else {
-            return vec![platform_op(RECORD, args)];
+            transaction.push(platform_op(RECORD, args));
+            return;
         };
         if call.lineage.call_depth > 0 {
             // A function gets no id, so it expects no result. It is never rejected, and leaves room for clients.
             args.extend([0, others / 2].map(integer));
-            vec![platform_op(RECORD_IF_SPARE, args)]
+            transaction.push(platform_op(RECORD_IF_SPARE, args));
         } else if call.is_anonymous() {
             args.extend([1, anonymous].map(integer));
-            let mark = platform_op(MARK_ANONYMOUS, vec![id]);
-            vec![mark, platform_op(RECORD_WITHIN_QUOTA, args)]
+            transaction.push(platform_op(MARK_ANONYMOUS, vec![id]));
+            transaction.push_guard(Guard::ResultQuota, platform_op(RECORD_WITHIN_QUOTA, args));
         } else {
             args.extend([0, others].map(integer));
-            vec![platform_op(RECORD_WITHIN_QUOTA, args)]
+            transaction.push_guard(Guard::ResultQuota, platform_op(RECORD_WITHIN_QUOTA, args));
         }
     }
 
     /// The statement that follows the recording of an output. The size of an output is unknown when its invocation is
     /// accepted, so a burst can exceed the quota. Beyond twice the quota, outputs are dropped.
-    pub(super) fn limit_output(&self, namespace: &Namespace, event: &Event) -> Option<SqlOp> {
+    pub(crate) fn limit_output(&self, namespace: &Namespace, event: &Event) -> Option<SqlOp> {
         let (anonymous, others) = self.result_quotas(namespace)?;
         // The input still counts for an anonymous caller, but is about to be deleted.
         let anonymous = 2 * anonymous + event.input.len() as u64;
@@ -117,35 +100,33 @@ impl Inner {
     }
 
     /// The error for the client when an invocation could not be queued.
-    pub(super) fn call_rejected(&self, call: &AsyncCall<'_>, error: &SqlError) -> ApiError {
-        if !error.message.contains(FULL) {
-            return self
-                .over_quota(error)
-                .unwrap_or_else(|| self.refused(error));
+    pub(super) fn call_rejected(&self, call: &AsyncCall<'_>, error: &WriteError) -> ApiError {
+        if error.guard != Some(Guard::ResultQuota) {
+            return self.queue.rejected_durable(error);
         }
         self.metrics.over_quota.inc();
-        let whose = match call.is_anonymous() {
+        let kind = match call.is_anonymous() {
             true => "anonymous asynchronous",
             false => "asynchronous",
         };
         let message = format!(
-            "{whose} invocations have used up their storage quota in this namespace; results expire after \
+            "{kind} invocations have used up their storage quota in this namespace; results expire after \
              {ASYNC_CALL_KEPT_HOURS} hours, and the owner can delete them earlier"
         );
         ApiError::new(ErrorCode::RateLimited, message).after(FULL_RETRY_SECS)
     }
 
     /// A failure is not retried, because the next sweep finds the same results.
-    async fn delete_expired(&self, database: &DatabaseId) {
-        let expired = integer(kept_since(Timestamp::now()).0);
-        let deleted = self.delete_results(database, results_where!("at < ?1"), expired);
+    pub(crate) async fn delete_expired(&self, database: &DatabaseId) {
+        let expired = integer(expiry_cutoff(Timestamp::now()).0);
+        let deleted = self.delete_in_batches(database, results_where!("at < ?1"), expired);
         if let Err(error) = deleted.await {
             tracing::debug!(namespace = %database.namespace, error = error.message, "expired results were not deleted");
         }
     }
 
-    /// Deletes what a query of `results_where!` finds, also in a full database. Returns how many.
-    async fn delete_results(
+    /// Deletes the results that a `results_where!` query selects, even in a full database. Returns their count.
+    async fn delete_in_batches(
         &self,
         database: &DatabaseId,
         query: &'static str,
@@ -164,7 +145,7 @@ impl Inner {
             let rows: Vec<Row> = self.queue.rows(&database.namespace, query, args).await?;
             let (mut ids, mut bytes) = (Vec::new(), 0);
             for row in rows {
-                if bytes >= DELETED_AT_ONCE {
+                if bytes >= BATCH_MAX_BYTES {
                     break;
                 }
                 bytes += row.size;
@@ -181,34 +162,18 @@ impl Inner {
         }
         Ok(deleted)
     }
-}
-
-impl Events {
-    /// Deletes expired results in the databases that this node leads, at an interval, for as long as the events exist.
-    pub fn sweep_results(&self, interval: Duration) -> impl Future<Output = ()> + use<> {
-        let events = Arc::downgrade(&self.0);
-        async move {
-            loop {
-                tokio::time::sleep(interval).await;
-                let Some(databases) = events.upgrade().map(|events| events.flagged()) else {
-                    return;
-                };
-                delete_expired_in(Weak::clone(&events), databases).await;
-            }
-        }
-    }
 
     /// Deletes the result of one invocation. A pending invocation still runs.
     ///
     /// # Errors
     /// `NOT_FOUND`.
     pub async fn delete_result(&self, namespace: &Namespace, id: &str) -> Result<u64, ApiError> {
-        self.called(namespace, id).await?;
+        self.state(namespace, id).await?;
         self.delete_matching(namespace, results_where!("id = ?1"), id)
             .await
     }
 
-    /// Deletes all results of a function, which need not exist any more. Returns how many.
+    /// Deletes all results of a function, even of a deleted one. Returns their count.
     pub async fn delete_results(
         &self,
         namespace: &Namespace,
@@ -225,14 +190,55 @@ impl Events {
         query: &'static str,
         matching: &str,
     ) -> Result<u64, ApiError> {
-        let Some(entry) = self.0.meta.namespace(namespace) else {
+        let Some(database) = self.queue.database_of(namespace) else {
             return Ok(0);
         };
-        let database = DatabaseId {
-            namespace: namespace.clone(),
-            born: entry.created_at,
-        };
-        let deleted = self.0.delete_results(&database, query, text(matching));
+        let deleted = self.delete_in_batches(&database, query, text(matching));
         deleted.await.map_err(|error| database::api_error(&error))
+    }
+}
+
+/// The statement that stores the final result of an invocation.
+pub(crate) fn record_result(
+    event: &Event,
+    result: Option<&Result<Completed, ApiError>>,
+    status: &str,
+    error: Option<String>,
+    now: Timestamp,
+) -> SqlOp {
+    let (duration, output, error) = match result {
+        Some(Ok(completed)) if completed.output.len() > ASYNC_CALL_MAX_BYTES => {
+            let error = format!(
+                "the output is not kept: it has {} bytes, the limit is {ASYNC_CALL_MAX_BYTES}",
+                completed.output.len()
+            );
+            (integer(completed.duration_ms), SqlValue::Null, Some(error))
+        }
+        Some(Ok(completed)) => (
+            integer(completed.duration_ms),
+            blob(&completed.output),
+            None,
+        ),
+        _ => (SqlValue::Null, SqlValue::Null, error),
+    };
+    let error = error.map_or(SqlValue::Null, SqlValue::Text);
+    platform_op(
+        "UPDATE _orama_calls SET status = ?2, ended_at = ?3, duration_ms = ?4, output = ?5, error = ?6 WHERE id = ?1",
+        vec![
+            text(&event.event),
+            text(status),
+            integer(now.0),
+            duration,
+            output,
+            error,
+        ],
+    )
+}
+
+/// Removes the output of a call, so that its result can still be recorded in a full database.
+pub(crate) fn drop_output(op: &mut SqlOp) {
+    if let [.., output @ SqlValue::Blob(_), error] = &mut op.args[..] {
+        *output = SqlValue::Null;
+        *error = text("the output is not kept: the database of the namespace is full");
     }
 }

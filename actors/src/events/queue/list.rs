@@ -4,8 +4,8 @@ use orama_proto::api::events::{QueueInfo, QueueList};
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 use serde::Deserialize;
 
-use super::Events;
-use super::queue::integer;
+use super::Queue;
+use super::statements::{integer, text};
 use crate::database;
 
 const LISTED_MAX: usize = 1_000;
@@ -24,18 +24,14 @@ struct Row {
     oldest: Option<u64>,
 }
 
-impl Events {
-    pub async fn queues(&self, namespace: &Namespace) -> Result<QueueList, ApiError> {
+impl Queue {
+    /// The functions that have queued events or dead letters.
+    pub async fn list(&self, namespace: &Namespace) -> Result<QueueList, ApiError> {
         let args = vec![integer(LISTED_MAX as u64 + 1)];
-        let rows = self.0.queue.rows::<Row>(namespace, LIST, args).await;
+        let rows = self.rows::<Row>(namespace, LIST, args).await;
         let rows = rows.map_err(|error| database::api_error(&error))?;
         let truncated = rows.len() > LISTED_MAX;
-        let exists = |row: &Row| {
-            self.0
-                .meta
-                .function(namespace, &row.function, None)
-                .is_some()
-        };
+        let exists = |row: &Row| self.meta.function(namespace, &row.function, None).is_some();
         let rows = rows.into_iter().take(LISTED_MAX).filter(exists);
         let queues = rows.map(|row| QueueInfo {
             function: row.function.into(),
@@ -49,5 +45,22 @@ impl Events {
             queues: queues.collect(),
             truncated,
         })
+    }
+
+    /// How many events wait for a function.
+    pub(crate) async fn waiting(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+    ) -> Result<u64, ApiError> {
+        #[derive(Deserialize)]
+        struct Waiting {
+            waiting: u64,
+        }
+        let sql = "SELECT count(*) AS waiting FROM _orama_events WHERE function = ?1";
+        let args = vec![text(function.as_str())];
+        let found = self.rows::<Waiting>(namespace, sql, args).await;
+        let found = found.map_err(|error| database::api_error(&error))?;
+        Ok(found.first().map_or(0, |found| found.waiting))
     }
 }

@@ -13,45 +13,47 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use super::ordering::ORDERED;
 use crate::invoke::Invoke;
+
+/// The `source` of an ordered event. Its `topic` is the key, or the run's id.
+pub(crate) const ORDERED: &str = "ordered";
 
 /// A row of the table of events, or of dead letters.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Event {
-    /// The row's id. Another event may get it once this one is gone.
-    pub(super) id: i64,
+pub(crate) struct Event {
+    /// The row's id, which SQLite may reuse after the event is deleted.
+    pub(crate) id: i64,
     /// The event's id that the function sees, the same in every attempt.
-    pub(super) event: String,
-    pub(super) function: FunctionName,
+    pub(crate) event: String,
+    pub(crate) function: FunctionName,
     /// The version of the function; 0 for the latest.
-    pub(super) version: u64,
-    pub(super) kind: Trigger,
+    pub(crate) version: u64,
+    pub(crate) kind: Trigger,
     /// The trigger's id. For a call it is empty or [`ORDERED`].
-    pub(super) source: String,
+    pub(crate) source: String,
     /// The topic of a message, or the key of an ordered event.
-    pub(super) topic: String,
-    pub(super) depth: u8,
-    pub(super) calls: u8,
+    pub(crate) topic: String,
+    pub(crate) depth: u8,
+    pub(crate) calls: u8,
     /// The caller in whose name the function runs, as JSON; empty for the platform itself. A second line has the
     /// `traceparent` of the request that led to the event, if there was one. A third has the end user who
     /// published the message, as a JSON string.
-    pub(super) caller: String,
+    pub(crate) caller: String,
     /// When the event was created, in microseconds.
-    pub(super) at: u64,
-    /// Since when its next attempt may start; 0 for a dead letter.
+    pub(crate) at: u64,
+    /// The earliest start of its next attempt; 0 for a dead letter.
     #[serde(default)]
-    pub(super) due: u64,
+    pub(crate) due: u64,
     /// Attempts that have failed.
-    pub(super) attempts: u32,
+    pub(crate) attempts: u32,
     #[serde(deserialize_with = "blob")]
-    pub(super) input: Bytes,
+    pub(crate) input: Bytes,
     /// The epoch in which an ordered event was read to be started.
     #[serde(skip)]
-    pub(super) epoch: Option<u64>,
+    pub(crate) epoch: Option<u64>,
 }
 
-/// Reads a BLOB, which rows have as base64.
+/// Decodes a BLOB, which is base64 in a row.
 fn blob<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     let text = String::deserialize(deserializer)?;
     let bytes = STANDARD.decode(text).map_err(serde::de::Error::custom)?;
@@ -59,7 +61,7 @@ fn blob<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
 }
 
 /// The text of [`Event::caller`] for an event with this id. A line is left out while any member cannot read it.
-pub(super) fn caller_text(
+pub(crate) fn caller_text(
     principal: &str,
     sender: Option<&str>,
     event: &RequestId,
@@ -78,12 +80,12 @@ pub(super) fn caller_text(
 }
 
 impl Event {
-    pub(super) fn is_ordered(&self) -> bool {
+    pub(crate) fn is_ordered(&self) -> bool {
         self.source == ORDERED
     }
 
-    /// Whether this is what remains of a cancelled run's event.
-    pub(super) fn is_cancelled(&self) -> bool {
+    /// Whether the event belongs to a cancelled run, and only waits to be deleted.
+    pub(crate) fn is_cancelled(&self) -> bool {
         self.kind == Trigger::Workflow && self.topic.is_empty()
     }
 
@@ -94,13 +96,13 @@ impl Event {
     }
 
     /// The event's id, with its `traceparent`.
-    pub(super) fn request_id(&self) -> RequestId {
+    pub(crate) fn request_id(&self) -> RequestId {
         let parent = TraceParent::parse(self.caller_lines()[1]);
         RequestId::from(self.event.as_str()).with_parent(parent)
     }
 
     /// The invocation that is the event's next attempt.
-    pub(super) fn invoke(&self, namespace: &Namespace) -> Invoke {
+    pub(crate) fn invoke(&self, namespace: &Namespace) -> Invoke {
         let principal = match self.caller_lines()[0] {
             "" => Principal::System,
             // An unreadable principal has no rights.
@@ -125,7 +127,7 @@ impl Event {
                 }),
             },
             http_request: None,
-            input: self.given(namespace),
+            input: self.function_input(namespace),
             // An event may reach its function twice. The function can recognise it by its id. Another attempt of
             // an ordered event needs a new token.
             repeatable: !self.is_ordered(),
@@ -133,7 +135,7 @@ impl Event {
     }
 
     /// The input of the function.
-    pub(super) fn given(&self, namespace: &Namespace) -> Bytes {
+    pub(crate) fn function_input(&self, namespace: &Namespace) -> Bytes {
         let seconds = Timestamp(self.at).secs();
         match self.kind {
             Trigger::Pubsub => self.message(namespace, seconds).into(),
@@ -147,8 +149,8 @@ impl Event {
         }
     }
 
-    /// The message as JSON with its envelope. JSON is copied as it was published: numbers keep their digits and
-    /// objects the order of their names.
+    /// The message in its JSON envelope. A JSON payload is copied verbatim, which preserves the digits of numbers and
+    /// the order of keys.
     fn message(&self, namespace: &Namespace, seconds: u64) -> String {
         let text = std::str::from_utf8(&self.input);
         let (data, base64) = match text {
@@ -170,14 +172,22 @@ impl Event {
     }
 }
 
+/// Bytes as text if they are UTF-8, else as base64.
+pub(crate) fn text_or_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => (Some(text.to_owned()), None),
+        Err(_) => (None, Some(STANDARD.encode(bytes))),
+    }
+}
+
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use orama_proto::NodeId;
     use orama_proto::topology::{Member, NodeState};
 
     use super::*;
 
-    pub(in super::super) fn event(kind: Trigger, input: &[u8]) -> Event {
+    pub(crate) fn event(kind: Trigger, input: &[u8]) -> Event {
         Event {
             id: 1,
             event: "e-1".into(),
@@ -197,14 +207,14 @@ pub(super) mod tests {
         }
     }
 
-    fn given(kind: Trigger, input: &[u8]) -> String {
+    fn function_input(kind: Trigger, input: &[u8]) -> String {
         let namespace = Namespace::parse("my-namespace").unwrap();
-        let bytes = event(kind, input).given(&namespace);
+        let bytes = event(kind, input).function_input(&namespace);
         String::from_utf8(bytes.to_vec()).unwrap()
     }
 
     #[test]
-    fn a_message_comes_as_it_was_published() {
+    fn message_payload_is_delivered_verbatim() {
         let wrapped = |data: &str| {
             format!(
                 r#"{{"topic":"calls:\"invite\"","data":{data},"namespace":"my-namespace","trigger_depth":1,"timestamp":1708972800,"event_id":"e-1"}}"#
@@ -216,22 +226,28 @@ pub(super) mod tests {
             " [1]",
             "\"x\"",
         ] {
-            assert_eq!(given(Trigger::Pubsub, json.as_bytes()), wrapped(json));
+            assert_eq!(
+                function_input(Trigger::Pubsub, json.as_bytes()),
+                wrapped(json)
+            );
         }
         for text in ["", "plain", "{broken", "a\"\u{1}\n"] {
             let data = serde_json::to_string(text).unwrap();
-            assert_eq!(given(Trigger::Pubsub, text.as_bytes()), wrapped(&data));
+            assert_eq!(
+                function_input(Trigger::Pubsub, text.as_bytes()),
+                wrapped(&data)
+            );
         }
-        let binary = given(Trigger::Pubsub, b"\xff\x00");
+        let binary = function_input(Trigger::Pubsub, b"\xff\x00");
         assert_eq!(binary, wrapped(r#"null,"data_base64":"/wA=""#));
         let read: Value = serde_json::from_str(&binary).unwrap();
         assert_eq!(read["data_base64"], "/wA=");
     }
 
     #[test]
-    fn calls_get_their_input_and_schedules_say_what_they_are() {
-        assert_eq!(given(Trigger::Function, b"raw"), "raw");
-        let cron: Value = serde_json::from_str(&given(Trigger::Cron, b"")).unwrap();
+    fn invocations_get_raw_input_and_cron_ticks_get_an_envelope() {
+        assert_eq!(function_input(Trigger::Function, b"raw"), "raw");
+        let cron: Value = serde_json::from_str(&function_input(Trigger::Cron, b"")).unwrap();
         assert_eq!(
             (&cron["trigger"], &cron["event_id"]),
             (&json!("cron"), &json!("e-1"))
@@ -265,19 +281,19 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_row_is_read_and_runs_as_whom_it_says() {
+    fn event_runs_with_the_principal_and_lineage_of_its_row() {
         let row = r#"{"id":7,"event":"e","function":"f","version":3,"kind":"function","source":"","topic":"",
             "depth":2,"calls":1,"caller":"\"Anonymous\"","at":5,"attempts":2,"input":"aGk="}"#;
         let event: Event = serde_json::from_str(row).unwrap();
         let invoke = event.invoke(&Namespace::parse("tenant").unwrap());
         assert_eq!((invoke.version, &invoke.input[..]), (Some(3), &b"hi"[..]));
         assert_eq!(*invoke.principal, Principal::Anonymous);
-        let led = Lineage {
+        let expected = Lineage {
             trigger_depth: 2,
             call_depth: 1,
             attempt: 3,
             ..Lineage::default()
         };
-        assert_eq!(invoke.lineage, led);
+        assert_eq!(invoke.lineage, expected);
     }
 }

@@ -6,10 +6,10 @@ use jiff::tz::TimeZone;
 use orama_proto::Timestamp;
 use orama_proto::trigger::ZONE_PREFIXES;
 
-/// Most missed times that are counted. A schedule that runs every second misses this many in three hours.
+/// The maximum number of missed ticks to count. A schedule that runs every second misses this many in three hours.
 const COUNTED_MAX: usize = 10_000;
 
-/// The names of the fields, from the last one, with their smallest and largest numbers.
+/// The name, minimum and maximum of each field, from right to left.
 const FIELDS: [(&str, u32, u32); 6] = [
     ("days of the week", 0, 7),
     ("months", 1, 12),
@@ -20,7 +20,7 @@ const FIELDS: [(&str, u32, u32); 6] = [
 ];
 const NICKNAMES: &str = "@yearly, @monthly, @weekly, @daily, @midnight and @hourly";
 
-/// A cron expression of five or six fields, the sixth in front for seconds. Where both the day of the month and
+/// A cron expression of five fields, or six with leading seconds. Where both the day of the month and
 /// the day of the week are given, a day must match both. It is in UTC, unless it begins with the name of a time
 /// zone, as in `CRON_TZ=Europe/Berlin 0 3 * * *`.
 #[derive(Debug, Clone)]
@@ -46,7 +46,7 @@ impl Schedule {
             .seconds(Seconds::Optional)
             .year(Year::Disallowed)
             .dom_and_dow(true)
-            // Once a day stays once a day when clocks change.
+            // A daily schedule still runs once on the days when daylight saving time starts or ends.
             .fixed_time_rule(FixedTimeRule::NoWildcard)
             .build();
         let cron = parser.parse(expression);
@@ -61,24 +61,24 @@ impl Schedule {
         }
     }
 
-    /// [`Self::parse`] for a new schedule. It refuses steps that do not do what they say, which releases before
-    /// 0.2.7 accepted, and names ranges that go down.
+    /// Like [`Self::parse`], but stricter, for new schedules. It rejects steps that exceed their field's range, which
+    /// releases before 0.2.7 accepted, and explains how to rewrite a descending range.
     pub fn parse_new(text: &str) -> Result<Self, String> {
         let (_, expression) = split_zone(text)?;
-        for (field, about) in expression.split_whitespace().rev().zip(FIELDS) {
-            field.split(',').try_for_each(|part| check(part, about))?;
+        for (field, bounds) in expression.split_whitespace().rev().zip(FIELDS) {
+            field.split(',').try_for_each(|part| check(part, bounds))?;
         }
         Self::parse(text)
     }
 
-    /// The first time after this one.
+    /// The first tick after `at`.
     pub fn after(&self, at: Timestamp) -> Option<Timestamp> {
         let next = self.cron.find_next_occurrence(&self.local(at)?, false);
         timestamp(&next.ok()?)
     }
 
-    /// The last time that has come since `after`, `now` included, and how many came before it.
-    pub(super) fn passed(&self, after: Timestamp, now: Timestamp) -> Option<(Timestamp, u64)> {
+    /// The latest tick in `(after, now]`, and the number of earlier ticks in that interval.
+    pub(super) fn latest_tick(&self, after: Timestamp, now: Timestamp) -> Option<(Timestamp, u64)> {
         let mut last = self.after(after).filter(|at| *at <= now)?;
         for earlier in 0..COUNTED_MAX as u64 {
             match self.after(last).filter(|at| *at <= now) {
@@ -121,21 +121,21 @@ fn split_zone(text: &str) -> Result<(TimeZone, &str), String> {
 }
 
 /// Checks a part of a field, such as `*/5` or `9-17`.
-fn check(part: &str, (field, least, most): (&str, u32, u32)) -> Result<(), String> {
+fn check(part: &str, (field, min, max): (&str, u32, u32)) -> Result<(), String> {
     let (range, step) = part.split_once('/').unwrap_or((part, "1"));
-    if step.parse().is_ok_and(|step: u32| step > most) {
+    if step.parse().is_ok_and(|step: u32| step > max) {
         return Err(format!(
-            "{part:?} would match {least} only, as {field} wrap around after {most}: add several triggers instead"
+            "{part:?} would match {min} only, as {field} wrap around after {max}: add several triggers instead"
         ));
     }
     let ends = range
         .split_once('-')
         .map(|(from, to)| (from.parse::<u32>(), to.parse::<u32>()));
     match ends {
-        Some((Ok(from), Ok(to))) if from > to && from <= most => {
-            let last = if most == 7 { 6 } else { most };
+        Some((Ok(from), Ok(to))) if from > to && from <= max => {
+            let last = if max == 7 { 6 } else { max };
             Err(format!(
-                "a range of {field} must be ascending: write {from}-{last},{least}-{to} for {range}"
+                "a range of {field} must be ascending: write {from}-{last},{min}-{to} for {range}"
             ))
         }
         _ => Ok(()),
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn five_or_six_fields_in_utc() {
+    fn five_and_six_field_expressions_tick_in_utc() {
         for (cron, after, next) in [
             (
                 "*/5 * * * *",
@@ -181,7 +181,7 @@ mod tests {
             let schedule = Schedule::parse(cron).unwrap();
             assert_eq!(schedule.after(at(after)), Some(at(next)), "{cron} {after}");
         }
-        for wrong in [
+        for invalid in [
             "",
             "* * * *",
             "61 * * * *",
@@ -189,12 +189,12 @@ mod tests {
             "every day",
             "0 0 30 2 *",
         ] {
-            assert!(Schedule::parse(wrong).is_err(), "{wrong:?}");
+            assert!(Schedule::parse(invalid).is_err(), "{invalid:?}");
         }
     }
 
     #[test]
-    fn times_in_a_zone_are_there_once_when_clocks_change() {
+    fn ticks_fire_once_across_daylight_saving_changes() {
         // In 2026 clocks in Berlin went from 2:00 to 3:00 on 29 March, and back from 3:00 on 25 October.
         for (cron, after, next) in [
             (
@@ -261,8 +261,8 @@ mod tests {
     }
 
     #[test]
-    fn what_would_surprise_is_refused_with_a_reason() {
-        for (cron, words) in [
+    fn misleading_expressions_are_rejected_with_a_reason() {
+        for (cron, expected) in [
             (
                 "*/90 * * * *",
                 "\"*/90\" would match 0 only, as minutes wrap around after 59",
@@ -276,37 +276,37 @@ mod tests {
             ("CRON_TZ=Europe/Berlin", "empty"),
         ] {
             let error = Schedule::parse_new(cron).unwrap_err();
-            assert!(error.contains(words), "{cron}: {error}");
+            assert!(error.contains(expected), "{cron}: {error}");
         }
-        // Earlier releases accepted it, so it goes on.
+        // Earlier releases accepted this, so stored schedules must keep working.
         assert!(Schedule::parse("*/90 * * * *").is_ok());
-        for fine in [
+        for valid in [
             "0 22-23,0-2 * * *",
             "*/59 9-17/2 * * MON-FRI",
             "0 0 * * 5-7",
         ] {
-            assert!(Schedule::parse_new(fine).is_ok(), "{fine}");
+            assert!(Schedule::parse_new(valid).is_ok(), "{valid}");
         }
     }
 
     #[test]
-    fn times_that_passed_are_counted() {
+    fn missed_ticks_are_counted() {
         let hourly = Schedule::parse("0 * * * *").unwrap();
         let after = at("2026-01-01T07:10:00Z");
-        assert_eq!(hourly.passed(after, at("2026-01-01T07:59:59Z")), None);
-        let passed = |now| hourly.passed(after, at(now));
+        assert_eq!(hourly.latest_tick(after, at("2026-01-01T07:59:59Z")), None);
+        let latest_tick = |now| hourly.latest_tick(after, at(now));
         assert_eq!(
-            passed("2026-01-01T08:00:00Z"),
+            latest_tick("2026-01-01T08:00:00Z"),
             Some((at("2026-01-01T08:00:00Z"), 0))
         );
         assert_eq!(
-            passed("2026-01-01T10:30:00Z"),
+            latest_tick("2026-01-01T10:30:00Z"),
             Some((at("2026-01-01T10:00:00Z"), 2))
         );
         let each_second = Schedule::parse("* * * * * *").unwrap();
-        let passed = each_second.passed(after, at("2026-02-01T00:00:00Z"));
+        let latest_tick = each_second.latest_tick(after, at("2026-02-01T00:00:00Z"));
         assert_eq!(
-            passed,
+            latest_tick,
             Some((at("2026-02-01T00:00:00Z"), COUNTED_MAX as u64))
         );
     }

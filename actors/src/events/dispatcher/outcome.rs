@@ -10,19 +10,22 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_cluster::pubsub::Message;
 use orama_proto::invocation::Trigger;
-use orama_proto::limits::{ASYNC_CALL_MAX_BYTES, MESSAGE_MAX_BYTES};
+use orama_proto::limits::MESSAGE_MAX_BYTES;
 use orama_proto::log_limiter::LogLimiter;
-use orama_proto::sql::{DatabaseId, SqlCode, SqlOp, SqlValue};
+use orama_proto::sql::{DatabaseId, SqlCode, SqlOp};
 use orama_proto::{ApiError, ErrorCode, RequestId, Timestamp, Topic};
 use serde_json::json;
 
-use super::event::Event;
-use super::metrics::AttemptResult;
-use super::publish::Publisher;
-use super::queue::{self, blob, in_entries, integer, text};
-use super::serve::HandledEvent;
-use super::{Events, Inner};
-use crate::database::{Headroom, check_epoch, is_superseded, platform_op};
+use super::Dispatcher;
+use super::state::HandledEvent;
+use crate::database::{Headroom, check_epoch, is_superseded};
+use crate::events::invocations::results::{drop_output, record_result};
+use crate::events::publish::Publisher;
+use crate::events::queue::attempt::{NextStep, truncate_error};
+use crate::events::queue::event::Event;
+use crate::events::queue::statements::{self, split_transactions};
+use crate::events::time::after;
+use crate::events::triggers::record_run;
 use crate::invoke::Completed;
 use crate::invoke::worker::{pause_before, random_share};
 
@@ -33,66 +36,40 @@ const RETRY_DELAYS: [Duration; 4] = [
     Duration::from_secs(1),
     Duration::from_secs(5),
 ];
-/// The pause before an event is tried again whose function one node holds for disabled and another one does not.
-const NODES_DIFFER_PAUSE: Duration = Duration::from_millis(100);
-/// Characters of an error that are kept.
-const ERROR_MAX_CHARS: usize = 2_000;
+/// The delay of an event while nodes disagree about whether its function is disabled.
+const STALE_METADATA_DELAY: Duration = Duration::from_millis(100);
 /// How often a workflow's invocation is repeated after it has crashed or timed out, and the pause before that.
 const WORKFLOW_RETRIES: u32 = 3;
 const WORKFLOW_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) fn shortened(error: &str) -> String {
-    error.chars().take(ERROR_MAX_CHARS).collect()
-}
-
-/// What happens to an event next.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum NextStep {
-    Done,
-    /// There was no attempt, because the function had no room or no module.
-    PutOff(Duration),
-    Again(Duration),
-    Dead(String),
-    Dropped,
-}
-
-impl NextStep {
-    fn counted_as(&self) -> AttemptResult {
-        match self {
-            Self::Done => AttemptResult::Done,
-            Self::PutOff(_) => AttemptResult::PutOff,
-            Self::Again(_) => AttemptResult::Failed,
-            Self::Dead(_) => AttemptResult::Dead,
-            Self::Dropped => AttemptResult::Dropped,
-        }
-    }
-}
-
-impl Inner {
+impl Dispatcher {
     /// Records results in the database, however long that takes. Returns the events' rows.
-    pub(super) async fn note(
+    pub(super) async fn record_results(
         self: Arc<Self>,
         database: DatabaseId,
         handled: Vec<HandledEvent>,
     ) -> Vec<i64> {
         let ids = handled.iter().map(|h| h.event.id).collect();
         if self.stopped.load(Ordering::Relaxed) && handled.iter().any(|h| h.result.is_none()) {
-            // The node stops, and another one will serve these events.
+            // The node is stopping, and another node will deliver these events.
             return ids;
         }
         let mut by_epoch: BTreeMap<Option<u64>, Vec<HandledEvent>> = BTreeMap::new();
-        for one in handled {
-            by_epoch.entry(one.event.epoch).or_default().push(one);
+        for finished in handled {
+            by_epoch
+                .entry(finished.event.epoch)
+                .or_default()
+                .push(finished);
         }
         for (epoch, handled) in by_epoch {
-            self.note_in_epoch(&database, epoch, handled).await;
+            self.record_in_epoch(&database, epoch, handled).await;
         }
         ids
     }
 
     /// Results of ordered events are discarded if their epoch has ended, since later attempts decide then.
-    async fn note_in_epoch(
-        self: &Arc<Self>,
+    async fn record_in_epoch(
+        &self,
         database: &DatabaseId,
         epoch: Option<u64>,
         handled: Vec<HandledEvent>,
@@ -115,58 +92,72 @@ impl Inner {
                 continue;
             }
             let attempts = event.attempts + u32::from(*was_tried);
-            let verdict = self.judge(database, event, result.as_ref());
-            self.metrics.ended(verdict.counted_as());
+            let step = self.next_step(database, event, result.as_ref());
+            self.metrics.ended(step.counted_as());
             if event.kind == Trigger::Workflow {
-                ops.extend(self.workflow_outcome(event, result.as_ref(), verdict, now));
+                ops.extend(self.sources.workflows.workflow_outcome(
+                    event,
+                    result.as_ref(),
+                    step,
+                    now,
+                ));
                 continue;
             }
-            match followed(event, result.as_ref(), &verdict, now) {
+            match store_result(event, result.as_ref(), &step, now) {
                 Some(op) if event.kind == Trigger::Function => {
                     let has_output = matches!(result, Some(Ok(done)) if !done.output.is_empty());
                     ops.push(op);
-                    let limited = has_output.then(|| self.limit_output(&database.namespace, event));
+                    let limited = has_output.then(|| {
+                        self.sources
+                            .invocations
+                            .limit_output(&database.namespace, event)
+                    });
                     ops.extend(limited.flatten());
                 }
                 Some(op) => drop(last_runs.insert(&event.source, op)),
                 None => {}
             }
-            match verdict {
+            match step {
                 NextStep::Done | NextStep::Dropped => done.push((event.id, event.event.as_str())),
-                NextStep::PutOff(pause) => {
-                    ops.push(queue::postpone(event, after(now, pause), event.attempts));
+                NextStep::Postponed(pause) => {
+                    ops.push(statements::postpone(
+                        event,
+                        after(now, pause),
+                        event.attempts,
+                    ));
                 }
-                NextStep::Again(pause) => {
-                    ops.push(queue::postpone(
+                NextStep::Retry(pause) => {
+                    ops.push(statements::postpone(
                         event,
                         after(now, pause),
                         event.attempts + 1,
                     ));
                 }
                 NextStep::Dead(error) => {
-                    ops.extend(queue::make_dead_letter(event, attempts, now, &error));
+                    ops.extend(statements::make_dead_letter(event, attempts, now, &error));
                     dead.push((event.clone(), attempts, error));
                 }
             }
         }
         ops.extend(last_runs.into_values());
         if !done.is_empty() {
-            ops.push(queue::delete_handled(&done));
+            ops.push(statements::delete_handled(&done));
         }
-        for ops in in_entries(ops) {
+        for ops in split_transactions(ops) {
             if !self.write(database, ops, epoch).await {
                 // The next statement would record this as done.
                 return;
             }
         }
         drop(handled);
-        dead.retain(|_| self.exists(database));
+        dead.retain(|_| self.queue.exists(database));
         for (event, attempts, error) in dead {
-            self.tell_of(database, &event, attempts, &error, now).await;
+            self.announce_dead_letter(database, &event, attempts, &error, now)
+                .await;
         }
     }
 
-    fn judge(
+    fn next_step(
         &self,
         database: &DatabaseId,
         event: &Event,
@@ -177,7 +168,7 @@ impl Inner {
             Some(Err(error)) => error,
             None => return NextStep::Dead("the function ended without a result".into()),
         };
-        let dead = || NextStep::Dead(shortened(&error.message));
+        let dead = || NextStep::Dead(truncate_error(&error.message));
         let namespace = &database.namespace;
         let version = (event.version > 0).then_some(event.version);
         match error.code {
@@ -185,17 +176,17 @@ impl Inner {
             | ErrorCode::ServiceUnavailable
             | ErrorCode::FunctionUnavailable => {
                 let pause = error.retry_after.unwrap_or(1.0).clamp(0.1, 60.0);
-                NextStep::PutOff(Duration::from_secs_f64(pause * (0.5 + random_share())))
+                NextStep::Postponed(Duration::from_secs_f64(pause * (0.5 + random_share())))
             }
             ErrorCode::FunctionExecutionFailed | ErrorCode::Timeout
                 if event.kind == Trigger::Workflow && event.attempts < WORKFLOW_RETRIES =>
             {
-                NextStep::Again(WORKFLOW_RETRY_DELAY)
+                NextStep::Retry(WORKFLOW_RETRY_DELAY)
             }
             ErrorCode::FunctionExecutionFailed => {
                 match self.meta.function(namespace, &event.function, version) {
                     Some(function) if event.attempts < function.spec.retry_count => {
-                        NextStep::Again(pause_before(&function.spec, event.attempts))
+                        NextStep::Retry(pause_before(&function.spec, event.attempts))
                     }
                     _ => dead(),
                 }
@@ -203,23 +194,23 @@ impl Inner {
             ErrorCode::NotFound if self.meta.versions(namespace, &event.function).is_none() => {
                 NextStep::Dropped
             }
-            // Its events wait until it is enabled. It is active for this node if the node that was to run it knew
-            // earlier that it is disabled, or knows later that it is not any more.
+            // Events of a disabled function wait until it is enabled. It may look enabled here, because this node and
+            // the executing node learn of a change at different times.
             ErrorCode::NotFound
-                if self.is_paused(namespace, &event.function)
+                if self.queue.is_paused(namespace, &event.function)
                     || self
                         .meta
                         .resolve(namespace, &event.function, version)
                         .is_some() =>
             {
-                NextStep::PutOff(NODES_DIFFER_PAUSE)
+                NextStep::Postponed(STALE_METADATA_DELAY)
             }
             _ => dead(),
         }
     }
 
-    /// Repeats the transaction until it is committed. Returns false when the node stops or the epoch ends: whoever
-    /// leads the database next finds the events as they were, and their functions get them again.
+    /// Retries the transaction until it commits. Returns false if the node stops or the epoch ends. The next leader
+    /// then finds the events unchanged, and delivers them again.
     async fn write(&self, database: &DatabaseId, mut ops: Vec<SqlOp>, epoch: Option<u64>) -> bool {
         let request_id = RequestId::random();
         let (mut is_full, mut tries) = (false, 0);
@@ -229,23 +220,23 @@ impl Inner {
                 true => Headroom::Platform,
                 false => Headroom::None,
             };
-            let noted = self
-                .queue
-                .note(database, &request_id, checked.collect(), headroom);
-            let (error, rolled_back) = match noted.await {
+            let committed =
+                self.queue
+                    .try_commit_in(database, &request_id, checked.collect(), headroom);
+            let (error, rolled_back) = match committed.await {
                 Ok(None) => return true,
                 Ok(Some(error)) if is_superseded(&error) => {
                     self.metrics.superseded.inc();
                     return false;
                 }
                 Ok(Some(error)) => (error, true),
-                // The node's disk may be full, which passes.
+                // The node's disk may be temporarily full.
                 Err(error) => (error, false),
             };
             if rolled_back && error.code == SqlCode::StorageQuotaExceeded && !is_full {
                 if ops.len() > 1 {
-                    // Each statement gets its own transaction, in order, so that only those without room are
-                    // left out.
+                    // Each statement gets its own transaction, in order, so that only outputs that do not fit are
+                    // dropped.
                     for op in ops {
                         if !Box::pin(self.write(database, vec![op], epoch)).await {
                             return false;
@@ -254,10 +245,10 @@ impl Inner {
                     return true;
                 }
                 is_full = true;
-                ops.iter_mut().for_each(leave_output);
+                ops.iter_mut().for_each(drop_output);
                 continue;
             }
-            if !self.exists(database) {
+            if !self.queue.exists(database) {
                 tracing::debug!(namespace = %database.namespace, error = error.message, "events of a namespace that is gone");
                 return true;
             }
@@ -276,9 +267,9 @@ impl Inner {
         }
     }
 
-    /// Publishes a dead letter on the topic that its function names.
-    async fn tell_of(
-        self: &Arc<Self>,
+    /// Publishes a dead letter on its function's `dlq_topic`.
+    async fn announce_dead_letter(
+        &self,
         database: &DatabaseId,
         event: &Event,
         attempts: u32,
@@ -294,7 +285,7 @@ impl Inner {
         let Some(topic) = topic.and_then(|topic| Topic::parse(topic).ok()) else {
             return;
         };
-        let input = STANDARD.encode(event.given(namespace));
+        let input = STANDARD.encode(event.function_input(namespace));
         let mut letter = json!({
             "function_id": function.function_id, "function_name": event.function, "namespace": namespace,
             "request_id": event.event, "event_id": event.event, "error": error, "failed_at": now,
@@ -305,7 +296,7 @@ impl Inner {
             letter["input"] = input.into();
         }
         let request_id = event.request_id();
-        let by = Publisher {
+        let publisher = Publisher {
             namespace,
             request_id: &request_id,
             function: Some(&event.function),
@@ -313,30 +304,17 @@ impl Inner {
             trigger_depth: event.depth,
         };
         let message = Message::new(topic, letter.to_string());
-        if let Err(error) = Events(Arc::clone(self)).publish(by, vec![message]).await {
+        if let Err(error) = self.sources.topics.publish(publisher, vec![message]).await {
             tracing::warn!(%namespace, function = %event.function, %error, "a dead letter could not be published on its topic");
         }
     }
 }
 
-/// Removes the output of a call, so that its result can still be recorded in a full database.
-fn leave_output(op: &mut SqlOp) {
-    if let [.., output @ SqlValue::Blob(_), error] = &mut op.args[..] {
-        *output = SqlValue::Null;
-        *error = text("the output is not kept: the database of the namespace is full");
-    }
-}
-
-pub(super) fn after(now: Timestamp, pause: Duration) -> Timestamp {
-    let pause = u64::try_from(pause.as_micros()).unwrap_or(u64::MAX);
-    Timestamp(now.0.saturating_add(pause))
-}
-
-/// The statements that record a result besides the event itself: at its trigger, or for the caller who may ask.
-fn followed(
+/// The statement that stores a result: as a trigger's last run, or as the result of an asynchronous invocation.
+fn store_result(
     event: &Event,
     result: Option<&Result<Completed, ApiError>>,
-    verdict: &NextStep,
+    step: &NextStep,
     now: Timestamp,
 ) -> Option<SqlOp> {
     let status = match result {
@@ -345,44 +323,15 @@ fn followed(
         _ => "error",
     };
     let error = match result {
-        Some(Err(error)) => Some(shortened(&error.message)),
+        Some(Err(error)) => Some(truncate_error(&error.message)),
         _ => None,
     };
     if event.kind != Trigger::Function {
-        let ran = !matches!(verdict, NextStep::PutOff(_));
-        return ran.then(|| queue::record_run(&event.source, now, status, error.as_deref()));
+        let ran = !matches!(step, NextStep::Postponed(_));
+        return ran.then(|| record_run(&event.source, now, status, error.as_deref()));
     }
-    if !matches!(
-        verdict,
-        NextStep::Done | NextStep::Dead(_) | NextStep::Dropped
-    ) {
+    if !matches!(step, NextStep::Done | NextStep::Dead(_) | NextStep::Dropped) {
         return None;
     }
-    let (took, output, error) = match result {
-        Some(Ok(completed)) if completed.output.len() > ASYNC_CALL_MAX_BYTES => {
-            let error = format!(
-                "the output is not kept: it has {} bytes, the limit is {ASYNC_CALL_MAX_BYTES}",
-                completed.output.len()
-            );
-            (integer(completed.duration_ms), SqlValue::Null, Some(error))
-        }
-        Some(Ok(completed)) => (
-            integer(completed.duration_ms),
-            blob(&completed.output),
-            None,
-        ),
-        _ => (SqlValue::Null, SqlValue::Null, error),
-    };
-    let error = error.map_or(SqlValue::Null, SqlValue::Text);
-    Some(platform_op(
-        "UPDATE _orama_calls SET status = ?2, ended_at = ?3, duration_ms = ?4, output = ?5, error = ?6 WHERE id = ?1",
-        vec![
-            text(&event.event),
-            text(status),
-            integer(now.0),
-            took,
-            output,
-            error,
-        ],
-    ))
+    Some(record_result(event, result, status, error, now))
 }

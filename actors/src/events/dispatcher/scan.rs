@@ -1,0 +1,251 @@
+//! Scans the event queue of a database: picks the events to deliver now, and expires those that have waited too
+//! long. Dead letters beyond the size limit are deleted, and counted.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use orama_proto::limits::{EVENTS_WAITING_DAYS, EVENTS_WAITING_MAX};
+use orama_proto::log_limiter::LogLimiter;
+use orama_proto::sql::{DatabaseId, SqlError};
+use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
+
+use super::Dispatcher;
+use super::concurrency::Running;
+use super::state::{DatabaseServer, HandledEvent};
+use super::throttle::Throttles;
+use crate::events::queue::due::{DueQuery, FunctionEvents};
+use crate::events::queue::event::Event;
+use crate::events::time::after;
+
+/// How often the events of a disabled function are checked for expiry.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// The pause after dead letters could not be deleted, or timers could not be queued.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The maximum number of a function's events that one scan expires.
+const EXPIRY_BATCH_MAX: usize = 20;
+
+/// The events to start and to expire.
+#[derive(Default)]
+pub(super) struct ScanResult {
+    pub(super) start: Vec<Event>,
+    pub(super) expired: Vec<HandledEvent>,
+    /// Whether more may be due.
+    pub(super) more: bool,
+    /// When to scan again, unless the server is woken earlier.
+    pub(super) next: Option<Timestamp>,
+}
+
+impl Dispatcher {
+    /// Scans the queue of a database, and selects at most `room` events to start.
+    pub(super) async fn scan(
+        self: &Arc<Self>,
+        database: &DatabaseId,
+        server: &DatabaseServer,
+        in_flight: &HashMap<i64, usize>,
+        room: usize,
+        throttles: &mut Throttles,
+        running: &mut Running,
+    ) -> Result<ScanResult, SqlError> {
+        let (now, namespace) = (Timestamp::now(), &database.namespace);
+        let changed_at = |function: &FunctionName| {
+            let version = self.meta.resolve(namespace, function, None);
+            version.map_or(Timestamp(0), |version| version.updated_at)
+        };
+        let held = throttles.held(now, changed_at);
+        let paused = self.meta.paused_functions(namespace);
+        let max_bytes = self.queue.max_bytes(namespace);
+        let batch = running.batch(room);
+        let query = DueQuery {
+            now,
+            in_flight,
+            limit: batch,
+            held: &[&held.waiting[..], &paused, running.limited()].concat(),
+            probing: &held.probing,
+            dead_bytes: max_bytes,
+        };
+        let due = self.due_in_order(database, server, &query).await?;
+
+        let mut result = ScanResult::default();
+        let mut wake_times = vec![
+            due.next,
+            self.check_timers(database, due.dispatch.next_timer, now)
+                .await,
+        ];
+        let mut oldest: Vec<u64> = due.events.iter().map(|event| event.at).collect();
+        let mut held_events = 0;
+        for backlog in &due.functions {
+            let is_paused = paused.contains(&backlog.function);
+            let is_held = is_paused || throttles.is_failing(&backlog.function);
+            if is_held {
+                held_events += backlog.waiting;
+            }
+            if is_paused {
+                wake_times.push(Some(after(now, CHECK_INTERVAL)));
+            } else {
+                wake_times.push(backlog.next.map(Timestamp));
+                let is_unread = is_held || running.limited().contains(&backlog.function);
+                oldest.extend(backlog.oldest.filter(|_| is_unread));
+            }
+            if backlog.dead_bytes > max_bytes
+                && !self.drop_dead_letters(database, backlog, max_bytes).await
+            {
+                wake_times.push(Some(after(now, RETRY_DELAY)));
+            }
+            if let Some((due, reason)) = expiry_cutoff(backlog, is_held, max_bytes, now) {
+                let error = ApiError::new(ErrorCode::Conflict, reason);
+                let events = self.queue.oldest(
+                    namespace,
+                    &backlog.function,
+                    due,
+                    in_flight,
+                    EXPIRY_BATCH_MAX,
+                );
+                let expired = |event| HandledEvent::expired(event, error.clone(), self);
+                result
+                    .expired
+                    .extend(events.await?.into_iter().map(expired));
+            }
+        }
+        // Nothing below may fail, because the selected events already count as running.
+        let (read, limited) = (due.events.len(), running.limited().len());
+        let mut limits = HashMap::new();
+        for event in due.events {
+            let function = &event.function;
+            let is_expired = result.expired.iter().any(|g| g.event.id == event.id);
+            let limit = limits
+                .entry(function.clone())
+                .or_insert_with(|| self.limit(namespace, function));
+            if !is_expired
+                && running.has_room(function, *limit)
+                && throttles.may_start(&event, changed_at(function), now)
+            {
+                running.started(function);
+                result.start.push(event);
+            }
+        }
+        running.adapt_batch(batch, read, result.start.len());
+        // The next read leaves out a function that has reached its limit, and finds the events behind it.
+        result.more = due.more && (!result.start.is_empty() || running.limited().len() > limited);
+        wake_times.push(throttles.next(now));
+        result.next = wake_times.into_iter().flatten().min();
+        let oldest = oldest.into_iter().min().map(Timestamp);
+        self.update_gauges(
+            server,
+            (due.waiting, held_events, due.dispatch.timers),
+            oldest,
+        );
+        Ok(result)
+    }
+
+    /// Fires the timers that are due. Returns the time of the next check.
+    async fn check_timers(
+        &self,
+        database: &DatabaseId,
+        first: Option<u64>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let first = Timestamp(first?);
+        if first > now {
+            return Some(first);
+        }
+        if !self.has_wrong_clock()
+            && let Err(error) = self.queue.fire_timers(database, now).await
+        {
+            static LIMITER: LogLimiter = LogLimiter::new();
+            if LIMITER.due() {
+                tracing::warn!(namespace = %database.namespace, error = error.message, "due timers cannot be queued; will retry");
+            }
+        }
+        Some(after(now, RETRY_DELAY))
+    }
+
+    /// Deletes the oldest dead letters of a function, until a tenth of their size limit is free. Returns whether that
+    /// succeeded.
+    async fn drop_dead_letters(
+        &self,
+        database: &DatabaseId,
+        backlog: &FunctionEvents,
+        max_bytes: u64,
+    ) -> bool {
+        let surplus = backlog.dead_bytes - max_bytes + max_bytes / 10;
+        let namespace = &database.namespace;
+        let dropped = self
+            .queue
+            .drop_dead_letters(namespace, &backlog.function, surplus);
+        match dropped.await {
+            Ok(dropped) => {
+                self.metrics.dropped.inc_by(dropped);
+                tracing::warn!(
+                    %namespace, function = %backlog.function, dropped, limit_bytes = max_bytes,
+                    "the oldest dead letters of a function were deleted, because they take too much space"
+                );
+                true
+            }
+            Err(error) => {
+                tracing::debug!(%namespace, function = %backlog.function, error = error.message, "dead letters cannot be deleted");
+                false
+            }
+        }
+    }
+}
+
+/// If events of a function must expire, returns the latest due time to expire and the reason. A function that is merely
+/// slow keeps a full queue, and publishers are rejected instead.
+fn expiry_cutoff(
+    backlog: &FunctionEvents,
+    is_held: bool,
+    max_bytes: u64,
+    now: Timestamp,
+) -> Option<(Timestamp, String)> {
+    let age = EVENTS_WAITING_DAYS * 24 * 3600 * 1_000_000;
+    let before = now.0.saturating_sub(age);
+    if backlog.oldest.is_some_and(|oldest| oldest < before) {
+        let reason = format!("it waited for {EVENTS_WAITING_DAYS} days");
+        return Some((Timestamp(before), reason));
+    }
+    // A tenth stays free, so that publishers are not rejected while the oldest events expire.
+    let is_full =
+        backlog.waiting > EVENTS_WAITING_MAX / 10 * 9 || backlog.waiting_bytes > max_bytes / 10 * 9;
+    (is_held && is_full).then(|| {
+        static LIMITER: LogLimiter = LogLimiter::new();
+        if LIMITER.due() {
+            tracing::warn!(function = %backlog.function, waiting = backlog.waiting, "too many events wait for a function that is disabled or keeps failing: the oldest become dead letters");
+        }
+        let reason = "too many events waited for the function, which was disabled or kept failing";
+        (now, reason.to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: u64 = 24 * 3600 * 1_000_000;
+
+    #[test]
+    fn events_expire_when_old_or_when_a_held_queue_is_nearly_full() {
+        let now = Timestamp(100 * DAY);
+        let cutoff = |waiting, waiting_bytes, days, is_held| {
+            let backlog = FunctionEvents {
+                function: FunctionName::parse("f").unwrap(),
+                waiting,
+                waiting_bytes,
+                dead_bytes: 0,
+                oldest: Some(now.0 - days * DAY),
+                next: None,
+            };
+            expiry_cutoff(&backlog, is_held, 1_000, now).map(|(due, _)| due)
+        };
+        for is_held in [false, true] {
+            assert_eq!(cutoff(1, 1, 29, is_held), None);
+            let old = Timestamp(now.0 - EVENTS_WAITING_DAYS * DAY);
+            assert_eq!(cutoff(1, 1, 31, is_held), Some(old));
+        }
+        // A function that is merely slow keeps its events.
+        assert_eq!(cutoff(EVENTS_WAITING_MAX, 1_000, 1, false), None);
+        assert_eq!(cutoff(EVENTS_WAITING_MAX, 1, 1, true), Some(now));
+        assert_eq!(cutoff(1, 901, 1, true), Some(now));
+        assert_eq!(cutoff(1, 900, 1, true), None);
+    }
+}

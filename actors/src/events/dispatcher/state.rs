@@ -1,0 +1,96 @@
+//! The state of a database that this node serves, and of its events that have ended.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use orama_proto::{ApiError, Timestamp};
+use tokio::sync::Notify;
+
+use super::Dispatcher;
+use crate::events::queue::event::Event;
+use crate::invoke::Completed;
+
+/// A database that this node serves.
+#[derive(Default)]
+pub(super) struct DatabaseServer {
+    pub(super) wakeup: Notify,
+    /// How many events waited at the last read.
+    pub(super) waiting: AtomicU64,
+    /// How many of them wait because their function is disabled or keeps failing.
+    pub(super) held: AtomicU64,
+    /// The due time of the oldest event; 0 if no event is due.
+    pub(super) oldest: AtomicU64,
+    /// How many delayed invocations and sleeping runs there were at the last read.
+    timers: AtomicU64,
+    /// Whether it has had ordered events, so that its reads must be linearizable.
+    pub(super) has_ordered: AtomicBool,
+}
+
+/// An event whose function has ended.
+pub(super) struct HandledEvent {
+    pub(super) event: Event,
+    /// `None` when the function's result is not known.
+    pub(super) result: Option<Result<Completed, ApiError>>,
+    /// False for an event that expired.
+    pub(super) was_tried: bool,
+    pub(super) _pending: PendingResult,
+}
+
+impl HandledEvent {
+    /// An event that becomes a dead letter without another attempt.
+    pub(super) fn expired(event: Event, error: ApiError, dispatcher: &Arc<Dispatcher>) -> Self {
+        Self {
+            event,
+            result: Some(Err(error)),
+            was_tried: false,
+            _pending: PendingResult::new(dispatcher),
+        }
+    }
+}
+
+/// Counts an event as handled but not yet recorded, until it is dropped.
+pub(super) struct PendingResult(Arc<Dispatcher>);
+
+impl PendingResult {
+    pub(super) fn new(dispatcher: &Arc<Dispatcher>) -> Self {
+        dispatcher.pending_results.fetch_add(1, Ordering::SeqCst);
+        Self(Arc::clone(dispatcher))
+    }
+}
+
+impl Drop for PendingResult {
+    fn drop(&mut self) {
+        self.0.pending_results.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+impl Dispatcher {
+    /// Updates the gauges of waiting events, held events and timers, and the due time of the oldest event.
+    pub(super) fn update_gauges(
+        &self,
+        server: &DatabaseServer,
+        (waiting, held, timers): (u64, u64, u64),
+        oldest: Option<Timestamp>,
+    ) {
+        let change = |count: &AtomicU64, now: u64| {
+            let before = count.swap(now, Ordering::Relaxed);
+            i64::try_from(now).unwrap_or(i64::MAX) - i64::try_from(before).unwrap_or(0)
+        };
+        let metrics = &self.metrics;
+        metrics.waiting.add(change(&server.waiting, waiting));
+        metrics.held.add(change(&server.held, held));
+        metrics.timers.add(change(&server.timers, timers));
+        let oldest = oldest.map_or(0, |at| at.0);
+        server.oldest.store(oldest, Ordering::Relaxed);
+    }
+
+    pub(super) fn update_oldest_metric(&self) {
+        let due = |server: &Arc<DatabaseServer>| match server.oldest.load(Ordering::Relaxed) {
+            0 => None,
+            at => Some(at),
+        };
+        let oldest = self.servers.lock().values().filter_map(due).min();
+        let age = oldest.map_or(0, |at| Timestamp::now().0.saturating_sub(at));
+        self.metrics.oldest.set(age as f64 / 1e6);
+    }
+}

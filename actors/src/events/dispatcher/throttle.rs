@@ -1,0 +1,281 @@
+//! Throttles event delivery. A function that keeps failing is invoked less often, so that an outage of a service
+//! that it needs does not use up the retries of all its events. Held events are released at a bounded rate.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
+use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
+
+use crate::events::queue::event::Event;
+use crate::events::time::after;
+use crate::invoke::Completed;
+
+/// A function's events are held after this many different events have failed in a row.
+const FAILURE_THRESHOLD: usize = 5;
+/// The minimum and maximum pause between probes. The pause doubles with each failure.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// The window of the rate limit for released events.
+const WINDOW: Duration = Duration::from_millis(100);
+const RELEASED_PER_WINDOW: u32 = EVENTS_RETURNING_PER_SEC / 10;
+/// A function's state is dropped after this long without an update.
+const STATE_TTL: Duration = Duration::from_secs(600);
+
+/// The functions of a database that have recently failed or had held events.
+#[derive(Default)]
+pub(super) struct Throttles(HashMap<FunctionName, Throttle>);
+
+#[derive(Default)]
+struct Throttle {
+    /// The events that have failed since the last success, up to [`FAILURE_THRESHOLD`].
+    failed: BTreeSet<String>,
+    /// The pause before the next probe, and when it ends.
+    pause: Duration,
+    until: Timestamp,
+    /// The running event that probes whether the function works again.
+    probing: Option<i64>,
+    /// When the function recovered.
+    recovered_at: Timestamp,
+    /// The end of the current window, and the number of held events that were released in it.
+    released: (Timestamp, u32),
+    /// When this state last changed.
+    updated_at: Timestamp,
+}
+
+/// The functions that are throttled.
+#[derive(Default)]
+pub(super) struct Held {
+    /// The functions that get no events.
+    pub(super) waiting: Vec<FunctionName>,
+    /// The functions that get one event, to probe whether they work again.
+    pub(super) probing: Vec<FunctionName>,
+}
+
+impl Throttle {
+    fn is_failing(&self) -> bool {
+        self.failed.len() == FAILURE_THRESHOLD
+    }
+
+    fn is_rate_limited(&self, now: Timestamp) -> bool {
+        self.released.0 > now && self.released.1 >= RELEASED_PER_WINDOW
+    }
+}
+
+impl Throttles {
+    /// The functions that are throttled now. A function that has `changed` since its failures is reset, because its new
+    /// version may work.
+    pub(super) fn held(
+        &mut self,
+        now: Timestamp,
+        changed: impl Fn(&FunctionName) -> Timestamp,
+    ) -> Held {
+        self.0.retain(|function, throttle| {
+            after(throttle.updated_at, STATE_TTL) > now
+                && (changed(function) <= throttle.updated_at || !throttle.is_failing())
+        });
+        let mut held = Held::default();
+        for (function, throttle) in &self.0 {
+            if throttle.is_failing() && throttle.probing.is_none() && throttle.until <= now {
+                held.probing.push(function.clone());
+            } else if throttle.is_failing() || throttle.is_rate_limited(now) {
+                held.waiting.push(function.clone());
+            }
+        }
+        held
+    }
+
+    /// When the result of [`Self::held`] changes next, unless an event ends earlier.
+    pub(super) fn next(&self, now: Timestamp) -> Option<Timestamp> {
+        let next = self.0.values().map(|throttle| match () {
+            () if throttle.is_failing() && throttle.until > now => throttle.until,
+            () if throttle.is_rate_limited(now) => throttle.released.0,
+            () => after(throttle.updated_at, STATE_TTL),
+        });
+        next.min()
+    }
+
+    /// Whether a function keeps failing.
+    pub(super) fn is_failing(&self, function: &FunctionName) -> bool {
+        self.0.get(function).is_some_and(Throttle::is_failing)
+    }
+
+    /// Whether an event may start its function, which was enabled or deployed last at `changed`.
+    pub(super) fn may_start(&mut self, event: &Event, changed: Timestamp, now: Timestamp) -> bool {
+        let throttle = self.0.get_mut(&event.function);
+        let recovered_at = throttle
+            .as_ref()
+            .map_or(Timestamp(0), |throttle| throttle.recovered_at);
+        if let Some(throttle) = throttle.filter(|throttle| throttle.is_failing()) {
+            let allowed = throttle.probing.is_none() && throttle.until <= now;
+            if allowed {
+                throttle.probing = Some(event.id);
+            }
+            return allowed;
+        }
+        if event.at >= changed.max(recovered_at).0 {
+            return true;
+        }
+        let throttle = self.0.entry(event.function.clone()).or_default();
+        if throttle.released.0 <= now {
+            throttle.released = (after(now, WINDOW), 0);
+        }
+        let allowed = !throttle.is_rate_limited(now);
+        throttle.released.1 += u32::from(allowed);
+        throttle.updated_at = now;
+        allowed
+    }
+
+    /// Records an event's result, and returns whether it counts as an attempt. A failure does not count if concurrent
+    /// events have already shown that the function is failing.
+    pub(super) fn ended(
+        &mut self,
+        event: &Event,
+        result: Option<&Result<Completed, ApiError>>,
+        now: Timestamp,
+    ) -> bool {
+        if let Some(throttle) = self.0.get_mut(&event.function) {
+            throttle.probing = throttle.probing.filter(|id| *id != event.id);
+        }
+        let failures = [ErrorCode::FunctionExecutionFailed, ErrorCode::Timeout];
+        match result {
+            Some(Ok(_)) => self.succeeded(&event.function, now),
+            Some(Err(error)) if failures.contains(&error.code) => return self.failed(event, now),
+            // The function did not run.
+            _ => {}
+        }
+        true
+    }
+
+    fn succeeded(&mut self, function: &FunctionName, now: Timestamp) {
+        let Some(throttle) = self.0.get_mut(function) else {
+            return;
+        };
+        if throttle.is_failing() {
+            throttle.recovered_at = now;
+            throttle.updated_at = now;
+        }
+        throttle.failed.clear();
+        throttle.pause = Duration::ZERO;
+    }
+
+    fn failed(&mut self, event: &Event, now: Timestamp) -> bool {
+        let throttle = self.0.entry(event.function.clone()).or_default();
+        throttle.updated_at = now;
+        if throttle.is_failing() && throttle.until > now {
+            return false;
+        }
+        if !throttle.is_failing() {
+            throttle.failed.insert(event.event.clone());
+        }
+        if throttle.is_failing() {
+            throttle.pause = (throttle.pause * 2).clamp(PAUSES.0, PAUSES.1);
+            throttle.until = after(now, throttle.pause);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::events::queue::event::tests::event;
+    use orama_proto::invocation::Trigger;
+
+    const SECOND: u64 = 1_000_000;
+
+    fn numbered(id: i64) -> Event {
+        Event {
+            id,
+            event: id.to_string(),
+            at: 1,
+            ..event(Trigger::Pubsub, b"")
+        }
+    }
+
+    fn failed() -> Result<Completed, ApiError> {
+        Err(ApiError::new(ErrorCode::FunctionExecutionFailed, "no"))
+    }
+
+    fn done() -> Result<Completed, ApiError> {
+        Ok(Completed {
+            output: bytes::Bytes::new(),
+            http: None,
+            duration_ms: 1,
+            node: "n".into(),
+        })
+    }
+
+    fn unchanged(_: &FunctionName) -> Timestamp {
+        Timestamp(0)
+    }
+
+    #[test]
+    fn one_failing_event_does_not_hold_other_events() {
+        let mut throttles = Throttles::default();
+        let now = Timestamp(SECOND);
+        for _ in 0..20 {
+            throttles.ended(&numbered(1), Some(&failed()), now);
+        }
+        assert!(!throttles.is_failing(&numbered(1).function));
+        assert!(throttles.held(now, unchanged).waiting.is_empty());
+        assert!(throttles.may_start(&numbered(2), Timestamp(0), now));
+    }
+
+    #[test]
+    fn failing_function_is_probed_with_backoff_until_it_recovers() {
+        let mut throttles = Throttles::default();
+        let mut now = Timestamp(SECOND);
+        let tries = (1..=9).filter(|id| throttles.ended(&numbered(*id), Some(&failed()), now));
+        assert_eq!(
+            tries.count(),
+            FAILURE_THRESHOLD,
+            "later failures do not count as attempts"
+        );
+        let mut pauses = Vec::new();
+        for id in 10..17 {
+            assert_eq!(throttles.held(now, unchanged).waiting.len(), 1);
+            assert!(!throttles.may_start(&numbered(id), Timestamp(0), now));
+            let until = throttles.next(now).unwrap();
+            pauses.push((until.0 - now.0) / SECOND);
+            now = until;
+            assert_eq!(throttles.held(now, unchanged).probing.len(), 1);
+            assert!(throttles.may_start(&numbered(id), Timestamp(0), now));
+            assert!(!throttles.may_start(&numbered(99), Timestamp(0), now));
+            assert!(throttles.ended(&numbered(id), Some(&failed()), now));
+        }
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30]);
+
+        // A new version gets events immediately.
+        let deployed = Timestamp(now.0 + 1);
+        let mut other = Throttles::default();
+        for id in 1..=5 {
+            other.ended(&numbered(id), Some(&failed()), now);
+        }
+        assert!(other.held(deployed, |_| deployed).waiting.is_empty());
+
+        now = throttles.next(now).unwrap();
+        assert!(throttles.may_start(&numbered(17), Timestamp(0), now));
+        throttles.ended(&numbered(17), Some(&done()), now);
+        let held = throttles.held(now, unchanged);
+        assert!(held.waiting.is_empty() && held.probing.is_empty());
+    }
+
+    #[test]
+    fn held_events_are_released_at_a_bounded_rate() {
+        let mut throttles = Throttles::default();
+        let enabled = Timestamp(SECOND);
+        let mut started = 0;
+        for tick in 0..1_000 {
+            let now = Timestamp(enabled.0 + tick * SECOND / 1_000);
+            let allowed = (0..5).filter(|id| throttles.may_start(&numbered(*id), enabled, now));
+            started += allowed.count() as u32;
+        }
+        assert_eq!(started, EVENTS_RETURNING_PER_SEC);
+        // The rate limit does not apply to new events.
+        let new = Event {
+            at: enabled.0,
+            ..numbered(1)
+        };
+        assert!((0..1_000).all(|_| throttles.may_start(&new, enabled, enabled)));
+    }
+}

@@ -1,0 +1,61 @@
+//! Deduplicates asynchronous invocations by the id that their caller has chosen.
+
+use std::time::Duration;
+
+use orama_proto::limits::INVOCATION_ID_KEPT_HOURS;
+use orama_proto::sql::SqlOp;
+use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
+use serde::Deserialize;
+
+use super::AsyncInvocations;
+use crate::database::{self, platform_op};
+use crate::events::queue::statements::{integer, text};
+use crate::events::time::after;
+
+/// The statements that reserve a deduplication id. The second one fails if the id is still reserved.
+pub(super) fn reserve_id(
+    function: &FunctionName,
+    id: &str,
+    event: &str,
+    now: Timestamp,
+    due: Timestamp,
+) -> [SqlOp; 2] {
+    let expires = after(due, Duration::from_secs(INVOCATION_ID_KEPT_HOURS * 3_600));
+    let (function, id) = (text(function.as_str()), text(id));
+    [
+        platform_op(
+            "DELETE FROM _orama_invocation_ids WHERE function = ?1 AND id = ?2 AND expires < ?3",
+            vec![function.clone(), id.clone(), integer(now.0)],
+        ),
+        platform_op(
+            "INSERT INTO _orama_invocation_ids (function, id, event, expires) VALUES (?1, ?2, ?3, ?4)",
+            vec![function, id, text(event), integer(expires.0)],
+        ),
+    ]
+}
+
+impl AsyncInvocations {
+    /// The invocation that has reserved a deduplication id.
+    pub(super) async fn invocation_with_id(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        id: &str,
+    ) -> Result<String, ApiError> {
+        #[derive(Deserialize)]
+        struct Row {
+            event: String,
+        }
+        let sql = "SELECT event FROM _orama_invocation_ids WHERE function = ?1 AND id = ?2";
+        let found = self
+            .queue
+            .rows::<Row>(namespace, sql, vec![text(function.as_str()), text(id)]);
+        let found = found
+            .await
+            .map_err(|error| database::api_error(&error))?
+            .pop();
+        let expired =
+            || crate::errors::unavailable("the id has just expired; nothing was queued".to_owned());
+        found.map(|row| row.event).ok_or_else(expired)
+    }
+}

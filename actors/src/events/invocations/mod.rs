@@ -1,0 +1,266 @@
+//! Asynchronous invocations: queues them, and stores their results.
+
+mod dedup;
+mod delayed;
+pub(super) mod results;
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use orama_proto::api::events::{InvocationAccepted, InvocationState, InvokeOptions};
+use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::limits::{ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
+use serde::Deserialize;
+
+use super::metrics::Metrics;
+use super::options::{check_name, due_time};
+use super::queue::capacity::check_durable_bytes;
+use super::queue::event::{ORDERED, caller_text, text_or_base64};
+use super::queue::guard::{Guard, GuardedTransaction};
+use super::queue::statements::{self, NewEvent, Receiver, blob, integer, text};
+use super::queue::{Queue, timers};
+use crate::database::{self, platform_op};
+use crate::errors;
+use crate::invoke::{Invoke, Invoker};
+use crate::metadata::Metadata;
+use dedup::reserve_id;
+use results::expiry_cutoff;
+
+/// A delay of at least this many microseconds resets the call depth, so that a function can reschedule itself forever.
+const NEW_CHAIN_DELAY: u64 = 1_000_000;
+
+/// An asynchronous invocation to queue.
+pub(crate) struct AsyncCall<'a> {
+    /// The id under which its state and result are stored.
+    pub(crate) id: RequestId,
+    pub(crate) namespace: &'a Namespace,
+    pub(crate) function: &'a FunctionName,
+    pub(crate) version: Option<u64>,
+    /// The caller in whose name the function runs.
+    pub(crate) principal: &'a Principal,
+    pub(crate) lineage: Lineage,
+    pub(crate) input: Bytes,
+    pub(crate) options: &'a InvokeOptions,
+}
+
+impl AsyncCall<'_> {
+    pub(super) fn is_anonymous(&self) -> bool {
+        *self.principal == Principal::Anonymous
+    }
+}
+
+/// A row of `_orama_calls`.
+#[derive(Deserialize)]
+struct CallRow {
+    id: String,
+    function: String,
+    status: String,
+    at: u64,
+    ended_at: Option<u64>,
+    duration_ms: Option<u64>,
+    error: Option<String>,
+    output: Option<String>,
+}
+
+/// Queues asynchronous invocations, and reads, cancels and deletes them.
+#[derive(Clone)]
+pub struct AsyncInvocations {
+    pub(super) meta: Metadata,
+    pub(super) queue: Queue,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+impl AsyncInvocations {
+    /// Queues an asynchronous invocation for a client.
+    pub async fn invoke(
+        &self,
+        invoker: &Invoker,
+        invoke: Invoke,
+        options: &InvokeOptions,
+    ) -> Result<InvocationAccepted, ApiError> {
+        let Invoke {
+            request_id,
+            principal,
+            namespace,
+            name,
+            version,
+            input,
+            ..
+        } = invoke;
+        invoker
+            .target(&principal, &namespace, &name, version)
+            .await?;
+        // A credential of another namespace proves nothing here, so it gets the quota of anonymous callers.
+        let is_foreign = principal.namespace().is_some_and(|own| *own != namespace);
+        // End users could otherwise take each other's ids, block each other's keys and fill the quota.
+        let is_developer =
+            *principal == Principal::Admin || (!is_foreign && principal.key_limits().is_some());
+        if !is_developer && *options != InvokeOptions::default() {
+            let message = "delay, at, id and key need an API key of the namespace; end users go through a function";
+            return Err(ApiError::new(ErrorCode::Forbidden, message));
+        }
+        let call = self.enqueue(AsyncCall {
+            id: request_id.cause(None),
+            namespace: &namespace,
+            function: &name,
+            version,
+            principal: if is_foreign {
+                &Principal::Anonymous
+            } else {
+                &principal
+            },
+            lineage: Lineage::default(),
+            input,
+            options,
+        });
+        call.await
+    }
+
+    /// Queues an invocation, or sets its timer.
+    ///
+    /// # Errors
+    /// `PAYLOAD_TOO_LARGE`, `RATE_LIMITED` when too many events wait or the quota for results is used up.
+    pub(crate) async fn enqueue(
+        &self,
+        mut call: AsyncCall<'_>,
+    ) -> Result<InvocationAccepted, ApiError> {
+        if call.input.len() > ASYNC_CALL_MAX_BYTES {
+            return Err(ApiError::new(
+                ErrorCode::PayloadTooLarge,
+                format!(
+                    "the input has {} bytes, the limit for an asynchronous invocation is {ASYNC_CALL_MAX_BYTES}",
+                    call.input.len()
+                ),
+            ));
+        }
+        let (options, now) = (call.options, Timestamp::now());
+        let due = due_time(options.delay.as_deref(), options.at, now)?;
+        for (label, name) in [("id", &options.id), ("key", &options.key)] {
+            name.as_ref()
+                .map_or(Ok(()), |name| check_name(label, name))?;
+        }
+        if *options != InvokeOptions::default() {
+            self.meta.require_everywhere(Release::WORKFLOWS)?;
+        }
+        if due.is_some_and(|due| due.0 - now.0 >= NEW_CHAIN_DELAY) {
+            (call.lineage.trigger_depth, call.lineage.call_depth) =
+                (0, call.lineage.call_depth.min(1));
+        }
+        self.queue.expect_events(call.namespace).await?;
+        let id = call.id.to_string();
+        let caller = serde_json::to_string(call.principal)
+            .map_err(|_| errors::unexpected("failed to encode the caller"))?;
+        let version = call.version.unwrap_or(0);
+        let receiver = Receiver {
+            function: call.function.clone(),
+            trigger: options.key.as_ref().map_or("", |_| ORDERED).into(),
+            is_paused: false,
+        };
+        let new = NewEvent {
+            event: &id,
+            kind: Trigger::Function.as_str(),
+            topic: options.key.as_deref().unwrap_or_default(),
+            version,
+            depth: call.lineage.trigger_depth,
+            calls: call.lineage.call_depth,
+            caller: &caller_text(&caller, None, &call.id, &self.meta.topology()),
+            at: now,
+            input: blob(&call.input),
+            functions: std::slice::from_ref(&receiver),
+        };
+        let mut transaction = GuardedTransaction::default();
+        if let Some(dedup_id) = &options.id {
+            let [release_expired, reserve] =
+                reserve_id(call.function, dedup_id, &id, now, due.unwrap_or(now));
+            transaction.push(release_expired);
+            transaction.push_guard(Guard::UniqueId, reserve);
+        }
+        if let Some(due) = due {
+            transaction.extend(timers::set(
+                new,
+                &receiver,
+                due,
+                self.queue.max_bytes(call.namespace),
+            ));
+        } else {
+            self.record_pending(&call, now, &mut transaction);
+            transaction.push(statements::add(new, self.queue.capacity(call.namespace)));
+        }
+        if due.is_some() || options.id.is_some() {
+            let quota = self.queue.durable_max_bytes(call.namespace);
+            transaction.push_guard(Guard::DurableQuota, check_durable_bytes(quota));
+        } else if options.key.is_some() {
+            // Naming the table creates it, with the triggers that keep the order.
+            transaction.push(platform_op(
+                "SELECT 1 FROM _orama_dispatch WHERE 0",
+                Vec::new(),
+            ));
+        }
+        let written = self
+            .queue
+            .change_guarded(call.namespace, &call.id, transaction)
+            .await;
+        match (written, &options.id) {
+            (Ok(_), _) => Ok(InvocationAccepted {
+                invocation_id: id,
+                status: due.map_or("pending", |_| "scheduled").into(),
+                duplicate: false,
+            }),
+            (Err(error), Some(dedup_id)) if error.guard == Some(Guard::UniqueId) => {
+                let first = self
+                    .invocation_with_id(call.namespace, call.function, dedup_id)
+                    .await?;
+                let state = self.state(call.namespace, &first).await;
+                Ok(InvocationAccepted {
+                    invocation_id: first,
+                    status: state.map_or_else(|_| "unknown".into(), |state| state.status),
+                    duplicate: true,
+                })
+            }
+            (Err(error), _) => Err(self.call_rejected(&call, &error)),
+        }
+    }
+
+    /// The state and result of an asynchronous invocation.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`.
+    pub async fn state(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<InvocationState, ApiError> {
+        // Timers are read first, because one may move to the queue between the two reads.
+        if let Some(scheduled) = self.scheduled(namespace, id).await? {
+            return Ok(scheduled);
+        }
+        let sql = "SELECT id, function, status, at, ended_at, duration_ms, error, output FROM _orama_calls \
+             WHERE id = ?1 AND at >= ?2";
+        let args = vec![text(id), integer(expiry_cutoff(Timestamp::now()).0)];
+        let found = self.queue.rows::<CallRow>(namespace, sql, args).await;
+        let mut found = found.map_err(|error| database::api_error(&error))?;
+        let row = found.pop().ok_or_else(|| {
+            ApiError::not_found(format!(
+                "Invocation not found: {id:?} (results are kept for {ASYNC_CALL_KEPT_HOURS} hours)"
+            ))
+        })?;
+        let output = row.output.and_then(|output| STANDARD.decode(output).ok());
+        let (output, output_base64) = output.map_or((None, None), |output| text_or_base64(&output));
+        Ok(InvocationState {
+            invocation_id: row.id,
+            function: row.function,
+            status: row.status,
+            created_at: Timestamp(row.at),
+            run_at: None,
+            completed_at: row.ended_at.map(Timestamp),
+            duration_ms: row.duration_ms,
+            output,
+            output_base64,
+            error: row.error,
+        })
+    }
+}

@@ -1,0 +1,182 @@
+//! The durable event queue, which is a set of tables in each namespace's database.
+
+pub(super) mod attempt;
+pub(super) mod capacity;
+pub(super) mod dead_letters;
+pub(super) mod due;
+pub(super) mod event;
+pub(super) mod guard;
+mod list;
+pub(super) mod statements;
+pub(super) mod timers;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use orama_cluster::Written;
+use orama_proto::sql::{
+    DatabaseId, OpDone, ReadLevel, ReadOptions, Rows, SqlError, SqlOp, SqlOutcome, SqlValue,
+};
+use orama_proto::{ApiError, Namespace, RequestId};
+
+use super::metrics::Metrics;
+use crate::database::{Headroom, Sql, SqlCaller, platform_query, read_rows};
+use crate::errors;
+use crate::metadata::{Metadata, NamespaceFlag};
+use guard::{GuardedTransaction, WriteError};
+
+/// The timeout of a transaction or a read of these tables.
+pub(super) const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reads and writes the queues of all namespaces, from any node.
+#[derive(Clone)]
+pub struct Queue {
+    pub(super) meta: Metadata,
+    pub(super) sql: Sql,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+fn committed(written: Written) -> Result<Written, SqlError> {
+    match written.outcome {
+        SqlOutcome::RolledBack { error, .. } => Err(error),
+        SqlOutcome::Committed(_) => Ok(written),
+    }
+}
+
+impl Queue {
+    /// Flags a namespace, so that every leader of its database scans it. Call this before adding the first event.
+    pub(crate) async fn expect_events(&self, namespace: &Namespace) -> Result<(), ApiError> {
+        let marked = NamespaceFlag::EVENTS.set(&self.meta, namespace);
+        marked.await.map_err(errors::propose)
+    }
+
+    /// The current database of a namespace.
+    pub(super) fn database_of(&self, namespace: &Namespace) -> Option<DatabaseId> {
+        Some(DatabaseId {
+            born: self.meta.namespace(namespace)?.created_at,
+            namespace: namespace.clone(),
+        })
+    }
+
+    /// Whether the database still belongs to a namespace.
+    pub(super) fn exists(&self, database: &DatabaseId) -> bool {
+        let current = self.meta.namespace(&database.namespace);
+        current.is_some_and(|entry| entry.created_at == database.born)
+    }
+
+    /// Commits a transaction on the platform's tables. A rollback is returned as an error.
+    pub(super) async fn change(
+        &self,
+        namespace: &Namespace,
+        request_id: &RequestId,
+        ops: Vec<SqlOp>,
+    ) -> Result<Written, SqlError> {
+        committed(self.execute(namespace, request_id, ops).await?)
+    }
+
+    /// Like [`Self::change`], but the error names the guard that has failed.
+    pub(super) async fn change_guarded(
+        &self,
+        namespace: &Namespace,
+        request_id: &RequestId,
+        transaction: GuardedTransaction,
+    ) -> Result<Vec<OpDone>, WriteError> {
+        let (ops, guards) = transaction.into_parts();
+        let written = self.execute(namespace, request_id, ops).await?;
+        guards.interpret(written.outcome)
+    }
+
+    async fn execute(
+        &self,
+        namespace: &Namespace,
+        request_id: &RequestId,
+        ops: Vec<SqlOp>,
+    ) -> Result<Written, SqlError> {
+        let caller = SqlCaller::new(namespace, request_id);
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
+        self.sql
+            .execute_own(caller, ops, Headroom::None, deadline)
+            .await
+    }
+
+    /// Runs a transaction in exactly this database. Returns the cause if it was rolled back.
+    pub(super) async fn try_commit_in(
+        &self,
+        database: &DatabaseId,
+        request_id: &RequestId,
+        ops: Vec<SqlOp>,
+        headroom: Headroom,
+    ) -> Result<Option<SqlError>, SqlError> {
+        let until = Instant::now() + DATABASE_TIMEOUT;
+        let written = self
+            .sql
+            .execute_in(database, request_id, ops, headroom, until);
+        Ok(committed(written.await?).err())
+    }
+
+    /// Commits a transaction in exactly this database, even if it is full. A rollback is returned as an error.
+    pub(super) async fn commit_in(
+        &self,
+        database: &DatabaseId,
+        request_id: &RequestId,
+        ops: Vec<SqlOp>,
+    ) -> Result<(), SqlError> {
+        self.try_commit_in(database, request_id, ops, Headroom::Platform)
+            .await?
+            .map_or(Ok(()), Err)
+    }
+
+    /// Like [`Self::rows`], but also returns whether the result was truncated.
+    pub(super) async fn page<T: serde::de::DeserializeOwned>(
+        &self,
+        namespace: &Namespace,
+        sql: &'static str,
+        args: Vec<SqlValue>,
+    ) -> Result<(Vec<T>, bool), SqlError> {
+        let request_id = RequestId::random();
+        let caller = SqlCaller::new(namespace, &request_id);
+        let queries = vec![platform_query(sql, args)];
+        let until = Instant::now() + DATABASE_TIMEOUT;
+        let found = self
+            .sql
+            .query_own(caller, queries, ReadOptions::default(), until)
+            .await?;
+        match found.first() {
+            Some(rows) => Ok((read_rows(rows)?, rows.cut)),
+            None => Ok((Vec::new(), false)),
+        }
+    }
+
+    /// Runs one linearizable query.
+    pub(super) async fn rows<T: serde::de::DeserializeOwned>(
+        &self,
+        namespace: &Namespace,
+        sql: &'static str,
+        args: Vec<SqlValue>,
+    ) -> Result<Vec<T>, SqlError> {
+        self.page(namespace, sql, args).await.map(|(rows, _)| rows)
+    }
+}
+
+impl Queue {
+    /// Runs queries on one snapshot.
+    pub(super) async fn read(
+        &self,
+        namespace: &Namespace,
+        queries: Vec<(&'static str, Vec<SqlValue>)>,
+        level: ReadLevel,
+    ) -> Result<Vec<Rows>, SqlError> {
+        let request_id = RequestId::random();
+        let caller = SqlCaller::new(namespace, &request_id);
+        let read = ReadOptions {
+            level,
+            ..ReadOptions::default()
+        };
+        let queries = queries.into_iter();
+        let queries = queries.map(|(sql, args)| platform_query(sql, args));
+        let until = Instant::now() + DATABASE_TIMEOUT;
+        self.sql
+            .query_own(caller, queries.collect(), read, until)
+            .await
+    }
+}

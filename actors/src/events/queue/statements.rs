@@ -1,0 +1,295 @@
+//! The statements that add, postpone and delete events.
+//!
+//! The statements that record a result are idempotent, since their transaction is repeated if its outcome is unknown.
+
+use bytes::Bytes;
+use orama_proto::limits::{
+    EVENTS_UNCOUNTED_MAX, EVENTS_WAITING_MAX, SQL_OPS_MAX, SQL_REQUEST_MAX_BYTES,
+};
+use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlValue};
+use orama_proto::{FunctionName, Timestamp};
+use serde_json::json;
+
+use super::event::Event;
+use crate::database::platform_op;
+
+/// The maximum size of the statements in one transaction.
+const TRANSACTION_MAX_BYTES: usize = SQL_REQUEST_MAX_BYTES - 8 * 1024;
+/// SQLite's error when [`add`] finds the queue full, and therefore inserts NULL as the event's id.
+const FULL: &str = "NOT NULL constraint failed: _orama_events.event";
+
+/// An event to queue for one or more functions.
+pub(crate) struct NewEvent<'a> {
+    pub(crate) event: &'a str,
+    /// `pubsub`, `cron` or `function`.
+    pub(crate) kind: &'a str,
+    pub(crate) topic: &'a str,
+    pub(crate) version: u64,
+    pub(crate) depth: u8,
+    pub(crate) calls: u8,
+    pub(crate) caller: &'a str,
+    pub(crate) at: Timestamp,
+    pub(crate) input: SqlValue,
+    pub(crate) functions: &'a [Receiver],
+}
+
+/// A function that gets an event.
+pub(crate) struct Receiver {
+    pub(crate) function: FunctionName,
+    /// The id of the trigger that starts it; empty for a call.
+    pub(crate) trigger: String,
+    /// Whether the function is disabled. A full queue then rejects no event, and its oldest events become dead letters.
+    pub(crate) is_paused: bool,
+}
+
+/// The limit on queued events.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Capacity {
+    /// Each function may queue this many bytes.
+    PerFunction { bytes: u64 },
+    /// One limit covers the namespace, because some members cannot count events by function yet.
+    PerNamespace,
+}
+
+pub(crate) fn text(text: &str) -> SqlValue {
+    SqlValue::Text(text.to_owned())
+}
+
+pub(crate) fn integer(number: u64) -> SqlValue {
+    SqlValue::Integer(i64::try_from(number).unwrap_or(i64::MAX))
+}
+
+pub(crate) fn blob(bytes: &Bytes) -> SqlValue {
+    SqlValue::Blob(bytes.to_vec())
+}
+
+/// An SQL expression for a column of microseconds as RFC 3339 text.
+macro_rules! rfc3339 {
+    ($column:literal) => {
+        concat!(
+            "strftime('%Y-%m-%dT%H:%M:%fZ', ",
+            $column,
+            " / 1e6, 'unixepoch')"
+        )
+    };
+}
+pub(crate) use rfc3339;
+
+/// Splits statements into as many transactions as they need, in order.
+pub(crate) fn split_transactions(ops: Vec<SqlOp>) -> Vec<Vec<SqlOp>> {
+    let mut transactions: Vec<Vec<SqlOp>> = Vec::new();
+    let mut bytes = 0;
+    for op in ops {
+        let size = op.sql.len() + op.args.iter().map(size).sum::<usize>();
+        match transactions.last_mut() {
+            Some(transaction)
+                if transaction.len() < SQL_OPS_MAX && bytes + size <= TRANSACTION_MAX_BYTES =>
+            {
+                bytes += size;
+                transaction.push(op);
+            }
+            _ => {
+                bytes = size;
+                transactions.push(vec![op]);
+            }
+        }
+    }
+    transactions
+}
+
+fn size(value: &SqlValue) -> usize {
+    let text = match value {
+        SqlValue::Text(text) => text.len(),
+        SqlValue::Blob(bytes) => bytes.len(),
+        SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
+    };
+    // Include the overhead of the encoding.
+    16 + text
+}
+
+/// A statement that adds an event for each function in `?10`, if the condition is true.
+macro_rules! add_if {
+    ($room:literal) => {
+        concat!(
+            "INSERT INTO _orama_events \
+             (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
+             SELECT CASE WHEN ",
+            $room,
+            " THEN ?1 END, value ->> 0, ?2, ?3, value ->> 1, ?4, ?5, ?6, ?7, ?8, \
+             CAST(unixepoch('now', 'subsec') * 1000000 AS INTEGER), 0, \
+             CASE typeof(?9) WHEN 'blob' THEN ?9 ELSE CAST(replace(?9, '{{seq}}', \
+             (SELECT sequence FROM _orama_queue WHERE id = 1)) AS BLOB) END \
+             FROM json_each(?10)"
+        )
+    };
+}
+
+/// Adds an event for each function, or none at all if any function's queue is full. The events are due immediately by
+/// the clock of the database's leader, which also delivers them. In a text input, `{{seq}}` is replaced by the number
+/// from the preceding [`next_sequence`].
+pub(crate) fn add(new: NewEvent<'_>, capacity: Capacity) -> SqlOp {
+    let functions = new.functions.iter();
+    let functions: Vec<_> = functions
+        .map(|receiver| {
+            json!([
+                receiver.function,
+                receiver.trigger,
+                u8::from(!receiver.is_paused)
+            ])
+        })
+        .collect();
+    let mut args = vec![
+        text(new.event),
+        integer(new.version),
+        text(new.kind),
+        text(new.topic),
+        integer(new.depth.into()),
+        integer(new.calls.into()),
+        text(new.caller),
+        integer(new.at.0),
+        new.input,
+        text(&json!(functions).to_string()),
+    ];
+    match capacity {
+        Capacity::PerFunction { bytes } => {
+            args.extend([EVENTS_WAITING_MAX, bytes].map(integer));
+            let sql = add_if!(
+                "NOT EXISTS (SELECT 1 FROM json_each(?10) AS f JOIN _orama_event_counts AS c \
+                 ON c.function = f.value ->> 0 WHERE f.value ->> 2 AND (c.waiting >= ?11 OR c.waiting_bytes >= ?12))"
+            );
+            platform_op(sql, args)
+        }
+        Capacity::PerNamespace => {
+            args.push(integer(EVENTS_UNCOUNTED_MAX));
+            let sql = add_if!(
+                "(SELECT waiting FROM _orama_queue WHERE id = 1) + json_array_length(?10) <= ?11"
+            );
+            platform_op(sql, args)
+        }
+    }
+}
+
+/// Takes the namespace's next sequence number and returns it.
+pub(crate) fn next_sequence() -> SqlOp {
+    platform_op(
+        "UPDATE _orama_queue SET sequence = sequence + 1 WHERE id = 1 RETURNING sequence",
+        Vec::new(),
+    )
+}
+
+/// Whether a transaction was rolled back because the queue is full.
+pub(crate) fn is_full(error: &SqlError) -> bool {
+    error.code == SqlCode::ConstraintViolation && error.message.contains(FULL)
+}
+
+/// Deletes events that were handled. The row id alone does not identify one: SQLite reuses the id of a deleted
+/// row, and a result that is recorded twice must not delete the next event.
+pub(crate) fn delete_handled(events: &[(i64, &str)]) -> SqlOp {
+    platform_op(
+        "DELETE FROM _orama_events WHERE id IN (SELECT e.id FROM json_each(?1) AS done \
+         JOIN _orama_events AS e ON e.id = done.value ->> 0 AND e.event = done.value ->> 1)",
+        vec![text(&json!(events).to_string())],
+    )
+}
+
+/// Postpones an event.
+pub(crate) fn postpone(event: &Event, due: Timestamp, attempts: u32) -> SqlOp {
+    platform_op(
+        "UPDATE _orama_events SET due = ?3, attempts = ?4 WHERE id = ?1 AND event = ?2",
+        vec![
+            SqlValue::Integer(event.id),
+            text(&event.event),
+            integer(due.0),
+            integer(attempts.into()),
+        ],
+    )
+}
+
+/// Makes an event a dead letter.
+pub(crate) fn make_dead_letter(
+    event: &Event,
+    attempts: u32,
+    now: Timestamp,
+    error: &str,
+) -> [SqlOp; 2] {
+    let (id, name) = (SqlValue::Integer(event.id), text(&event.event));
+    let moved = platform_op(
+        "INSERT OR IGNORE INTO _orama_dead_letters \
+         (event, function, version, kind, source, topic, depth, calls, caller, at, attempts, failed_at, error, input) \
+         SELECT event, function, version, kind, source, topic, depth, calls, caller, at, ?3, ?4, ?5, input \
+         FROM _orama_events WHERE id = ?1 AND event = ?2",
+        vec![
+            id.clone(),
+            name.clone(),
+            integer(attempts.into()),
+            integer(now.0),
+            text(error),
+        ],
+    );
+    let removed = platform_op(
+        "DELETE FROM _orama_events WHERE id = ?1 AND event = ?2",
+        vec![id, name],
+    );
+    [moved, removed]
+}
+
+#[cfg(test)]
+mod tests {
+    use rusqlite::types::Value;
+    use rusqlite::{Connection, params_from_iter};
+
+    use super::*;
+
+    fn run(conn: &Connection, op: &SqlOp) {
+        let args = op.args.iter().map(|arg| match arg {
+            SqlValue::Null => Value::Null,
+            SqlValue::Integer(n) => Value::Integer(*n),
+            SqlValue::Real(x) => Value::Real(*x),
+            SqlValue::Text(text) => Value::Text(text.clone()),
+            SqlValue::Blob(bytes) => Value::Blob(bytes.clone()),
+        });
+        conn.execute(&op.sql, params_from_iter(args)).unwrap();
+    }
+
+    fn insert_event(conn: &Connection, event: &str) -> Event {
+        let insert = "INSERT INTO _orama_events (event, function, version, kind, source, topic, depth, calls, caller, \
+            at, due, attempts, input) VALUES (?1, 'f', 0, 'pubsub', 't', 'a', 1, 0, '', 1, 1, 0, 'AAAA')";
+        conn.execute(insert, [event]).unwrap();
+        let read = "SELECT json_object('id', id, 'event', event, 'function', function, 'version', version, 'kind', kind, \
+            'source', source, 'topic', topic, 'depth', depth, 'calls', calls, 'caller', caller, 'at', at, \
+            'attempts', attempts, 'input', input) FROM _orama_events";
+        let read: String = conn.query_row(read, [], |row| row.get(0)).unwrap();
+        serde_json::from_str(&read).unwrap()
+    }
+
+    #[test]
+    fn repeated_result_does_not_affect_an_event_that_reuses_the_row_id() {
+        let conn = Connection::open_in_memory().unwrap();
+        let tables = "CREATE TABLE _orama_events (id INTEGER PRIMARY KEY, event, function, version, kind, source, \
+                topic, depth, calls, caller, at, due, attempts, input);
+            CREATE TABLE _orama_dead_letters (id INTEGER PRIMARY KEY, event, function, version, kind, source, \
+                topic, depth, calls, caller, at, attempts, failed_at, error, input, UNIQUE (function, event))";
+        conn.execute_batch(tables).unwrap();
+        let count = |table: &str| -> i64 {
+            let count = format!("SELECT count(*) FROM {table}");
+            conn.query_row(&count, [], |row| row.get(0)).unwrap()
+        };
+        let first = insert_event(&conn, "first");
+        let dead_letter = make_dead_letter(&first, 1, Timestamp(2), "no");
+        let results = [
+            delete_handled(&[(first.id, "first")]),
+            postpone(&first, Timestamp(9), 7),
+        ];
+        run(&conn, &results[0]);
+        assert_eq!(count("_orama_events"), 0);
+
+        let second = insert_event(&conn, "second");
+        assert_eq!(second.id, first.id);
+        results
+            .iter()
+            .chain(&dead_letter)
+            .for_each(|op| run(&conn, op));
+        assert_eq!(count("_orama_events WHERE due = 1 AND attempts = 0"), 1);
+        assert_eq!(count("_orama_dead_letters"), 0);
+    }
+}

@@ -1,0 +1,121 @@
+//! Timers: delayed invocations and sleeping workflow runs. They wait in a table of their own, which costs nothing
+//! until the first one is due. Then they move to the event queue.
+
+use orama_proto::limits::EVENTS_WAITING_MAX;
+use orama_proto::sql::{DatabaseId, SqlError, SqlOp};
+use orama_proto::{RequestId, Timestamp};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Queue;
+use super::statements::{NewEvent, Receiver, integer, text};
+use crate::database::platform_op;
+
+/// The maximum bytes of inputs that one transaction moves. A single input may be larger.
+const BATCH_MAX_BYTES: u64 = 4 << 20;
+
+/// A statement on the timers in `?1` that are due at `?2`.
+macro_rules! due_timers {
+    ($before:literal, $after:literal) => {
+        concat!(
+            $before,
+            " _orama_timers WHERE id IN (SELECT value FROM json_each(?1)) AND +due <= ?2",
+            $after
+        )
+    };
+}
+
+/// Sets a timer for an event. Like `statements::add`, it fails if the function's queue is full, since timers enter the
+/// queue regardless.
+pub(crate) fn set(
+    new: NewEvent<'_>,
+    receiver: &Receiver,
+    due: Timestamp,
+    max_bytes: u64,
+) -> [SqlOp; 2] {
+    let function = text(receiver.function.as_str());
+    let has_room = platform_op(
+        "INSERT INTO _orama_events (event) SELECT NULL FROM _orama_event_counts \
+         WHERE function = ?1 AND (waiting >= ?2 OR waiting_bytes >= ?3)",
+        vec![
+            function.clone(),
+            integer(EVENTS_WAITING_MAX),
+            integer(max_bytes),
+        ],
+    );
+    let set = platform_op(
+        "INSERT INTO _orama_timers (event, function, version, kind, source, topic, depth, calls, caller, at, due, input) \
+         VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12)",
+        vec![
+            text(new.event),
+            function,
+            integer(new.version),
+            text(new.kind),
+            text(&receiver.trigger),
+            text(new.topic),
+            integer(new.depth.into()),
+            integer(new.calls.into()),
+            text(new.caller),
+            integer(new.at.0),
+            integer(due.0),
+            new.input,
+        ],
+    );
+    [has_room, set]
+}
+
+impl Queue {
+    /// Moves the first due timers to the queue. The write wakes the database's server, which moves the next ones.
+    pub(crate) async fn fire_timers(
+        &self,
+        database: &DatabaseId,
+        now: Timestamp,
+    ) -> Result<(), SqlError> {
+        #[derive(Deserialize)]
+        struct Row {
+            id: i64,
+            size: u64,
+        }
+        let sql = "SELECT id, length(input) AS size FROM _orama_timers WHERE due <= ?1 ORDER BY due, id LIMIT 500";
+        let rows: Vec<Row> = self
+            .rows(&database.namespace, sql, vec![integer(now.0)])
+            .await?;
+        let mut bytes = 0;
+        let fitting = rows.iter().take_while(|row| {
+            let fits = bytes < BATCH_MAX_BYTES;
+            bytes += row.size;
+            fits
+        });
+        let ids: Vec<i64> = fitting.map(|row| row.id).collect();
+        let args = vec![text(&json!(ids).to_string()), integer(now.0)];
+        let results = due_timers!(
+            "INSERT OR IGNORE INTO _orama_calls (id, function, version, status, at) \
+             SELECT event, function, version, 'pending', ?2 FROM",
+            " AND kind = 'function' AND (SELECT bytes FROM _orama_call_usage WHERE anonymous = 0) < ?3"
+        );
+        let statements = [
+            due_timers!(
+                "UPDATE _orama_runs SET status = 'running', signalled = 0 \
+                 WHERE status = 'sleeping' AND run IN (SELECT topic FROM",
+                " AND kind = 'workflow')"
+            ),
+            due_timers!(
+                "INSERT INTO _orama_events \
+                 (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
+                 SELECT event, function, version, kind, source, topic, depth, calls, caller, due, ?2, 0, input FROM",
+                " ORDER BY +due, id"
+            ),
+            due_timers!("DELETE FROM", ""),
+        ];
+        let mut ops = vec![platform_op(
+            results,
+            [
+                &args[..],
+                &[integer(self.results_max_bytes(&database.namespace))],
+            ]
+            .concat(),
+        )];
+        ops.extend(statements.map(|sql| platform_op(sql, args.clone())));
+        self.commit_in(database, &RequestId::random(), ops).await
+    }
+}

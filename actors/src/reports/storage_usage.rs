@@ -1,0 +1,105 @@
+//! Measures the databases, files and modules that each namespace stores.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use futures::StreamExt;
+use orama_cluster::Cluster;
+use orama_proto::sql::DatabaseId;
+use orama_proto::{GroupId, Namespace, RequestId};
+
+use crate::database::SqlCaller;
+use crate::metadata::{Metadata, NamespaceFlag};
+use crate::storage::Storage;
+
+/// How long a node may take to report the sizes of its databases.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of namespaces that are measured concurrently.
+const CONCURRENCY: usize = 16;
+
+/// The replicated data of a namespace, counted once.
+pub(crate) struct NamespaceSize {
+    pub(crate) id: DatabaseId,
+    pub(crate) database_bytes: u64,
+    pub(crate) file_bytes: u64,
+    pub(crate) module_bytes: u64,
+}
+
+impl NamespaceSize {
+    pub(crate) fn total(&self) -> u64 {
+        self.database_bytes + self.file_bytes + self.module_bytes
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct StorageUsage {
+    pub(crate) cluster: Cluster,
+    pub(crate) meta: Metadata,
+    pub(crate) storage: Storage,
+}
+
+impl StorageUsage {
+    /// The size of each namespace, and of the platform's database. Unreachable data counts as 0.
+    pub(crate) async fn measure(&self, request_id: &RequestId) -> (Vec<NamespaceSize>, u64) {
+        let databases = self.database_sizes().await;
+        let size = |id: &DatabaseId| databases.get(id).copied().unwrap_or(0);
+        let mut counting = Vec::new();
+        for entry in self.meta.namespace_entries() {
+            let id = DatabaseId {
+                namespace: entry.name.clone(),
+                born: entry.created_at,
+            };
+            let database_bytes = size(&id);
+            counting.push(async move {
+                NamespaceSize {
+                    database_bytes,
+                    file_bytes: self.file_bytes(&id.namespace, request_id).await,
+                    module_bytes: self.module_bytes(&id.namespace),
+                    id,
+                }
+            });
+        }
+        let counted = futures::stream::iter(counting).buffer_unordered(CONCURRENCY);
+        (counted.collect().await, size(&DatabaseId::platform()))
+    }
+
+    async fn file_bytes(&self, namespace: &Namespace, request_id: &RequestId) -> u64 {
+        // This avoids opening the database of every idle namespace.
+        let flag = NamespaceFlag::FILES.name();
+        if flag.is_some_and(|flag| self.meta.setting(namespace, &flag).is_none()) {
+            return 0;
+        }
+        let caller = SqlCaller::new(namespace, request_id);
+        self.storage.used(caller).await.unwrap_or(0)
+    }
+
+    /// The largest copy of each database.
+    async fn database_sizes(&self) -> BTreeMap<DatabaseId, u64> {
+        let data = self.cluster.data();
+        let groups = 1..=self.cluster.topology().data_groups;
+        let listed = groups.map(|group| data.databases(GroupId(group), RESPONSE_TIMEOUT));
+        let mut sizes = BTreeMap::new();
+        for database in futures::future::join_all(listed)
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            let size = sizes.entry(database.database).or_insert(0);
+            *size = database.bytes.max(*size);
+        }
+        sizes
+    }
+
+    /// Counts each module once, although versions often share it.
+    fn module_bytes(&self, namespace: &Namespace) -> u64 {
+        let meta = &self.meta;
+        let functions = meta.functions(namespace).into_iter();
+        let versions = functions.filter_map(|function| meta.versions(namespace, &function.name));
+        let modules: HashMap<_, _> = versions
+            .flatten()
+            .flat_map(|version| version.blobs())
+            .collect();
+        modules.values().sum()
+    }
+}
