@@ -3,49 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_actors::auth::EndUsers;
 use orama_actors::budget::MemoryBudget;
-use orama_actors::cache::CacheStore;
-use orama_actors::database::SqlStore;
-use orama_actors::events::{Functions, Messages};
 use orama_actors::outbound::{Egress, Outbound};
-use orama_actors::platform::{HostServices, host_functions};
-use orama_actors::push::PushSender;
+use orama_actors::platform::HostServices;
 use orama_actors::runtime::{
-    BoxFuture, Call, Compiler, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane, Start,
+    Call, Compiler, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane, Start,
 };
-use orama_actors::secrets::SecretStore;
-use orama_actors::sockets::SocketClients;
-use orama_actors::storage::FileStore;
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::gather::Program;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
-use orama_proto::{ContentId, FunctionName, Namespace, RequestId, SecretName, Timestamp};
+use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 use tempfile::TempDir;
-use zeroize::Zeroizing;
 
 use crate::in_process::Begin;
-
-struct NoServices;
-
-impl SqlStore for NoServices {}
-impl CacheStore for NoServices {}
-impl FileStore for NoServices {}
-impl EndUsers for NoServices {}
-impl PushSender for NoServices {}
-impl SocketClients for NoServices {}
-impl Messages for NoServices {}
-impl Functions for NoServices {}
-
-impl SecretStore for NoServices {
-    fn secret<'a>(
-        &'a self,
-        _: &'a Namespace,
-        _: &'a SecretName,
-    ) -> BoxFuture<'a, Result<Option<Zeroizing<Vec<u8>>>, String>> {
-        Box::pin(async { Ok(None) })
-    }
-}
 
 /// A runtime whose functions have nothing but the world outside.
 pub struct Engine {
@@ -63,10 +33,10 @@ pub struct Guest {
 }
 
 impl Engine {
-    /// One whose functions reach what `egress` says.
+    /// Creates an engine with this egress policy.
     ///
     /// # Errors
-    /// When there is no place for compiled modules.
+    /// The directory for compiled modules cannot be created.
     pub fn new(egress: Egress) -> anyhow::Result<Self> {
         let dir = tempfile::tempdir()?;
         let registry = prometheus::Registry::new();
@@ -78,20 +48,10 @@ impl Engine {
             max_loaded_modules: 16,
             memory: MemoryBudget::register(1 << 30, &registry)?,
         };
-        let host_functions = host_functions(HostServices {
-            secrets: Arc::new(NoServices),
-            sql: Arc::new(NoServices),
-            messages: Arc::new(NoServices),
-            functions: Arc::new(NoServices),
-            end_users: Arc::new(NoServices),
-            push: Arc::new(NoServices),
-            cache: Arc::new(NoServices),
-            files: Arc::new(NoServices),
-            clients: Arc::new(NoServices),
-            outbound: Arc::new(Outbound::new(egress, Arc::new(Arc::default), &registry)?),
-        });
+        let outbound = Outbound::new(egress, Arc::new(Arc::default), &registry)?;
+        let imports = HostServices::imports_without_node(Arc::new(outbound));
         Ok(Self {
-            runtime: Runtime::new(options, host_functions, &registry)?,
+            runtime: Runtime::new(options, imports, &registry)?,
             slow_lane: Arc::default(),
             request_id: RequestId::random(),
             principal: Arc::new(Principal::Anonymous),
@@ -102,7 +62,7 @@ impl Engine {
     /// Compiles a module.
     ///
     /// # Errors
-    /// When it is none.
+    /// The module is invalid.
     pub async fn prepare(&self, wasm: Bytes, begin: Begin) -> anyhow::Result<Guest> {
         let options = match begin {
             Begin::Plainly => r#"{"snapshot":false}"#,
@@ -132,7 +92,7 @@ impl Engine {
         })
     }
 
-    /// A call that is not made yet.
+    /// Builds the input of one invocation.
     pub fn call(&self, guest: &Guest, input: Bytes) -> Call {
         Call {
             request_id: self.request_id.clone(),
@@ -148,10 +108,10 @@ impl Engine {
         }
     }
 
-    /// Has the calls of a guest begin from a snapshot from now on.
+    /// Takes a snapshot, from which later invocations of the guest start.
     ///
     /// # Errors
-    /// When there can be none.
+    /// The guest does not support snapshots.
     pub async fn take_snapshot(&self, guest: &Guest, wasm: Bytes) -> anyhow::Result<()> {
         let (program, wasm) = (Program::from(&*guest.function), async { Ok(wasm) });
         match self
@@ -164,7 +124,7 @@ impl Engine {
         }
     }
 
-    /// Makes it, on the calling thread.
+    /// Runs an invocation on the calling thread.
     pub async fn run(&self, guest: &Guest, call: Call) -> Outcome {
         self.runtime.run(&guest.module, call).await
     }

@@ -12,145 +12,122 @@ use orama_web::crypto::PasswordHash;
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
-use crate::hostfn::bytes::{give, text, warn};
+use crate::hostfn::bytes::{or_warn, return_bytes, text, warn};
+use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
 /// A computation that takes too long for the thread of a function.
 pub(super) type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
 
-/// What these functions need of the node. Errors are texts for the function's author. The default methods refuse, for
-/// tests that need none.
+/// Issues tokens and hashes passwords. Errors are messages for the function's author.
+// SHIM: delete this trait and its impl in tokens.rs, and use `NodeEndUsers` (`issue`, `.passwords`) directly.
 pub trait EndUsers: Send + Sync + 'static {
     /// Signs a token for an end user of the namespace.
     fn issue(
         &self,
         namespace: &Namespace,
-        asked: CreateTokenRequest,
-    ) -> Result<TokenResponse, String> {
-        let _ = (namespace, asked);
-        Err("no tokens here".into())
-    }
+        request: CreateTokenRequest,
+    ) -> Result<TokenResponse, String>;
 
     fn hash<'a>(
         &'a self,
         namespace: &'a Namespace,
         password: Zeroizing<String>,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        let _ = (namespace, password);
-        Box::pin(async { Err("no passwords here".into()) })
-    }
+    ) -> BoxFuture<'a, Result<String, String>>;
 
     fn check<'a>(
         &'a self,
         namespace: &'a Namespace,
         password: Zeroizing<String>,
         hash: String,
-    ) -> BoxFuture<'a, Result<bool, String>> {
-        let _ = (namespace, password, hash);
-        Box::pin(async { Err("no passwords here".into()) })
-    }
+    ) -> BoxFuture<'a, Result<bool, String>>;
 
     /// Runs the work in the same queue as `hash` and `check`.
     fn derive<'a>(
         &'a self,
         namespace: &'a Namespace,
         work: SlowHash,
-    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        let _ = (namespace, work);
-        Box::pin(async { Err("no passwords here".into()) })
-    }
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>>;
 }
 
 pub(crate) const FAMILY: &[Import<Arc<dyn EndUsers>>] = &[
-    import!(bytes issue_token(asked: u32, asked_len: u32) = issue(end_users)),
-    import!(bytes hash_password(password: u32, password_len: u32) = hash(end_users)),
-    import!(async check_password(password: u32, password_len: u32, hash: u32, hash_len: u32) -> u32 = check(end_users)),
-    import!(bytes derive_from_password(options: u32, options_len: u32, password: u32, password_len: u32, salt: u32, salt_len: u32) = derive(end_users)).since(Release::ASYNC_IO),
+    // Issues a JWT. Takes `{"subject","custom","expires_in"}` and returns `{"access_token",…}`, as in the [HTTP
+    // API](http-api.md), or `{"error"}`.
+    import!(bytes issue_token(request: Slice) = issue(end_users)),
+    // A [password hash](../guides/authentication.md) to store. Empty if the password is empty or longer than 1 KiB.
+    import!(bytes hash_password(password: Slice) = hash(end_users)),
+    // 1 if the password matches the hash, in Unicode form NFC or NFD. An empty hash takes as long, and gives 0.
+    import!(async check_password(password: Slice, hash: Slice) -> u32 = check(end_users)),
+    // The byte 0 and a hash, or the byte 1 and an error message. `options` is
+    // `{"pbkdf2":{"hash":"SHA-256","iterations":…,"length":…}}`, `{"scrypt":{"n":…,"r":…,"p":…,"length":…}}` or
+    // `{"bcrypt":{"cost":…}}`, within [limits](web-apis.md#password-hashes).
+    import!(bytes derive_from_password(options: Slice, password: Slice, salt: Slice) = derive(end_users)).since(Release::ASYNC_IO),
 ];
 
-/// Answers what `POST /v1/auth/tokens` does, or `{"error": …}`.
+/// Returns the same JSON as `POST /v1/auth/tokens`, or `{"error": …}`.
 async fn issue(
     mut caller: Caller<'_, Guest>,
     end_users: Arc<dyn EndUsers>,
-    asked: u32,
-    asked_len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let asked = text(
-        &mut caller,
-        "the request",
-        (asked, asked_len),
-        JSON_BODY_MAX_BYTES,
-    );
+    request: Slice,
+) -> HostResult {
+    let request = text(&mut caller, "the request", request, JSON_BODY_MAX_BYTES);
     let namespace = &caller.data().function.namespace;
-    let issued = asked.and_then(|asked| issued(&*end_users, namespace, &asked));
+    let issued = request.and_then(|request| issued(&*end_users, namespace, &request));
     // Both can always be serialized.
-    let answer = match issued {
+    let response = match issued {
         Ok(token) => serde_json::to_vec(&token),
         Err(problem) => {
             warn(&mut caller, &format!("issue_token: {problem}"));
             serde_json::to_vec(&serde_json::json!({"error": problem}))
         }
     };
-    let answer = Zeroizing::new(answer.unwrap_or_default());
-    give(&mut caller, &answer).await
+    let response = Zeroizing::new(response.unwrap_or_default());
+    return_bytes(&mut caller, &response).await
 }
 
-/// The token that a request in JSON asks for.
-pub(crate) fn issued(
+/// Parses a JSON request and issues its token.
+fn issued(
     end_users: &dyn EndUsers,
     namespace: &Namespace,
-    asked: &str,
+    request: &str,
 ) -> Result<TokenResponse, String> {
-    let asked = serde_json::from_str(asked).map_err(|error| {
+    let request = serde_json::from_str(request).map_err(|error| {
         format!("the request must be JSON such as {{\"subject\":\"ada\"}}: {error}")
     })?;
-    end_users.issue(namespace, asked)
+    end_users.issue(namespace, request)
 }
 
-/// Answers a text to store, or nothing and a line in the log.
+/// Returns the hash to store. On failure, logs a warning and returns 0.
 async fn hash(
     mut caller: Caller<'_, Guest>,
     end_users: Arc<dyn EndUsers>,
-    password: u32,
-    password_len: u32,
-) -> Result<u64, wasmtime::Error> {
+    password: Slice,
+) -> HostResult {
     let function = Arc::clone(&caller.data().function);
-    let hashed = match read(&mut caller, (password, password_len)) {
+    let hashed = match read(&mut caller, password) {
         Ok(password) => {
             let hashed = end_users.hash(&function.namespace, password);
             slices::wait(&mut caller, hashed).await
         }
         Err(problem) => Err(problem),
     };
-    match hashed {
-        Ok(hash) => give(&mut caller, hash.as_bytes()).await,
-        Err(problem) => {
-            warn(&mut caller, &format!("hash_password: {problem}"));
-            Ok(0)
-        }
-    }
+    let hash = or_warn(&mut caller, "hash_password", hashed);
+    return_bytes(&mut caller, hash.unwrap_or_default().as_bytes()).await
 }
 
-/// Answers 1 for the right password.
+/// Returns 1 if the password matches.
 async fn check(
     mut caller: Caller<'_, Guest>,
     end_users: Arc<dyn EndUsers>,
-    password: u32,
-    password_len: u32,
-    hash: u32,
-    hash_len: u32,
-) -> Result<u32, wasmtime::Error> {
+    password: Slice,
+    hash: Slice,
+) -> HostResult<u32> {
     let function = Arc::clone(&caller.data().function);
-    let password = read(&mut caller, (password, password_len));
-    let hash = text(
-        &mut caller,
-        "the hash",
-        (hash, hash_len),
-        PASSWORD_MAX_BYTES,
-    );
+    let password = read(&mut caller, password);
+    let hash = text(&mut caller, "the hash", hash, PASSWORD_MAX_BYTES);
     let checked = match password.and_then(|password| Ok((password, hash?))) {
         Ok((password, hash)) => {
             let checked = end_users.check(&function.namespace, password, hash);
@@ -158,30 +135,19 @@ async fn check(
         }
         Err(problem) => Err(problem),
     };
-    Ok(u32::from(checked.unwrap_or_else(|problem| {
-        warn(&mut caller, &format!("check_password: {problem}"));
-        false
-    })))
+    Ok(or_warn(&mut caller, "check_password", checked).map_or(0, u32::from))
 }
 
 /// Computes PBKDF2, scrypt or bcrypt. Returns the byte 0 and the hash, or the byte 1 and an error message.
-#[allow(clippy::too_many_arguments, reason = "three byte ranges of the guest")]
 async fn derive(
     mut caller: Caller<'_, Guest>,
     end_users: Arc<dyn EndUsers>,
-    options: u32,
-    options_len: u32,
-    password: u32,
-    password_len: u32,
-    salt: u32,
-    salt_len: u32,
-) -> Result<u64, wasmtime::Error> {
+    options: Slice,
+    password: Slice,
+    salt: Slice,
+) -> HostResult {
     let function = Arc::clone(&caller.data().function);
-    let ranges = [
-        (options, options_len),
-        (password, password_len),
-        (salt, salt_len),
-    ];
+    let ranges = [options, password, salt];
     let derived = match slow_hash(&mut caller, ranges) {
         Ok(work) => slices::wait(&mut caller, end_users.derive(&function.namespace, work)).await,
         Err(problem) => Err(problem),
@@ -190,14 +156,13 @@ async fn derive(
         Ok(hash) => [[0].as_slice(), hash.as_slice()].concat(),
         Err(problem) => [[1].as_slice(), problem.as_bytes()].concat(),
     });
-    give(&mut caller, &result).await
+    return_bytes(&mut caller, &result).await
 }
 
 /// Checks the options, the password and the salt against their limits.
-fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [(u32, u32); 3]) -> Result<SlowHash, String> {
+fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [Slice; 3]) -> Result<SlowHash, String> {
     let (memory, guest) = split(caller);
-    let [Ok(options), Ok(first), Ok(second)] = ranges.map(|(ptr, len)| memory.read(ptr, len))
-    else {
+    let [Ok(options), Ok(first), Ok(second)] = ranges.map(|slice| memory.get(slice)) else {
         return Err("an argument is not within the function's memory".into());
     };
     if options.len() > JSON_BODY_MAX_BYTES {
@@ -222,6 +187,41 @@ fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [(u32, u32); 3]) -> Result<
     }))
 }
 
-fn read(caller: &mut Caller<'_, Guest>, password: (u32, u32)) -> Result<Zeroizing<String>, String> {
+fn read(caller: &mut Caller<'_, Guest>, password: Slice) -> Result<Zeroizing<String>, String> {
     text(caller, "the password", password, PASSWORD_MAX_BYTES).map(Zeroizing::new)
+}
+
+/// Serves the calls that the SDKs forward from native tests.
+pub(crate) async fn call_natively(end_users: &dyn EndUsers, call: NativeCall<'_>) -> NativeResult {
+    let namespace = call.context.namespace();
+    match (call.function, call.bytes, call.numbers) {
+        ("issue_token", [request], []) => {
+            let token = issued(end_users, namespace, native::text(request)?);
+            let token = token
+                .and_then(|token| serde_json::to_string(&token).map_err(|error| error.to_string()));
+            Ok(native::bytes(token.unwrap_or_else(|problem| {
+                serde_json::json!({"error": problem}).to_string()
+            })))
+        }
+        ("hash_password", [password], []) => end_users
+            .hash(namespace, native_password(password)?)
+            .await
+            .map(native::bytes),
+        ("check_password", [password, hash], []) => {
+            let checked = end_users.check(
+                namespace,
+                native_password(password)?,
+                native::text(hash)?.to_owned(),
+            );
+            Ok(native::number(checked.await?.into()))
+        }
+        _ => Err(native::not_offered()),
+    }
+}
+
+fn native_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
+    match bytes.len() > PASSWORD_MAX_BYTES {
+        true => Err(format!("a password may have {PASSWORD_MAX_BYTES} bytes")),
+        false => Ok(Zeroizing::new(native::text(bytes)?.to_owned())),
+    }
 }

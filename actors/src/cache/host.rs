@@ -3,126 +3,91 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use orama_cluster::live::LiveValue;
 use orama_proto::Namespace;
 use orama_proto::limits::{CACHE_TTL_MAX_SECS, CACHE_VALUE_MAX_BYTES};
 use wasmtime::Caller;
 
 use super::{Cache, CacheError, DEFAULT_MAP, as_bytes};
-use crate::hostfn::bytes::{bytes, give, name, warn};
+use crate::hostfn::bytes::{bytes, name, or_warn, return_bytes};
+use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
-/// The caches of the namespaces. The default methods refuse, for tests that need no cache. An `Err` text goes
-/// to the guest's log.
+/// The cache operations that host functions use. Unit tests fake them. An `Err` text goes to the guest's log.
+#[async_trait]
 pub trait CacheStore: Send + Sync + 'static {
     /// Reads an entry, if it exists.
-    fn get<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, String>> {
-        let _ = (namespace, key);
-        Box::pin(async { none() })
-    }
+    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String>;
 
-    /// Sets an entry, and returns whether it did: with `if_absent` one that is there stays.
-    fn set<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
+    /// Sets an entry, and returns whether it did. With `if_absent`, an existing entry is kept.
+    async fn set(
+        &self,
+        namespace: &Namespace,
+        key: &str,
         value: Bytes,
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
         if_absent: bool,
-    ) -> BoxFuture<'a, Result<bool, String>> {
-        let _ = (namespace, key, value, lives, if_absent);
-        Box::pin(async { none() })
-    }
+    ) -> Result<bool, String>;
 
     /// Removes an entry, if it exists.
-    fn delete<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        let _ = (namespace, key);
-        Box::pin(async { none() })
-    }
+    async fn delete(&self, namespace: &Namespace, key: &str) -> Result<(), String>;
 
-    /// Adds to a number and returns the sum. An entry that this makes expires if a lifetime is given.
-    fn add<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
+    /// Increments a counter and returns the new value. The TTL applies only if this creates the counter.
+    async fn add(
+        &self,
+        namespace: &Namespace,
+        key: &str,
         by: i64,
-        lives: Option<Duration>,
-    ) -> BoxFuture<'a, Result<i64, String>> {
-        let _ = (namespace, key, by, lives);
-        Box::pin(async { none() })
-    }
-}
-
-fn none<T>() -> Result<T, String> {
-    Err("no cache here".into())
+        ttl: Option<Duration>,
+    ) -> Result<i64, String>;
 }
 
 type Caches = Arc<dyn CacheStore>;
 
 pub(crate) const FAMILY: &[Import<Caches>] = &[
-    import!(bytes cache_get(key: u32, key_len: u32) = get(caches)),
-    import!(async cache_set(key: u32, key_len: u32, value: u32, value_len: u32, ttl: i64) = set(caches)),
-    import!(async cache_put(key: u32, key_len: u32, value: u32, value_len: u32, ttl: i64) -> u32 = put(caches)),
-    import!(async cache_put_if_absent(key: u32, key_len: u32, value: u32, value_len: u32, ttl: i64) -> u32 = put_if_absent(caches)),
-    import!(async cache_delete(key: u32, key_len: u32) -> u32 = delete(caches)),
-    import!(async cache_incr(key: u32, key_len: u32) -> i64 = increment(caches)),
-    import!(async cache_incr_by(key: u32, key_len: u32, by: i64) -> i64 = add(caches)),
-    import!(async cache_incr_ttl(key: u32, key_len: u32, by: i64, ttl: i64) -> i64 = add_for(caches)),
+    // A [cache](../guides/cache.md) value, as text.
+    import!(bytes cache_get(key: Slice) = get(caches)),
+    // Like `cache_put`, without a result.
+    import!(async cache_set(key: Slice, value: Slice, ttl: i64) = set(caches)),
+    // Sets a value with a TTL in seconds. 0 means no expiry.
+    import!(async cache_put(key: Slice, value: Slice, ttl: i64) -> u32 = put(caches)),
+    // 1 if the value was set. 2 if the key exists; its value is kept.
+    import!(async cache_put_if_absent(key: Slice, value: Slice, ttl: i64) -> u32 = put_if_absent(caches)),
+    // Deletes a key. 1 if the key no longer exists.
+    import!(async cache_delete(key: Slice) -> u32 = delete(caches)),
+    // Increments a counter and returns the new value. Returns 0 if the stored value is not a number.
+    import!(async cache_incr(key: Slice) -> i64 = increment(caches)),
+    // Increments a counter and returns the new value. Returns 0 if the stored value is not a number.
+    import!(async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
+    // Like `cache_incr_by`. If the call creates the counter, it expires after `ttl` seconds.
+    import!(async cache_incr_ttl(key: Slice, by: i64, ttl: i64) -> i64 = add_with_ttl(caches)),
 ];
 
-/// The key, and the namespace whose cache is meant; `None` while no call is running.
+/// Returns the caller's namespace and the key, or `None` if the key is invalid or the module is initialising.
 fn read_key(
     caller: &mut Caller<'_, Guest>,
     function: &str,
-    key: u32,
-    key_len: u32,
+    key: Slice,
 ) -> Option<(Namespace, String)> {
-    let key = name(caller, function, key, key_len)?;
+    let key = name(caller, function, key)?;
     let guest = caller.data();
     guest
         .in_call
         .then(|| (guest.function.namespace.clone(), key))
 }
 
-/// Returns the result, or logs the failure for the guest.
-fn value_or_log<T>(
-    caller: &mut Caller<'_, Guest>,
-    function: &str,
-    done: Result<T, String>,
-) -> Option<T> {
-    match done {
-        Ok(done) => Some(done),
-        Err(error) => {
-            warn(caller, &format!("{function}: {error}"));
-            None
-        }
-    }
-}
-
-async fn get(
-    mut caller: Caller<'_, Guest>,
-    caches: Caches,
-    key: u32,
-    key_len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let Some((namespace, key)) = read_key(&mut caller, "cache_get", key, key_len) else {
+async fn get(mut caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> HostResult {
+    let Some((namespace, key)) = read_key(&mut caller, "cache_get", key) else {
         return Ok(0);
     };
     let found = slices::wait(&mut caller, caches.get(&namespace, &key)).await;
-    match value_or_log(&mut caller, "cache_get", found).flatten() {
-        Some(value) => give(&mut caller, &value).await,
+    match or_warn(&mut caller, "cache_get", found).flatten() {
+        Some(value) => return_bytes(&mut caller, &value).await,
         None => Ok(0),
     }
 }
@@ -131,82 +96,57 @@ async fn get(
 async fn set(
     caller: Caller<'_, Guest>,
     caches: Caches,
-    key: u32,
-    key_len: u32,
-    value: u32,
-    value_len: u32,
+    key: Slice,
+    value: Slice,
     ttl: i64,
-) -> Result<(), wasmtime::Error> {
-    put(caller, caches, key, key_len, value, value_len, ttl).await?;
+) -> HostResult<()> {
+    put(caller, caches, key, value, ttl).await?;
     Ok(())
 }
 
 async fn put(
-    mut caller: Caller<'_, Guest>,
+    caller: Caller<'_, Guest>,
     caches: Caches,
-    key: u32,
-    key_len: u32,
-    value: u32,
-    value_len: u32,
+    key: Slice,
+    value: Slice,
     ttl: i64,
-) -> Result<u32, wasmtime::Error> {
-    let Some((namespace, key)) = read_key(&mut caller, "cache_set", key, key_len) else {
-        return Ok(0);
-    };
-    let done = match read_entry(&mut caller, value, value_len, ttl) {
-        Ok((value, lives)) => {
-            let set = caches.set(&namespace, &key, value, lives, false);
-            slices::wait(&mut caller, set).await
-        }
-        Err(error) => Err(error),
-    };
-    Ok(value_or_log(&mut caller, "cache_set", done)
-        .is_some()
-        .into())
+) -> HostResult<u32> {
+    let is_set = store(caller, caches, "cache_set", [key, value], ttl, false).await;
+    Ok(is_set.is_some().into())
 }
 
-/// Answers 1 when the entry is set, and 2 when there is one already.
 async fn put_if_absent(
+    caller: Caller<'_, Guest>,
+    caches: Caches,
+    key: Slice,
+    value: Slice,
+    ttl: i64,
+) -> HostResult<u32> {
+    let function = "cache_put_if_absent";
+    let is_set = store(caller, caches, function, [key, value], ttl, true).await;
+    Ok(is_set.map_or(0, |is_set| if is_set { 1 } else { 2 }))
+}
+
+/// Returns whether the entry was set, or `None` after a failure.
+async fn store(
     mut caller: Caller<'_, Guest>,
     caches: Caches,
-    key: u32,
-    key_len: u32,
-    value: u32,
-    value_len: u32,
+    function: &str,
+    [key, value]: [Slice; 2],
     ttl: i64,
-) -> Result<u32, wasmtime::Error> {
-    let function = "cache_put_if_absent";
-    let Some((namespace, key)) = read_key(&mut caller, function, key, key_len) else {
-        return Ok(0);
-    };
-    let done = match read_entry(&mut caller, value, value_len, ttl) {
-        Ok((value, lives)) => {
-            let set = caches.set(&namespace, &key, value, lives, true);
-            slices::wait(&mut caller, set).await
-        }
-        Err(error) => Err(error),
-    };
-    Ok(match value_or_log(&mut caller, function, done) {
-        Some(true) => 1,
-        Some(false) => 2,
-        None => 0,
-    })
+    if_absent: bool,
+) -> Option<bool> {
+    let (namespace, key) = read_key(&mut caller, function, key)?;
+    let ttl = or_warn(&mut caller, function, parse_ttl(ttl))?;
+    let value = bytes(&mut caller, value, CACHE_VALUE_MAX_BYTES);
+    let value = or_warn(&mut caller, function, value)?;
+    let set = caches.set(&namespace, &key, value, ttl, if_absent);
+    let result = slices::wait(&mut caller, set).await;
+    or_warn(&mut caller, function, result)
 }
 
-/// The value of an entry and how long it lives.
-fn read_entry(
-    caller: &mut Caller<'_, Guest>,
-    value: u32,
-    value_len: u32,
-    ttl: i64,
-) -> Result<(Bytes, Option<Duration>), String> {
-    let lives = lifetime(ttl)?;
-    let value = bytes(caller, value, value_len, CACHE_VALUE_MAX_BYTES)?;
-    Ok((value, lives))
-}
-
-/// How long an entry lives that is given this many seconds; `None` means for ever.
-pub(crate) fn lifetime(ttl: i64) -> Result<Option<Duration>, String> {
+/// Converts a TTL in seconds. `None` means no expiry.
+fn parse_ttl(ttl: i64) -> Result<Option<Duration>, String> {
     match u64::try_from(ttl) {
         Ok(0) => Ok(None),
         Ok(seconds) if seconds <= CACHE_TTL_MAX_SECS => Ok(Some(Duration::from_secs(seconds))),
@@ -216,123 +156,126 @@ pub(crate) fn lifetime(ttl: i64) -> Result<Option<Duration>, String> {
     }
 }
 
-async fn delete(
-    mut caller: Caller<'_, Guest>,
-    caches: Caches,
-    key: u32,
-    key_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let Some((namespace, key)) = read_key(&mut caller, "cache_delete", key, key_len) else {
+async fn delete(mut caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> HostResult<u32> {
+    let Some((namespace, key)) = read_key(&mut caller, "cache_delete", key) else {
         return Ok(0);
     };
-    let done = slices::wait(&mut caller, caches.delete(&namespace, &key)).await;
-    Ok(value_or_log(&mut caller, "cache_delete", done)
+    let result = slices::wait(&mut caller, caches.delete(&namespace, &key)).await;
+    Ok(or_warn(&mut caller, "cache_delete", result)
         .is_some()
         .into())
 }
 
-async fn increment(
-    caller: Caller<'_, Guest>,
-    caches: Caches,
-    key: u32,
-    key_len: u32,
-) -> Result<i64, wasmtime::Error> {
-    add_to(caller, caches, "cache_incr", (key, key_len), 1, 0).await
+async fn increment(caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> HostResult<i64> {
+    add_to(caller, caches, "cache_incr", key, 1, 0).await
 }
 
-async fn add(
-    caller: Caller<'_, Guest>,
-    caches: Caches,
-    key: u32,
-    key_len: u32,
-    by: i64,
-) -> Result<i64, wasmtime::Error> {
-    add_to(caller, caches, "cache_incr_by", (key, key_len), by, 0).await
+async fn add(caller: Caller<'_, Guest>, caches: Caches, key: Slice, by: i64) -> HostResult<i64> {
+    add_to(caller, caches, "cache_incr_by", key, by, 0).await
 }
 
-async fn add_for(
+async fn add_with_ttl(
     caller: Caller<'_, Guest>,
     caches: Caches,
-    key: u32,
-    key_len: u32,
+    key: Slice,
     by: i64,
     ttl: i64,
-) -> Result<i64, wasmtime::Error> {
-    add_to(caller, caches, "cache_incr_ttl", (key, key_len), by, ttl).await
+) -> HostResult<i64> {
+    add_to(caller, caches, "cache_incr_ttl", key, by, ttl).await
 }
 
 async fn add_to(
     mut caller: Caller<'_, Guest>,
     caches: Caches,
     function: &str,
-    (key, key_len): (u32, u32),
+    key: Slice,
     by: i64,
     ttl: i64,
-) -> Result<i64, wasmtime::Error> {
-    let Some((namespace, key)) = read_key(&mut caller, function, key, key_len) else {
+) -> HostResult<i64> {
+    let Some((namespace, key)) = read_key(&mut caller, function, key) else {
         return Ok(0);
     };
-    let done = match lifetime(ttl) {
-        Ok(lives) => slices::wait(&mut caller, caches.add(&namespace, &key, by, lives)).await,
+    let result = match parse_ttl(ttl) {
+        Ok(ttl) => slices::wait(&mut caller, caches.add(&namespace, &key, by, ttl)).await,
         Err(error) => Err(error),
     };
-    Ok(value_or_log(&mut caller, function, done).unwrap_or(0))
+    Ok(or_warn(&mut caller, function, result).unwrap_or(0))
 }
 
+#[async_trait]
 impl CacheStore for Cache {
-    fn get<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, String>> {
-        Box::pin(async move {
-            let keys = [key.to_owned()];
-            let found = Self::get(self, namespace, DEFAULT_MAP, &keys).await;
-            let mut found = found.map_err(|error| error.to_string())?;
-            Ok(found.pop().flatten().map(as_bytes))
-        })
+    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
+        let keys = [key.to_owned()];
+        let found = Self::get(self, namespace, DEFAULT_MAP, &keys).await;
+        let mut found = found.map_err(|error| error.to_string())?;
+        Ok(found.pop().flatten().map(as_bytes))
     }
 
-    fn set<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
+    async fn set(
+        &self,
+        namespace: &Namespace,
+        key: &str,
         value: Bytes,
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
         if_absent: bool,
-    ) -> BoxFuture<'a, Result<bool, String>> {
-        Box::pin(async move {
-            let value = LiveValue::bytes(value);
-            let put = self.put(namespace, DEFAULT_MAP, key, value, lives, if_absent);
-            match put.await {
-                Ok(()) => Ok(true),
-                Err(CacheError::Exists) => Ok(false),
-                Err(error) => Err(error.to_string()),
-            }
-        })
+    ) -> Result<bool, String> {
+        let value = LiveValue::bytes(value);
+        let put = self.put(namespace, DEFAULT_MAP, key, value, ttl, if_absent);
+        match put.await {
+            Ok(()) => Ok(true),
+            Err(CacheError::Exists) => Ok(false),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
-    fn delete<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async move {
-            let deleted = Self::delete(self, namespace, DEFAULT_MAP, key).await;
-            deleted.map(drop).map_err(|error| error.to_string())
-        })
+    async fn delete(&self, namespace: &Namespace, key: &str) -> Result<(), String> {
+        let deleted = Self::delete(self, namespace, DEFAULT_MAP, key).await;
+        deleted.map(drop).map_err(|error| error.to_string())
     }
 
-    fn add<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
+    async fn add(
+        &self,
+        namespace: &Namespace,
+        key: &str,
         by: i64,
-        lives: Option<Duration>,
-    ) -> BoxFuture<'a, Result<i64, String>> {
-        Box::pin(async move {
-            let sum = Self::add(self, namespace, DEFAULT_MAP, key, by, lives).await;
-            sum.map_err(|error| error.to_string())
-        })
+        ttl: Option<Duration>,
+    ) -> Result<i64, String> {
+        let sum = Self::add(self, namespace, DEFAULT_MAP, key, by, ttl).await;
+        sum.map_err(|error| error.to_string())
+    }
+}
+
+/// Serves the calls that the SDKs forward from native tests.
+pub(crate) async fn call_natively(cache: &dyn CacheStore, call: NativeCall<'_>) -> NativeResult {
+    let namespace = call.context.namespace();
+    match (call.function, call.bytes, call.numbers) {
+        ("cache_get", [key], []) => cache
+            .get(namespace, native::text(key)?)
+            .await
+            .map(native::optional),
+        ("cache_put" | "cache_put_if_absent", [key, value], [seconds]) => {
+            let if_absent = call.function == "cache_put_if_absent";
+            let set = cache.set(
+                namespace,
+                native::text(key)?,
+                value.clone(),
+                parse_ttl(*seconds)?,
+                if_absent,
+            );
+            Ok(native::number(if set.await? { 1 } else { 2 }))
+        }
+        ("cache_delete", [key], []) => cache
+            .delete(namespace, native::text(key)?)
+            .await
+            .map(native::success),
+        ("cache_incr_by", [key], [by]) => cache
+            .add(namespace, native::text(key)?, *by, None)
+            .await
+            .map(native::number),
+        ("cache_incr_ttl", [key], [by, seconds]) => cache
+            .add(namespace, native::text(key)?, *by, parse_ttl(*seconds)?)
+            .await
+            .map(native::number),
+        _ => Err(native::not_offered()),
     }
 }

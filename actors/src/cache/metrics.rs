@@ -2,31 +2,17 @@
 
 use orama_cluster::live::LiveValue;
 use orama_proto::metrics::Counters;
-use prometheus::Registry;
 
-pub(super) struct Metrics {
-    reads: Counters,
-    changes: Counters,
+orama_proto::metrics! {
+    pub(super) struct Metrics {
+        /// Cache keys read, by hit or miss.
+        reads: Counters("orama_cache_reads_total", &[("result", &["hit", "miss"])]),
+        /// Cache writes, by result.
+        changes: Counters("orama_cache_changes_total", &[("result", &["ok", "failed"])]),
+    }
 }
 
 impl Metrics {
-    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        Ok(Self {
-            reads: Counters::register(
-                registry,
-                "orama_cache_reads_total",
-                "Cache keys read, by hit or miss.",
-                &[("result", &["hit", "miss"])],
-            )?,
-            changes: Counters::register(
-                registry,
-                "orama_cache_changes_total",
-                "Cache writes, by result.",
-                &[("result", &["ok", "failed"])],
-            )?,
-        })
-    }
-
     pub(super) fn read(&self, values: &[Option<LiveValue>]) {
         let hits = values.iter().flatten().count() as u64;
         let misses = values.len() as u64 - hits;

@@ -28,18 +28,18 @@ pub use host::CacheStore;
 use crate::database::Sql;
 use metrics::Metrics;
 
-/// The map that functions use, and requests that name none.
+/// The map for functions, and for requests that name no map.
 pub const DEFAULT_MAP: &str = "default";
 /// The timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How many entries are removed at the same time when many are.
+/// The number of concurrent deletions in [`Cache::clear`].
 const DELETIONS_AT_ONCE: usize = 256;
 /// The memory for a compiled regular expression, which also bounds the time that a match takes.
 const EXPRESSION_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CacheError {
-    /// Something is over its limit.
+    /// A key, value or name exceeds its size limit.
     #[error("{what} has {bytes} bytes, the limit is {limit}")]
     TooLarge {
         what: &'static str,
@@ -49,7 +49,7 @@ pub enum CacheError {
     /// The request is not valid.
     #[error("{0}")]
     Invalid(String),
-    /// The entry was to be set only if there was none.
+    /// The key exists, and `if_absent` was set.
     #[error("the key exists already")]
     Exists,
     /// The value is not a number, so it cannot be incremented.
@@ -68,6 +68,7 @@ pub enum CacheError {
 
 /// Keys of a map, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME Scanned ScanResult
 pub struct Scanned {
     /// The keys that fit into the response.
     pub keys: Vec<String>,
@@ -75,8 +76,9 @@ pub struct Scanned {
     pub truncated: bool,
 }
 
-/// What [`Cache::clear`] did.
+/// The result of [`Cache::clear`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME Cleared ClearResult
 pub struct Cleared {
     /// How many entries it removed.
     pub deleted: usize,
@@ -113,14 +115,14 @@ impl Cache {
         if name.is_empty() {
             return Err(CacheError::Invalid("the map has no name".into()));
         }
-        limited("the map's name", name.len(), CACHE_MAP_MAX_BYTES)?;
+        check_size("the map's name", name.len(), CACHE_MAP_MAX_BYTES)?;
         if name.contains(char::is_control) {
             let text = "the map's name has a control character";
             return Err(CacheError::Invalid(text.into()));
         }
         let found = self.0.sql.database(namespace, deadline).await;
-        let of = found.map_err(CacheError::Namespace)?;
-        Ok(LiveMap::new(&of, MapKind::Cache, name))
+        let database = found.map_err(CacheError::Namespace)?;
+        Ok(LiveMap::new(&database, MapKind::Cache, name))
     }
 
     /// Reads entries; a missing one is `None`.
@@ -138,36 +140,44 @@ impl Cache {
         let map = self.map(namespace, map, deadline).await?;
         let keys: Result<Vec<_>, _> = keys
             .iter()
-            .map(|key| checked(key).map(|()| map.key(key)))
+            .map(|key| check_key(key).map(|()| map.key(key)))
             .collect();
         let values = self.0.live.get(keys?, deadline).await?;
         self.0.metrics.read(&values);
         Ok(values)
     }
 
-    /// Sets an entry, which expires if a lifetime is given. With `if_absent`, an entry that is there stays,
-    /// and the error is [`CacheError::Exists`].
+    /// Sets an entry with an optional TTL. With `if_absent`, an existing entry is kept, and the error is
+    /// [`CacheError::Exists`].
     pub async fn put(
         &self,
         namespace: &Namespace,
         map: &str,
         key: &str,
         value: LiveValue,
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
         if_absent: bool,
     ) -> Result<(), CacheError> {
-        checked(key)?;
+        check_key(key)?;
         let bytes = match &value {
             LiveValue::Bytes(value) | LiveValue::Json(value) => value.0.len(),
             LiveValue::Number(_) => 0,
         };
-        limited("the value", bytes, CACHE_VALUE_MAX_BYTES)?;
-        limited_time(lives)?;
+        check_size("the value", bytes, CACHE_VALUE_MAX_BYTES)?;
+        check_ttl(ttl)?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         let key = self.map(namespace, map, deadline).await?.key(key);
         let put = match if_absent {
-            true => Change::PutIfAbsent { key, value, lives },
-            false => Change::Put { key, value, lives },
+            true => Change::PutIfAbsent {
+                key,
+                value,
+                lives: ttl,
+            },
+            false => Change::Put {
+                key,
+                value,
+                lives: ttl,
+            },
         };
         match self.change(put, deadline).await? {
             ChangeResult::Exists => Err(CacheError::Exists),
@@ -182,7 +192,7 @@ impl Cache {
         map: &str,
         key: &str,
     ) -> Result<bool, CacheError> {
-        checked(key)?;
+        check_key(key)?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         let key = self.map(namespace, map, deadline).await?.key(key);
         let removed = self.change(Change::Remove(key), deadline).await?;
@@ -203,28 +213,31 @@ impl Cache {
         let deletions = keys.iter().map(|key| self.delete(namespace, map, key));
         let mut deletions = stream::iter(deletions).buffer_unordered(DELETIONS_AT_ONCE);
         let mut deleted = 0;
-        while let Some(gone) = deletions.next().await {
-            deleted += usize::from(gone?);
+        while let Some(existed) = deletions.next().await {
+            deleted += usize::from(existed?);
         }
         Ok(Cleared { deleted, truncated })
     }
 
-    /// Adds to a number and returns the sum. A missing entry counts as 0; if a lifetime is given, the entry
-    /// that is made then expires after it.
+    /// Increments a counter and returns the new value. A missing entry counts as 0, and is created with the TTL.
     pub async fn add(
         &self,
         namespace: &Namespace,
         map: &str,
         key: &str,
         by: i64,
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
     ) -> Result<i64, CacheError> {
-        checked(key)?;
-        limited_time(lives)?;
+        check_key(key)?;
+        check_ttl(ttl)?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         let key = self.map(namespace, map, deadline).await?.key(key);
-        let add = match lives {
-            Some(lives) => Change::AddFor { key, by, lives },
+        let add = match ttl {
+            Some(ttl) => Change::AddFor {
+                key,
+                by,
+                lives: ttl,
+            },
             None => Change::Add { key, by },
         };
         match self.change(add, deadline).await? {
@@ -251,7 +264,7 @@ impl Cache {
         map: &str,
         expression: Option<&str>,
     ) -> Result<Scanned, CacheError> {
-        let expression = expression.map(compiled).transpose()?;
+        let expression = expression.map(compile_regex).transpose()?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         let map = self.map(namespace, map, deadline).await?;
         let mut keys = Vec::new();
@@ -265,7 +278,7 @@ impl Cache {
                 truncated = true;
                 keys.truncate(CACHE_SCAN_MAX);
             }
-            // Further keys of the same group come after its last one that was returned, so they are cut too.
+            // The group's remaining keys sort after `last`, so they would be truncated too.
             !truncated || last < keys.last().cloned()
         });
         found.await?;
@@ -273,22 +286,22 @@ impl Cache {
     }
 }
 
-fn checked(key: &str) -> Result<(), CacheError> {
+fn check_key(key: &str) -> Result<(), CacheError> {
     match key.is_empty() {
         true => Err(CacheError::Invalid("the key is empty".into())),
-        false => limited("the key", key.len(), CACHE_KEY_MAX_BYTES),
+        false => check_size("the key", key.len(), CACHE_KEY_MAX_BYTES),
     }
 }
 
-fn limited(what: &'static str, bytes: usize, limit: usize) -> Result<(), CacheError> {
+fn check_size(what: &'static str, bytes: usize, limit: usize) -> Result<(), CacheError> {
     match bytes > limit {
         true => Err(CacheError::TooLarge { what, bytes, limit }),
         false => Ok(()),
     }
 }
 
-fn limited_time(lives: Option<Duration>) -> Result<(), CacheError> {
-    match lives.is_some_and(|lives| lives > Duration::from_secs(CACHE_TTL_MAX_SECS)) {
+fn check_ttl(ttl: Option<Duration>) -> Result<(), CacheError> {
+    match ttl.is_some_and(|ttl| ttl > Duration::from_secs(CACHE_TTL_MAX_SECS)) {
         true => {
             let text = "the TTL is at most ten years; an entry without a TTL never expires";
             Err(CacheError::Invalid(text.into()))
@@ -297,8 +310,8 @@ fn limited_time(lives: Option<Duration>) -> Result<(), CacheError> {
     }
 }
 
-fn compiled(expression: &str) -> Result<Regex, CacheError> {
-    limited("the expression", expression.len(), CACHE_KEY_MAX_BYTES)?;
+fn compile_regex(expression: &str) -> Result<Regex, CacheError> {
+    check_size("the expression", expression.len(), CACHE_KEY_MAX_BYTES)?;
     let built = RegexBuilder::new(expression)
         .size_limit(EXPRESSION_BYTES)
         .build();
@@ -318,29 +331,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expressions_that_would_explode_are_refused_or_run_in_linear_time() {
+    fn pathological_regexes_are_rejected_or_run_in_linear_time() {
         for (expression, fine) in [
             ("^user-", true),
             ("(a*)*b", true),
             ("((a{100}){100}){100}", false),
             ("(", false),
         ] {
-            let built = compiled(expression);
+            let built = compile_regex(expression);
             assert_eq!(built.is_ok(), fine, "{expression}: {built:?}");
         }
         let text = "a".repeat(1_000);
-        assert!(!compiled("(a*)*b").unwrap().is_match(&text));
+        assert!(!compile_regex("(a*)*b").unwrap().is_match(&text));
     }
 
     #[test]
-    fn names_have_limits() {
+    fn empty_and_oversized_keys_are_rejected() {
         assert_eq!(
-            checked(""),
+            check_key(""),
             Err(CacheError::Invalid("the key is empty".into()))
         );
         let long = "k".repeat(CACHE_KEY_MAX_BYTES + 1);
-        let error = checked(&long).unwrap_err().to_string();
+        let error = check_key(&long).unwrap_err().to_string();
         assert_eq!(error, "the key has 1025 bytes, the limit is 1024");
-        assert_eq!(checked(&long[1..]), Ok(()));
+        assert_eq!(check_key(&long[1..]), Ok(()));
     }
 }

@@ -106,13 +106,13 @@ pub(super) fn statements<'a>(
     Ok(())
 }
 
-/// The same for a single query.
+/// Checks the size of a single query.
 pub(crate) fn check_query(query: &SqlQuery) -> Result<(), SqlError> {
     statements(std::iter::once(query.into()))
 }
 
-/// The steps that a transaction may take. One that builds a single index has more, since that cannot be divided.
-/// (PRAGMAs may stand before it, as an import sends them.)
+/// The step limit of a transaction. It is higher for building a single index, which cannot be split. PRAGMAs may
+/// precede that statement, as they do in an import.
 pub(super) fn steps(ops: &[SqlOp]) -> u64 {
     let mut work = ops
         .iter()

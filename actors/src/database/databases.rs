@@ -1,4 +1,4 @@
-//! What this module needs from the cluster, as a trait so that tests need no cluster.
+//! The cluster operations that this module uses, as a trait so that tests need no cluster.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use orama_proto::{Namespace, Timestamp};
 
 pub(super) trait Databases: Send + Sync + 'static {
     /// When the namespace was created, as this node knows it.
-    fn born(&self, namespace: &Namespace) -> Option<Timestamp>;
+    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp>;
 
     /// See [`MetaStore::size_limit`].
     fn max_bytes(&self, _namespace: &Namespace, ceiling: u64) -> u64 {
@@ -75,7 +75,7 @@ impl Databases for Node {
         self.meta.topology().sql_rules()
     }
 
-    fn born(&self, namespace: &Namespace) -> Option<Timestamp> {
+    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
         self.meta.namespace(namespace).map(|entry| entry.created_at)
     }
 

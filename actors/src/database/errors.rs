@@ -6,32 +6,34 @@ use orama_proto::{ApiError, ErrorCode};
 
 use crate::errors::{internal, unavailable};
 
-/// A statement failed, or the database could not be reached.
+/// Converts the error of a failed statement or an unreachable database.
 ///
 /// A statement that ran out of time or steps will do so again, so this error is not retryable. Neither is a
 /// write that may have happened.
 pub fn api_error(error: &SqlError) -> ApiError {
-    let told = |code| ApiError::new(code, error.message.clone());
+    let converted = |code| ApiError::new(code, error.message.clone());
     match error.code {
-        SqlCode::InvalidArgument | SqlCode::TooManyStatements => told(ErrorCode::ValidationFailed),
-        SqlCode::PayloadTooLarge => told(ErrorCode::PayloadTooLarge),
-        SqlCode::ConstraintViolation => told(ErrorCode::Conflict),
+        SqlCode::InvalidArgument | SqlCode::TooManyStatements => {
+            converted(ErrorCode::ValidationFailed)
+        }
+        SqlCode::PayloadTooLarge => converted(ErrorCode::PayloadTooLarge),
+        SqlCode::ConstraintViolation => converted(ErrorCode::Conflict),
         SqlCode::DeadlineExceeded => ApiError {
             retryable: false,
-            ..told(ErrorCode::Timeout)
+            ..converted(ErrorCode::Timeout)
         },
         SqlCode::Unavailable | SqlCode::Stale => {
-            let told = unavailable(error.message.clone());
+            let converted = unavailable(error.message.clone());
             match error.retry_after {
-                Some(seconds) => told.after(seconds as f64),
-                None => told,
+                Some(seconds) => converted.after(seconds as f64),
+                None => converted,
             }
         }
         SqlCode::OutcomeUnknown => ApiError {
             retryable: false,
-            ..told(ErrorCode::ServiceUnavailable)
+            ..converted(ErrorCode::ServiceUnavailable)
         },
-        SqlCode::StorageQuotaExceeded => told(ErrorCode::StorageQuotaExceeded),
+        SqlCode::StorageQuotaExceeded => converted(ErrorCode::StorageQuotaExceeded),
         SqlCode::Internal => {
             static LIMITER: LogLimiter = LogLimiter::new();
             if LIMITER.due() {

@@ -8,25 +8,27 @@ use orama_proto::Namespace;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{SqlCode, SqlError, SqlHint};
 
-const NOTHING: &str = "nothing was changed";
-const NOT_KNOWN: &str = "whether it was written is not known";
+const NOTHING_CHANGED: &str = "nothing was changed";
+const OUTCOME_UNKNOWN: &str = "whether it was written is not known";
 
-/// A write was not acknowledged.
+/// The error for a write that was not acknowledged.
 pub(crate) fn write_failed(error: DataError) -> SqlError {
-    let unavailable = |why: &str| SqlError::new(SqlCode::Unavailable, format!("{why}; {NOTHING}"));
+    let unavailable =
+        |why: &str| SqlError::new(SqlCode::Unavailable, format!("{why}; {NOTHING_CHANGED}"));
     match error {
         DataError::Unavailable(_) => {
             unavailable("the database has no leader that can be reached now")
         }
         DataError::Unknown(_) => unknown("the database did not respond in time"),
-        DataError::Limit { .. } => {
-            SqlError::new(SqlCode::PayloadTooLarge, format!("{error}; {NOTHING}"))
-        }
+        DataError::Limit { .. } => SqlError::new(
+            SqlCode::PayloadTooLarge,
+            format!("{error}; {NOTHING_CHANGED}"),
+        ),
         DataError::Fenced(why) => unavailable(&format!(
             "the database replica for this request is being rebuilt ({why})"
         )),
         DataError::Stale(why) => unavailable(&why),
-        DataError::Busy(again) => busy(unavailable(&error.to_string()), again),
+        DataError::Busy(retry_after) => busy(unavailable(&error.to_string()), retry_after),
         DataError::Full(group) => {
             static LIMITER: LogLimiter = LogLimiter::new();
             if LIMITER.due() {
@@ -34,7 +36,7 @@ pub(crate) fn write_failed(error: DataError) -> SqlError {
             }
             SqlError::new(
                 SqlCode::StorageQuotaExceeded,
-                format!("the disk of the database's leader is full; {NOTHING}"),
+                format!("the disk of the database's leader is full; {NOTHING_CHANGED}"),
             )
         }
         DataError::NoGroup(_) | DataError::Differs(_) => unexpected(&error),
@@ -45,8 +47,8 @@ pub(crate) fn write_failed(error: DataError) -> SqlError {
     }
 }
 
-/// The error for a function, which names other host functions as a way out.
-pub(crate) fn told_to_guests(error: &SqlError) -> String {
+/// The error message for a guest. Its hint names the host function to use instead.
+pub(crate) fn guest_message(error: &SqlError) -> String {
     error.message_with_hint(|hint| match hint {
         SqlHint::Execute => "db_execute_v2",
         SqlHint::Query => "db_query_v2",
@@ -54,7 +56,7 @@ pub(crate) fn told_to_guests(error: &SqlError) -> String {
     })
 }
 
-/// A read failed.
+/// The error for a failed read.
 pub(crate) fn read_failed(error: DataError) -> SqlError {
     let unavailable = |why: &str| SqlError::new(SqlCode::Unavailable, why);
     match error {
@@ -66,7 +68,7 @@ pub(crate) fn read_failed(error: DataError) -> SqlError {
         DataError::Fenced(_) => unavailable(&error.to_string()),
         DataError::Stale(_) => SqlError::new(SqlCode::Stale, error.to_string()),
         DataError::NoGroup(_) | DataError::Differs(_) => unexpected(&error),
-        DataError::Busy(again) => busy(unavailable(&error.to_string()), again),
+        DataError::Busy(retry_after) => busy(unavailable(&error.to_string()), retry_after),
         DataError::Full(_) => unavailable("the disk of a node that serves the database is full"),
         DataError::Stopped { .. } => {
             stopped(&error);
@@ -75,21 +77,21 @@ pub(crate) fn read_failed(error: DataError) -> SqlError {
     }
 }
 
-/// The error says when the caller should try again.
-fn busy(error: SqlError, again: Duration) -> SqlError {
+/// Adds the time after which the caller should retry.
+fn busy(error: SqlError, retry_after: Duration) -> SqlError {
     SqlError {
-        retry_after: Some(again.as_secs_f64().ceil() as u64),
+        retry_after: Some(retry_after.as_secs_f64().ceil() as u64),
         ..error
     }
 }
 
 /// A write timed out.
-pub(super) fn write_late() -> SqlError {
+pub(super) fn write_timeout() -> SqlError {
     unknown("the database did not respond in time")
 }
 
 /// A read timed out.
-pub(super) fn read_late() -> SqlError {
+pub(super) fn read_timeout() -> SqlError {
     SqlError::new(SqlCode::Unavailable, "the database did not respond in time")
 }
 
@@ -98,7 +100,7 @@ pub(super) fn unconfirmed(namespace: &Namespace) -> SqlError {
     SqlError::new(
         SqlCode::Unavailable,
         format!(
-            "namespace {:?} is not known here, and the cluster's leader does not respond; {NOTHING}",
+            "namespace {:?} is not known here, and the cluster's leader does not respond; {NOTHING_CHANGED}",
             namespace.as_str()
         ),
     )
@@ -110,7 +112,7 @@ pub(super) fn no_namespace(namespace: &Namespace) -> SqlError {
 }
 
 fn unknown(why: &str) -> SqlError {
-    SqlError::new(SqlCode::OutcomeUnknown, format!("{why}; {NOT_KNOWN}"))
+    SqlError::new(SqlCode::OutcomeUnknown, format!("{why}; {OUTCOME_UNKNOWN}"))
 }
 
 fn stopped(error: &DataError) {
@@ -159,28 +161,39 @@ mod tests {
     }
 
     #[test]
-    fn only_an_unknown_outcome_may_have_happened() {
+    fn write_errors_state_whether_the_write_may_have_happened() {
         for error in all() {
-            let may = matches!(error, DataError::Unknown(_));
+            let may_have_written = matches!(error, DataError::Unknown(_));
             let internal = matches!(error, DataError::NoGroup(_) | DataError::Differs(_));
-            let told = write_failed(error);
-            assert_eq!(told.code == SqlCode::OutcomeUnknown, may, "{told:?}");
-            let ending = if may { NOT_KNOWN } else { NOTHING };
-            assert!(internal || told.message.ends_with(ending), "{told:?}");
-            assert!(!told.message.contains("/secret"), "{told:?}");
+            let converted = write_failed(error);
+            assert_eq!(
+                converted.code == SqlCode::OutcomeUnknown,
+                may_have_written,
+                "{converted:?}"
+            );
+            let ending = if may_have_written {
+                OUTCOME_UNKNOWN
+            } else {
+                NOTHING_CHANGED
+            };
+            assert!(
+                internal || converted.message.ends_with(ending),
+                "{converted:?}"
+            );
+            assert!(!converted.message.contains("/secret"), "{converted:?}");
         }
-        assert_eq!(write_late().code, SqlCode::OutcomeUnknown);
+        assert_eq!(write_timeout().code, SqlCode::OutcomeUnknown);
     }
 
     #[test]
-    fn reads_say_why_and_never_that_something_was_written() {
+    fn read_errors_mention_neither_writes_nor_paths() {
         for error in all() {
             let stale = matches!(error, DataError::Stale(_));
-            let told = read_failed(error);
-            assert_eq!(told.code == SqlCode::Stale, stale, "{told:?}");
-            assert!(!told.message.contains("written"), "{told:?}");
-            assert!(!told.message.contains("/secret"), "{told:?}");
+            let converted = read_failed(error);
+            assert_eq!(converted.code == SqlCode::Stale, stale, "{converted:?}");
+            assert!(!converted.message.contains("written"), "{converted:?}");
+            assert!(!converted.message.contains("/secret"), "{converted:?}");
         }
-        assert_eq!(read_late().code, SqlCode::Unavailable);
+        assert_eq!(read_timeout().code, SqlCode::Unavailable);
     }
 }

@@ -7,10 +7,11 @@ use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 
 use super::platform_op;
 
-/// SQLite's error when a token is not current.
+/// SQLite's error when a token is not current. Only this text identifies it: the code and the statement index are also
+/// those of a deferred foreign key, and replicas send nothing else.
 const SUPERSEDED: &str = "NOT NULL constraint failed: _orama_dispatch.epoch";
 
-/// Fails unless no other node has taken over the queue, and the event has not ended or been postponed.
+/// Fails if another node has taken over the queue, or if the event has ended or been postponed.
 pub(super) fn check_attempt(fence: Fence) -> SqlOp {
     let args = [
         fence.row,

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use orama_proto::metrics::Counters;
-use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
+use prometheus::{Histogram, HistogramVec};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
@@ -21,36 +21,22 @@ const RESULTS: [&str; 6] = [
     "failed",
 ];
 
-pub(super) struct Metrics {
-    calls: Counters,
-    reads: Histogram,
-    writes: Histogram,
+const BUCKETS: &[f64] = &[
+    0.000_2, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 2.0, 10.0,
+];
+
+orama_proto::metrics! {
+    pub(super) struct Metrics {
+        /// Completed SQL calls from functions and clients, by kind and result.
+        calls: Counters("orama_sql_calls_total", &[("kind", &["read", "write"]), ("result", &RESULTS)]),
+        /// SQL call latency, by kind.
+        _seconds: HistogramVec("orama_sql_call_seconds", BUCKETS, &["kind"]),
+        reads: Histogram = _seconds.with_label_values(&["read"]),
+        writes: Histogram = _seconds.with_label_values(&["write"]),
+    }
 }
 
 impl Metrics {
-    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let calls = Counters::register(
-            registry,
-            "orama_sql_calls_total",
-            "Completed SQL calls from functions and clients, by kind and result.",
-            &[("kind", &["read", "write"]), ("result", &RESULTS)],
-        )?;
-        let seconds = HistogramVec::new(
-            HistogramOpts::new("orama_sql_call_seconds", "SQL call latency, by kind.").buckets(
-                vec![
-                    0.000_2, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 2.0, 10.0,
-                ],
-            ),
-            &["kind"],
-        )?;
-        registry.register(Box::new(seconds.clone()))?;
-        Ok(Self {
-            calls,
-            reads: seconds.with_label_values(&["read"]),
-            writes: seconds.with_label_values(&["write"]),
-        })
-    }
-
     /// Counts a finished call. Returns its duration.
     pub(super) fn ended(&self, kind: Kind, result: &str, began: Instant) -> Duration {
         let took = began.elapsed();

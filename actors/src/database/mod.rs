@@ -1,8 +1,7 @@
 //! SQL for functions and the gateway: it looks up the database of a namespace, checks limits, and explains
 //! errors.
 //!
-//! Requests are checked here before anything is sent. `orama_cluster::data` does the rest, where the database
-//! is.
+//! Requests are validated here before anything is sent. `orama_cluster::data` runs them on the replicas.
 
 mod check;
 mod databases;
@@ -34,14 +33,16 @@ use prometheus::Registry;
 
 pub(crate) use check::{check_query, sql_too_large};
 pub use errors::api_error;
-pub(crate) use failure::told_to_guests;
+pub(crate) use failure::guest_message;
 pub(crate) use fence::{check_epoch, is_superseded};
 pub use host::SqlStore;
 pub use json::{
     BatchRequest, Fields, TransactionRequest, Unknown, argument, batch_envelope, brief,
     execute_envelope, parse_args, query_envelope, read_options, shown, transaction_envelope,
 };
-pub(crate) use json::{array_read_envelope, array_write_envelope, cut, only, published_envelope};
+pub(crate) use json::{
+    array_read_envelope, array_write_envelope, cut, published_envelope, single_result,
+};
 pub use statements::ReadOrWrite;
 
 use crate::hostfn::sql_session::SqlSession;
@@ -56,8 +57,7 @@ pub(crate) use platform_tables::{Headroom, platform_op, platform_query, read_row
 const PAGE_BYTES: u64 = 4096;
 /// The timeout of copying a whole database.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(300);
-/// How much longer than the deadline to wait for the database's own response, since it knows whether something
-/// may have happened.
+/// Extra time after the deadline to wait for the database's own error, which says whether a write may have happened.
 const DEADLINE_GRACE: Duration = Duration::from_millis(500);
 /// How long the leader of the metadata may take to say whether a namespace exists.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -75,7 +75,7 @@ pub struct SqlCaller<'a> {
 }
 
 impl<'a> SqlCaller<'a> {
-    /// A caller that is no function.
+    /// Creates a caller without a fencing token or a session.
     pub fn new(namespace: &'a Namespace, request_id: &'a RequestId) -> Self {
         Self {
             namespace,
@@ -104,10 +104,10 @@ impl Sql {
         max_bytes: u64,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        Self::over(Box::new(Node { data, meta }), max_bytes, registry)
+        Self::with_backend(Box::new(Node { data, meta }), max_bytes, registry)
     }
 
-    fn over(
+    fn with_backend(
         databases: Box<dyn Databases>,
         max_bytes: u64,
         registry: &Registry,
@@ -182,7 +182,7 @@ impl Sql {
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
         let writes = self.prepare_writes(caller, &mut ops)?;
-        ask_for(format, ops.iter_mut().map(|op| &mut op.sql));
+        set_row_format(format, ops.iter_mut().map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
         let transaction = SqlTransaction {
@@ -191,18 +191,18 @@ impl Sql {
             limits,
             ops,
         };
-        let mut result = self.make(transaction, deadline).await;
+        let mut result = self.commit(transaction, deadline).await;
         if caller.fence.is_some() {
             result = result.and_then(|written| fence::without_check(written, count));
         }
         if let (Some(session), Ok(written)) = (caller.session, &result) {
-            session.note(&writes, &written.outcome);
+            session.record(&writes, &written.outcome);
         }
         span.end_write(&result);
         result
     }
 
-    async fn make(
+    async fn commit(
         &self,
         transaction: SqlTransaction,
         deadline: Instant,
@@ -211,7 +211,7 @@ impl Sql {
         match until_deadline(deadline + DEADLINE_GRACE, write).await {
             Some(Ok(written)) => Ok(written),
             Some(Err(error)) => Err(write_failed(error)),
-            None => Err(failure::write_late()),
+            None => Err(failure::write_timeout()),
         }
     }
 
@@ -246,7 +246,7 @@ impl Sql {
         let result = self.read(caller, queries, format, read, deadline).await;
         span.end_read(&result);
         let outcome = match &result {
-            Ok(answer) if answer.results.iter().all(Result::is_ok) => "answered",
+            Ok(response) if response.results.iter().all(Result::is_ok) => "answered",
             Ok(_) => "refused",
             Err(error) => failed(error),
         };
@@ -268,13 +268,13 @@ impl Sql {
     ) -> Result<QueryResponse, SqlError> {
         check::statements(queries.iter().map(Statement::from))?;
         self.prepare_reads(caller, &mut queries)?;
-        ask_for(format, queries.iter_mut().map(|query| &mut query.sql));
+        set_row_format(format, queries.iter_mut().map(|query| &mut query.sql));
         let database = self.database(caller.namespace, deadline).await?;
         let read = self.0.databases.query(&database, queries, read, deadline);
         match until_deadline(deadline + DEADLINE_GRACE, read).await {
-            Some(Ok(answer)) => Ok(answer),
+            Some(Ok(response)) => Ok(response),
             Some(Err(error)) => Err(read_failed(error)),
-            None => Err(failure::read_late()),
+            None => Err(failure::read_timeout()),
         }
     }
 
@@ -283,7 +283,7 @@ impl Sql {
         self.copy(caller, false).await
     }
 
-    /// The same with the tables that the platform keeps in it.
+    /// Like [`Self::export`], including the platform's internal tables.
     pub(crate) async fn export_whole(&self, caller: SqlCaller<'_>) -> Result<Export, SqlError> {
         self.copy(caller, true).await
     }
@@ -307,21 +307,21 @@ impl Sql {
         deadline: Instant,
     ) -> Result<DatabaseId, SqlError> {
         let databases = &self.0.databases;
-        let born = match databases.born(namespace) {
-            Some(born) => Some(born),
+        let created_at = match databases.created_at(namespace) {
+            Some(created_at) => Some(created_at),
             None => {
                 let within = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
                 databases.confirm(within).await.map_err(|why| {
                     tracing::debug!(%namespace, why, "a namespace cannot be looked up");
                     failure::unconfirmed(namespace)
                 })?;
-                databases.born(namespace)
+                databases.created_at(namespace)
             }
         };
-        match born {
-            Some(born) => Ok(DatabaseId {
+        match created_at {
+            Some(created_at) => Ok(DatabaseId {
                 namespace: namespace.clone(),
-                born,
+                born: created_at,
             }),
             None => Err(failure::no_namespace(namespace)),
         }
@@ -329,7 +329,7 @@ impl Sql {
 }
 
 /// Marks statements with the format of their rows.
-fn ask_for<'a>(format: RowFormat, statements: impl Iterator<Item = &'a mut String>) {
+fn set_row_format<'a>(format: RowFormat, statements: impl Iterator<Item = &'a mut String>) {
     if format == RowFormat::Arrays {
         statements.for_each(|sql| sql.insert(0, RowFormat::ARRAYS_PREFIX));
     }
@@ -340,7 +340,7 @@ async fn until_deadline<T>(deadline: Instant, future: impl Future<Output = T>) -
     tokio::time::timeout_at(deadline.into(), future).await.ok()
 }
 
-/// For metrics and logs: who caused a failed call.
+/// The `result` label of a failed call, for metrics and logs.
 fn failed(error: &SqlError) -> &'static str {
     match error.code {
         SqlCode::TooManyStatements

@@ -12,15 +12,14 @@ use orama_proto::sql::{
 use orama_proto::{Namespace, RequestId};
 use serde::de::DeserializeOwned;
 
-use super::failure::{read_failed, read_late};
+use super::failure::{read_failed, read_timeout};
 use super::{DEADLINE_GRACE, PAGE_BYTES, Sql, SqlCaller, until_deadline};
 
-/// Pages of 4 KiB that the platform may use in a full database. A few are enough, because what it adds is
-/// deleted again soon.
+/// Pages of 4 KiB that the platform may use in a full database. A few are enough, because its rows are short-lived.
 const SPARE_PAGES: u32 = 4096;
 /// How SQLite's error for a missing table begins. The first log entry that needs the platform's tables creates
 /// them.
-const NOT_THERE: &str = "no such table: _orama_";
+const MISSING_TABLE: &str = "no such table: _orama_";
 
 /// How far a write may take a database beyond its size limit.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +55,7 @@ impl Sql {
         u64::from(self.0.limits.pages) * PAGE_BYTES
     }
 
-    /// The same for a namespace, which may have a lower limit.
+    /// The size limit of a namespace's database, which may be lower than the node's.
     pub(crate) fn max_bytes_of(&self, namespace: &Namespace) -> u64 {
         self.0.databases.max_bytes(namespace, self.max_bytes())
     }
@@ -81,6 +80,7 @@ impl Sql {
 
     /// Like [`Self::execute`], for statements of which some are the platform's own. It is not counted as a
     /// call.
+    // RENAME execute_own execute_internal
     pub(crate) async fn execute_own(
         &self,
         caller: SqlCaller<'_>,
@@ -109,13 +109,14 @@ impl Sql {
             limits,
             ops,
         };
-        self.make(transaction, deadline).await
+        self.commit(transaction, deadline).await
     }
 
     /// Runs the platform's queries on one snapshot of the database. Missing tables have no rows.
     ///
     /// # Errors
     /// `UNAVAILABLE`, or the error of a query.
+    // RENAME query_own query_internal
     pub(crate) async fn query_own(
         &self,
         caller: SqlCaller<'_>,
@@ -126,12 +127,12 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let databases = &self.0.databases;
         let read = databases.query_own(&database, queries, read, deadline);
-        let answer = match until_deadline(deadline + DEADLINE_GRACE, read).await {
-            Some(answer) => answer.map_err(read_failed)?,
-            None => return Err(read_late()),
+        let response = match until_deadline(deadline + DEADLINE_GRACE, read).await {
+            Some(response) => response.map_err(read_failed)?,
+            None => return Err(read_timeout()),
         };
         let rows = |result: Result<Rows, SqlError>| match result {
-            Err(error) if error.message.contains(NOT_THERE) => Ok(Rows {
+            Err(error) if error.message.contains(MISSING_TABLE) => Ok(Rows {
                 columns: Vec::new(),
                 json: b"[]".to_vec(),
                 count: 0,
@@ -139,10 +140,11 @@ impl Sql {
             }),
             other => other,
         };
-        answer.results.into_iter().map(rows).collect()
+        response.results.into_iter().map(rows).collect()
     }
 
-    /// The rows of one such query.
+    /// Runs one query on the platform's tables and deserializes its rows.
+    // RENAME rows_own internal_rows
     pub(crate) async fn rows_own<T: DeserializeOwned>(
         &self,
         caller: SqlCaller<'_>,

@@ -5,11 +5,11 @@ use orama_cluster::{SessionUse, SqlQuery, turns_foreign_keys_off};
 use orama_proto::sql::{OpKind, SessionState, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules};
 
 use super::{Sql, SqlCaller};
-use crate::hostfn::sql_session::{Known, SqlSession};
+use crate::hostfn::sql_session::{SessionValues, SqlSession};
 
 impl SqlSession {
     /// Like SQLite, it keeps the rowid of an insert that was rolled back.
-    pub(super) fn note(&self, uses: &[SessionUse], outcome: &SqlOutcome) {
+    pub(super) fn record(&self, uses: &[SessionUse], outcome: &SqlOutcome) {
         let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = outcome;
         let mut known = self.0.lock();
         for (statement, done) in uses.iter().zip(done) {
@@ -31,7 +31,7 @@ impl SqlSession {
 
 /// The session's state during one call.
 struct Call {
-    known: Known,
+    known: SessionValues,
     has_inserted: bool,
     has_changed: bool,
 }
@@ -90,7 +90,7 @@ impl Sql {
         Ok(())
     }
 
-    /// Returns what [`SqlSession::note`] needs to know of each statement.
+    /// Attaches the session's state where needed. Returns each statement's use of it, for [`SqlSession::record`].
     pub(super) fn prepare_writes(
         &self,
         caller: SqlCaller<'_>,
@@ -109,7 +109,7 @@ impl Sql {
                 // During an upgrade, it sees only the inserts of its own transaction.
                 state.rowid = 0;
             }
-            // A replica takes no text for a token list in a statement that has a session.
+            // A replica never interprets text as a token list in a statement that has a session.
             if state != SessionState::default() || (resembles_import && statement.sets_rowid) {
                 self.attach(state, &mut op.sql)?;
             } else if caller.session.is_some() && !statement.sets_changes {

@@ -1,4 +1,4 @@
-//! Runs statements without being told whether they read or write, as D1's API requires. Rows are arrays.
+//! Runs statements that are not marked as reads or writes, as D1's API requires. Rows are arrays.
 
 use std::time::Instant;
 
@@ -18,7 +18,7 @@ pub enum ReadOrWrite {
     Write(Result<Written, SqlError>),
 }
 
-/// What a statement's first word says about it.
+/// Whether a statement reads or writes, judged by its first word.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Access {
     Read,
@@ -28,7 +28,7 @@ enum Access {
 }
 
 impl Access {
-    fn of(query: &SqlQuery) -> Self {
+    fn from_query(query: &SqlQuery) -> Self {
         let word = first_word(&query.sql);
         let among = |words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word));
         if among(&["select", "values", "explain"]) {
@@ -55,7 +55,7 @@ impl Sql {
             Ok(split) => split,
             Err(error) => return ReadOrWrite::Read(Err(error)),
         };
-        let access = statements.iter().map(Access::of).max();
+        let access = statements.iter().map(Access::from_query).max();
         if access != Some(Access::Write) {
             let queries = match access {
                 Some(Access::Unknown) => statements.clone(),

@@ -1,4 +1,4 @@
-//! SQL over a fake cluster whose answers the test chooses.
+//! SQL over a fake cluster whose responses the test chooses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,17 +20,17 @@ struct Requests {
     confirmed: usize,
 }
 
-/// `known`: whether the namespace is known at once, after a confirmation, or never.
+/// The namespace becomes known after `known_after` confirmations.
 struct Fake {
     seen: Arc<Mutex<Requests>>,
     known_after: usize,
     leader: bool,
-    answers: bool,
+    responds: bool,
     dropped: Arc<AtomicUsize>,
 }
 
 impl Databases for Fake {
-    fn born(&self, namespace: &Namespace) -> Option<Timestamp> {
+    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
         let known = self.seen.lock().confirmed >= self.known_after;
         (known && namespace.as_str() == "tenant").then_some(Timestamp(42))
     }
@@ -49,7 +49,7 @@ impl Databases for Fake {
     ) -> BoxFuture<'_, Result<Written, DataError>> {
         self.seen.lock().transactions.push((transaction, deadline));
         Box::pin(async {
-            match self.answers {
+            match self.responds {
                 true => Ok(Written {
                     index: 9,
                     outcome: SqlOutcome::Committed(Vec::new()),
@@ -87,7 +87,7 @@ impl Databases for Fake {
         let dropped = Dropped(Arc::clone(&self.dropped));
         Box::pin(async move {
             let _dropped = dropped;
-            match self.answers {
+            match self.responds {
                 true => Ok(QueryResponse {
                     results: Vec::new(),
                     node: NodeId(1),
@@ -107,7 +107,7 @@ impl Databases for Fake {
     }
 }
 
-struct Under {
+struct Fixture {
     sql: Sql,
     seen: Arc<Mutex<Requests>>,
     dropped: Arc<AtomicUsize>,
@@ -115,18 +115,18 @@ struct Under {
     request_id: RequestId,
 }
 
-impl Under {
-    fn new(known_after: usize, leader: bool, answers: bool) -> Self {
+impl Fixture {
+    fn new(known_after: usize, leader: bool, responds: bool) -> Self {
         let (seen, dropped) = (Arc::default(), Arc::default());
         let fake = Fake {
             seen: Arc::clone(&seen),
             known_after,
             leader,
-            answers,
+            responds,
             dropped: Arc::clone(&dropped),
         };
         Self {
-            sql: Sql::over(Box::new(fake), 1 << 30, &Registry::new()).unwrap(),
+            sql: Sql::with_backend(Box::new(fake), 1 << 30, &Registry::new()).unwrap(),
             seen,
             dropped,
             namespace: Namespace::parse("tenant").unwrap(),
@@ -154,17 +154,17 @@ fn op(sql: &str, args: Vec<SqlValue>) -> SqlOp {
 
 #[tokio::test]
 async fn a_transaction_gets_its_database_and_limits() {
-    let under = Under::new(0, true, true);
+    let fixture = Fixture::new(0, true, true);
     let began = Instant::now();
-    let written = under.execute(vec![op("SELECT 1", vec![])]).await.unwrap();
+    let written = fixture.execute(vec![op("SELECT 1", vec![])]).await.unwrap();
     assert_eq!(written.index, 9);
-    let seen = under.seen.lock();
+    let seen = fixture.seen.lock();
     let (transaction, deadline) = &seen.transactions[0];
     assert_eq!(transaction.database.born, Timestamp(42));
     assert_eq!(transaction.limits.pages, 262_144);
     assert_eq!(transaction.limits.steps, SQL_STEPS_MAX);
-    assert_eq!(transaction.request_id, under.request_id);
-    // However long the function may run, a write may not.
+    assert_eq!(transaction.request_id, fixture.request_id);
+    // A write has its own time limit, even if the function's is longer.
     let most = Duration::from_secs(SQL_WRITE_MAX_SECS + 1);
     assert!(*deadline <= began + most);
     assert_eq!(seen.confirmed, 0);
@@ -172,7 +172,7 @@ async fn a_transaction_gets_its_database_and_limits() {
 
 #[tokio::test]
 async fn building_an_index_alone_may_take_longer() {
-    let under = Under::new(0, true, true);
+    let fixture = Fixture::new(0, true, true);
     let index = "/* slow */ create UNIQUE index i ON t(a)";
     let many = SQL_INDEX_STEPS_MAX;
     for (statements, steps) in [
@@ -183,8 +183,8 @@ async fn building_an_index_alone_may_take_longer() {
         (&["CREATE TABLE \"index\"(a)"], SQL_STEPS_MAX),
     ] {
         let ops = statements.iter().map(|sql| op(sql, vec![]));
-        under.execute(ops.collect()).await.unwrap();
-        let seen = under.seen.lock();
+        fixture.execute(ops.collect()).await.unwrap();
+        let seen = fixture.seen.lock();
         let (transaction, _) = seen.transactions.last().unwrap();
         assert_eq!(transaction.limits.steps, steps, "{statements:?}");
     }
@@ -193,17 +193,17 @@ async fn building_an_index_alone_may_take_longer() {
 #[tokio::test]
 async fn an_unknown_namespace_is_looked_up_once() {
     let statement = || vec![op("SELECT 1", vec![])];
-    let late = Under::new(1, true, true);
+    let late = Fixture::new(1, true, true);
     assert!(late.execute(statement()).await.is_ok());
     assert!(late.execute(statement()).await.is_ok());
     assert_eq!(late.seen.lock().confirmed, 1);
 
-    let never = Under::new(usize::MAX, true, true);
+    let never = Fixture::new(usize::MAX, true, true);
     let error = never.execute(statement()).await.unwrap_err();
     assert_eq!(error.code, SqlCode::InvalidArgument);
     assert!(error.message.contains("\"tenant\""), "{error}");
 
-    let cut_off = Under::new(usize::MAX, false, true);
+    let cut_off = Fixture::new(usize::MAX, false, true);
     let error = cut_off.execute(statement()).await.unwrap_err();
     assert_eq!(error.code, SqlCode::Unavailable);
     assert!(error.message.contains("nothing was changed"), "{error}");
@@ -211,8 +211,8 @@ async fn an_unknown_namespace_is_looked_up_once() {
 }
 
 #[tokio::test]
-async fn what_is_out_of_bounds_is_not_sent() {
-    let under = Under::new(0, true, true);
+async fn requests_over_a_limit_are_not_sent() {
+    let fixture = Fixture::new(0, true, true);
     let two = |second: SqlOp| vec![op("SELECT 1", vec![]), second];
     let text = |bytes: usize| SqlValue::Text("x".repeat(bytes));
     let cases = [
@@ -260,42 +260,42 @@ async fn what_is_out_of_bounds_is_not_sent() {
         ),
     ];
     for (ops, code, words) in cases {
-        let error = under.execute(ops).await.unwrap_err();
+        let error = fixture.execute(ops).await.unwrap_err();
         assert_eq!(error.code, code, "{error}");
         assert!(error.message.contains(words), "{error}");
     }
     let deadline = Instant::now() + Duration::from_secs(1);
-    let none = under
+    let none = fixture
         .sql
-        .query(under.caller(), vec![], ReadOptions::default(), deadline);
+        .query(fixture.caller(), vec![], ReadOptions::default(), deadline);
     assert_eq!(none.await.unwrap_err().code, SqlCode::InvalidArgument);
-    let seen = under.seen.lock();
+    let seen = fixture.seen.lock();
     assert!(seen.transactions.is_empty() && seen.reads.is_empty());
 }
 
 #[tokio::test]
-async fn who_does_not_answer_is_not_waited_for() {
-    let under = Under::new(0, true, false);
+async fn unresponsive_database_times_out() {
+    let fixture = Fixture::new(0, true, false);
     let soon = || Instant::now() + Duration::from_millis(5);
     let statement = vec![op("S", vec![])];
-    let write = under.sql.execute(under.caller(), statement, soon());
+    let write = fixture.sql.execute(fixture.caller(), statement, soon());
     assert_eq!(write.await.unwrap_err().code, SqlCode::OutcomeUnknown);
     let query = SqlQuery {
         sql: "S".into(),
         args: vec![],
     };
     let read = ReadOptions::default();
-    let ask = || {
-        under
+    let run_query = || {
+        fixture
             .sql
-            .query(under.caller(), vec![query.clone()], read, soon())
+            .query(fixture.caller(), vec![query.clone()], read, soon())
     };
-    assert_eq!(ask().await.unwrap_err().code, SqlCode::Unavailable);
-    assert_eq!(under.dropped.load(Ordering::SeqCst), 1);
-    // A caller that goes away takes its read with it.
-    let mut gone = Box::pin(ask());
+    assert_eq!(run_query().await.unwrap_err().code, SqlCode::Unavailable);
+    assert_eq!(fixture.dropped.load(Ordering::SeqCst), 1);
+    // Dropping the future cancels the read.
+    let mut gone = Box::pin(run_query());
     assert!(futures::poll!(&mut gone).is_pending());
     drop(gone);
-    assert_eq!(under.dropped.load(Ordering::SeqCst), 2);
-    assert_eq!(under.seen.lock().reads[0].0.to_string(), "tenant@42");
+    assert_eq!(fixture.dropped.load(Ordering::SeqCst), 2);
+    assert_eq!(fixture.seen.lock().reads[0].0.to_string(), "tenant@42");
 }

@@ -5,19 +5,17 @@ use wasmtime::Caller;
 
 use crate::runtime::Stop;
 use crate::runtime::guest::{Allocator, Guest};
-use crate::runtime::memory::split;
+use crate::runtime::import::HostResult;
+use crate::runtime::memory::{Slice, split};
 
-/// The longest name or key that a guest may pass. Nothing that has a name has a longer one.
+/// The longest name or key that a guest may pass. No valid name is longer.
 const NAME_MAX_BYTES: u32 = 64 * 1024;
 /// A guest that has no memory for a response of this size has none for an error message either.
 const SMALL_BYTES: usize = 64 * 1024;
 
 /// Copies `bytes` into memory that the guest's allocator provides. Returns pointer and length packed, the
 /// pointer in the high half; 0 when there are no bytes or no memory.
-pub(crate) async fn give(
-    caller: &mut Caller<'_, Guest>,
-    bytes: &[u8],
-) -> Result<u64, wasmtime::Error> {
+pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
     if bytes.is_empty() {
         return Ok(0);
     }
@@ -81,29 +79,24 @@ pub(crate) async fn give(
     }
 }
 
-/// Like [`give`], for an answer that may be large: `None` when the guest had no memory for it, and a small
-/// answer may still say what happened.
-pub(crate) async fn give_sized(
+/// Like [`return_bytes`], for a result that may be large. Returns `None` if the guest had no memory for it, but may still have
+/// enough for an error message.
+pub(crate) async fn try_return_bytes(
     caller: &mut Caller<'_, Guest>,
     bytes: &[u8],
-) -> Result<Option<u64>, wasmtime::Error> {
-    let packed = give(caller, bytes).await?;
+) -> HostResult<Option<u64>> {
+    let packed = return_bytes(caller, bytes).await?;
     Ok((packed != 0 || bytes.len() <= SMALL_BYTES).then_some(packed))
 }
 
 /// Reads a name that the guest passes. Returns `None`, and logs a line for the guest, when the name is outside
 /// of its memory, not UTF-8 or too long.
-pub(crate) fn name(
-    caller: &mut Caller<'_, Guest>,
-    function: &str,
-    ptr: u32,
-    len: u32,
-) -> Option<String> {
+pub(crate) fn name(caller: &mut Caller<'_, Guest>, function: &str, slice: Slice) -> Option<String> {
     let (memory, guest) = split(caller);
-    let wrong = if len > NAME_MAX_BYTES {
+    let wrong = if slice.len > NAME_MAX_BYTES {
         "is too long"
     } else {
-        match memory.read(ptr, len).map(std::str::from_utf8) {
+        match memory.get(slice).map(std::str::from_utf8) {
             Ok(Ok(text)) => return Some(text.to_owned()),
             Ok(Err(_)) => "is not UTF-8",
             Err(_) => "is not within the guest's memory",
@@ -115,17 +108,20 @@ pub(crate) fn name(
     None
 }
 
-/// Reads a text that the guest passes; the error says what is wrong with it.
+/// Reads a string argument. The error describes why it is invalid.
 pub(crate) fn text(
     caller: &mut Caller<'_, Guest>,
     what: &str,
-    (ptr, len): (u32, u32),
+    slice: Slice,
     limit: usize,
 ) -> Result<String, String> {
-    if len as usize > limit {
-        return Err(format!("{what} has {len} bytes, the limit is {limit}"));
+    if slice.len as usize > limit {
+        return Err(format!(
+            "{what} has {} bytes, the limit is {limit}",
+            slice.len
+        ));
     }
-    match split(caller).0.read(ptr, len).map(std::str::from_utf8) {
+    match split(caller).0.get(slice).map(std::str::from_utf8) {
         Ok(Ok(text)) => Ok(text.to_owned()),
         Ok(Err(_)) => Err(format!("{what} is not UTF-8")),
         Err(_) => Err(format!("{what} is not within the function's memory")),
@@ -136,18 +132,31 @@ pub(crate) fn warn(caller: &mut Caller<'_, Guest>, text: &str) {
     caller.data_mut().log.warn(text);
 }
 
+/// Returns the value, or logs the error as a warning of the host function.
+pub(crate) fn or_warn<T>(
+    caller: &mut Caller<'_, Guest>,
+    function: &str,
+    result: Result<T, String>,
+) -> Option<T> {
+    result
+        .inspect_err(|error| warn(caller, &format!("{function}: {error}")))
+        .ok()
+}
+
 /// Copies bytes from the guest's memory.
 pub(crate) fn bytes(
     caller: &mut Caller<'_, Guest>,
-    ptr: u32,
-    len: u32,
+    slice: Slice,
     limit: usize,
 ) -> Result<Bytes, String> {
-    if len as usize > limit {
-        return Err(format!("{len} bytes were given, the limit is {limit}"));
+    if slice.len as usize > limit {
+        return Err(format!(
+            "{} bytes were given, the limit is {limit}",
+            slice.len
+        ));
     }
     let (memory, _) = split(caller);
-    match memory.read(ptr, len) {
+    match memory.get(slice) {
         Ok(bytes) => Ok(Bytes::copy_from_slice(bytes)),
         Err(_) => Err("an argument is not within the guest's memory".into()),
     }

@@ -10,7 +10,7 @@ use orama_proto::{Namespace, RequestId};
 use super::sql_session::SqlSession;
 use crate::runtime::guest::Guest;
 
-/// The invocation in whose name the node does something.
+/// The invocation on whose behalf a service acts.
 #[derive(Clone)]
 pub struct CallerContext {
     pub request_id: RequestId,
@@ -25,8 +25,8 @@ pub struct CallerContext {
 }
 
 impl CallerContext {
-    /// `None` while the guest's module initialises, because nobody has called it then.
-    pub(crate) fn of(guest: &Guest) -> Option<Self> {
+    /// Returns `None` while the module initialises, because it has no caller yet.
+    pub(crate) fn from_guest(guest: &Guest) -> Option<Self> {
         guest.in_call.then(|| Self {
             request_id: guest.request_id.clone(),
             function: Arc::clone(&guest.function),

@@ -2,19 +2,25 @@
 
 use wasmtime::Caller;
 
-use super::bytes::{give, name};
+use super::bytes::{name, return_bytes};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
-
-type HostResult = Result<u64, wasmtime::Error>;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 
 pub(crate) const FAMILY: &[Import<()>] = &[
+    // The token's subject, or the namespace for an API key. Otherwise empty.
     import!(bytes get_caller_wallet() = caller_wallet),
+    // The JWT's `sub` claim. Empty without a token.
     import!(bytes get_caller_jwt_subject() = caller_jwt_subject),
-    import!(bytes get_caller_claim(name: u32, name_len: u32) = caller_claim),
+    // A claim from the token's `custom` map.
+    import!(bytes get_caller_claim(name: Slice) = caller_claim),
+    // The request ID, which is also sent as `X-Request-ID`.
     import!(bytes get_request_id() = request_id),
+    // The [HTTP request](../guides/web-apps.md#reading-the-request):
+    // `{"method","host","path","query","headers":{"Accept":["…"]},"client"}`, and `"prefix"` under `/v1/invoke/`.
     import!(bytes get_http_request() = http_request),
-    import!(bytes get_env(name: u32, name_len: u32) = env),
+    // A value from `env` in `function.yaml`.
+    import!(bytes get_env(name: Slice) = env),
 ];
 
 async fn caller_wallet(mut caller: Caller<'_, Guest>) -> HostResult {
@@ -23,7 +29,7 @@ async fn caller_wallet(mut caller: Caller<'_, Guest>) -> HostResult {
     }
     // The clone of the `Arc` allows the text to be copied directly into the guest.
     let principal = caller.data().principal.clone();
-    give(&mut caller, principal.wallet().as_bytes()).await
+    return_bytes(&mut caller, principal.wallet().as_bytes()).await
 }
 
 async fn caller_jwt_subject(mut caller: Caller<'_, Guest>) -> HostResult {
@@ -31,18 +37,18 @@ async fn caller_jwt_subject(mut caller: Caller<'_, Guest>) -> HostResult {
         return Ok(0);
     }
     let principal = caller.data().principal.clone();
-    give(&mut caller, principal.jwt_subject().as_bytes()).await
+    return_bytes(&mut caller, principal.jwt_subject().as_bytes()).await
 }
 
-async fn caller_claim(mut caller: Caller<'_, Guest>, ptr: u32, len: u32) -> HostResult {
-    let Some(claim) = name(&mut caller, "get_caller_claim", ptr, len) else {
+async fn caller_claim(mut caller: Caller<'_, Guest>, key: Slice) -> HostResult {
+    let Some(claim) = name(&mut caller, "get_caller_claim", key) else {
         return Ok(0);
     };
     if !caller.data().in_call {
         return Ok(0);
     }
     let principal = caller.data().principal.clone();
-    give(&mut caller, principal.claim(&claim).as_bytes()).await
+    return_bytes(&mut caller, principal.claim(&claim).as_bytes()).await
 }
 
 async fn request_id(mut caller: Caller<'_, Guest>) -> HostResult {
@@ -50,25 +56,27 @@ async fn request_id(mut caller: Caller<'_, Guest>) -> HostResult {
         return Ok(0);
     }
     let request_id = caller.data().request_id.clone();
-    give(&mut caller, request_id.as_str().as_bytes()).await
+    return_bytes(&mut caller, request_id.as_str().as_bytes()).await
 }
 
 /// The HTTP request that started the function, as JSON; nothing for a message, a schedule or another function.
 async fn http_request(mut caller: Caller<'_, Guest>) -> HostResult {
     let http = caller.data().http_request.as_ref();
     match http.and_then(|http| http.request.clone()) {
-        Some(request) if caller.data().in_call => give(&mut caller, request.as_bytes()).await,
+        Some(request) if caller.data().in_call => {
+            return_bytes(&mut caller, request.as_bytes()).await
+        }
         _ => Ok(0),
     }
 }
 
-async fn env(mut caller: Caller<'_, Guest>, ptr: u32, len: u32) -> HostResult {
-    let Some(key) = name(&mut caller, "get_env", ptr, len) else {
+async fn env(mut caller: Caller<'_, Guest>, key: Slice) -> HostResult {
+    let Some(key) = name(&mut caller, "get_env", key) else {
         return Ok(0);
     };
     let function = caller.data().function.clone();
     match function.spec.env_vars.get(&key) {
-        Some(value) => give(&mut caller, value.as_bytes()).await,
+        Some(value) => return_bytes(&mut caller, value.as_bytes()).await,
         None => Ok(0),
     }
 }

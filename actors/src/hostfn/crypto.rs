@@ -6,25 +6,28 @@ use orama_web::{Error, crypto};
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
-use super::bytes::{give, warn};
+use super::bytes::{or_warn, return_bytes};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::{Slice, split};
 
-type HostResult = Result<u64, wasmtime::Error>;
-
-/// Most bytes of one argument. The guest's thread does nothing else meanwhile.
+/// The maximum number of bytes of one argument. The guest's thread does nothing else meanwhile.
 const DATA_MAX_BYTES: usize = 16 * MIB;
 
 pub(crate) const FAMILY: &[Import] = &[
-    import!(bytes crypto_digest(name: u32, name_len: u32, data: u32, data_len: u32) = digest_of),
-    import!(bytes crypto_sign(name: u32, name_len: u32, key: u32, key_len: u32, data: u32, data_len: u32) = signature_of),
-    import!(crypto_verify(name: u32, name_len: u32, key: u32, key_len: u32, data: u32, data_len: u32, signature: u32, signature_len: u32) -> u32 = is_signed),
-    import!(bytes crypto_generate_key(name: u32, name_len: u32) = new_key),
-    import!(bytes crypto_ed25519_public_key(seed: u32, seed_len: u32) = public_key_of),
+    // The `MD5`, `SHA-1`, `SHA-256`, `SHA-384` or `SHA-512` digest, as `name` selects.
+    import!(bytes crypto_digest(name: Slice, data: Slice) = digest),
+    // A [signature](#signature-algorithms). `name` is the algorithm.
+    import!(bytes crypto_sign(name: Slice, key: Slice, data: Slice) = sign),
+    // 1 if the signature is valid. `name` is the algorithm.
+    import!(crypto_verify(name: Slice, key: Slice, data: Slice, signature: Slice) -> u32 = verify),
+    // A new private key for `ES256` or `ES384`. `name` is the algorithm.
+    import!(bytes crypto_generate_key(name: Slice) = generate_key),
+    // The public key for a 32-byte seed.
+    import!(bytes crypto_ed25519_public_key(seed: Slice) = public_key),
 ];
 
-/// An algorithm's name. One that is not UTF-8 is unknown.
+/// Decodes an algorithm's name. Invalid UTF-8 counts as an unknown algorithm.
 fn algorithm(name: &[u8]) -> &str {
     std::str::from_utf8(name).unwrap_or_default()
 }
@@ -33,7 +36,7 @@ fn algorithm(name: &[u8]) -> &str {
 fn compute<const N: usize, T>(
     caller: &mut Caller<'_, Guest>,
     function: &str,
-    ranges: [(u32, u32); N],
+    ranges: [Slice; N],
     work: impl FnOnce([&[u8]; N]) -> Result<T, Error>,
 ) -> Option<T> {
     let (memory, _) = split(caller);
@@ -41,93 +44,72 @@ fn compute<const N: usize, T>(
     let read = arguments
         .iter_mut()
         .zip(ranges)
-        .try_for_each(|(to, (ptr, len))| {
-            if len as usize > DATA_MAX_BYTES {
-                return Err(format!("{len} bytes, the limit is {DATA_MAX_BYTES}"));
+        .try_for_each(|(to, slice)| {
+            if slice.len as usize > DATA_MAX_BYTES {
+                return Err(format!(
+                    "{} bytes, the limit is {DATA_MAX_BYTES}",
+                    slice.len
+                ));
             }
-            let bytes = memory.read(ptr, len);
+            let bytes = memory.get(slice);
             *to = bytes.map_err(|_| "an argument is not within the function's memory")?;
             Ok(())
         });
     let computed = read.and_then(|()| work(arguments).map_err(|error| error.message));
-    computed
-        .inspect_err(|problem| warn(caller, &format!("{function}: {problem}")))
-        .ok()
+    or_warn(caller, function, computed)
 }
 
-async fn answer(mut caller: Caller<'_, Guest>, bytes: Option<Vec<u8>>) -> HostResult {
-    give(&mut caller, &Zeroizing::new(bytes.unwrap_or_default())).await
+async fn return_output(mut caller: Caller<'_, Guest>, bytes: Option<Vec<u8>>) -> HostResult {
+    return_bytes(&mut caller, &Zeroizing::new(bytes.unwrap_or_default())).await
 }
 
-async fn digest_of(
-    mut caller: Caller<'_, Guest>,
-    name: u32,
-    name_len: u32,
-    data: u32,
-    data_len: u32,
-) -> HostResult {
-    let ranges = [(name, name_len), (data, data_len)];
-    let made = compute(&mut caller, "crypto_digest", ranges, |[name, data]| {
-        crypto::digest(algorithm(name), data)
-    });
-    answer(caller, made).await
+async fn digest(mut caller: Caller<'_, Guest>, name: Slice, data: Slice) -> HostResult {
+    let output = compute(
+        &mut caller,
+        "crypto_digest",
+        [name, data],
+        |[name, data]| crypto::digest(algorithm(name), data),
+    );
+    return_output(caller, output).await
 }
 
-async fn signature_of(
-    mut caller: Caller<'_, Guest>,
-    name: u32,
-    name_len: u32,
-    key: u32,
-    key_len: u32,
-    data: u32,
-    data_len: u32,
-) -> HostResult {
-    let ranges = [(name, name_len), (key, key_len), (data, data_len)];
-    let made = compute(&mut caller, "crypto_sign", ranges, |[name, key, data]| {
-        crypto::sign(algorithm(name), key, data)
-    });
-    answer(caller, made).await
+async fn sign(mut caller: Caller<'_, Guest>, name: Slice, key: Slice, data: Slice) -> HostResult {
+    let output = compute(
+        &mut caller,
+        "crypto_sign",
+        [name, key, data],
+        |[name, key, data]| crypto::sign(algorithm(name), key, data),
+    );
+    return_output(caller, output).await
 }
 
-#[allow(clippy::too_many_arguments, reason = "four strings of the guest")]
-fn is_signed(
+fn verify(
     caller: &mut Caller<'_, Guest>,
-    name: u32,
-    name_len: u32,
-    key: u32,
-    key_len: u32,
-    data: u32,
-    data_len: u32,
-    signature: u32,
-    signature_len: u32,
+    name: Slice,
+    key: Slice,
+    data: Slice,
+    signature: Slice,
 ) -> u32 {
-    let ranges = [
-        (name, name_len),
-        (key, key_len),
-        (data, data_len),
-        (signature, signature_len),
-    ];
     let verified = compute(
         caller,
         "crypto_verify",
-        ranges,
+        [name, key, data, signature],
         |[name, key, data, signature]| crypto::verify(algorithm(name), key, data, signature),
     );
     u32::from(verified == Some(true))
 }
 
-async fn new_key(mut caller: Caller<'_, Guest>, name: u32, name_len: u32) -> HostResult {
-    let ranges = [(name, name_len)];
-    let made = compute(&mut caller, "crypto_generate_key", ranges, |[name]| {
+async fn generate_key(mut caller: Caller<'_, Guest>, name: Slice) -> HostResult {
+    let output = compute(&mut caller, "crypto_generate_key", [name], |[name]| {
         crypto::generate_key(algorithm(name))
     });
-    answer(caller, made).await
+    return_output(caller, output).await
 }
 
-async fn public_key_of(mut caller: Caller<'_, Guest>, seed: u32, seed_len: u32) -> HostResult {
-    let (function, ranges) = ("crypto_ed25519_public_key", [(seed, seed_len)]);
-    let made = compute(&mut caller, function, ranges, |[seed]| {
+async fn public_key(mut caller: Caller<'_, Guest>, seed: Slice) -> HostResult {
+    let (function, ranges) = ("crypto_ed25519_public_key", [seed]);
+    let output = compute(&mut caller, function, ranges, |[seed]| {
         crypto::ed25519_public_key(seed)
     });
-    answer(caller, made).await
+    return_output(caller, output).await
 }

@@ -5,27 +5,29 @@ use wasmtime::Caller;
 
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::memory::{Slice, split};
 
 /// Turns a line of `log_error` into a warning. A new import would keep scripts from running on older nodes.
 const WARNING: u8 = 0xff;
 
 pub(crate) const FAMILY: &[Import] = &[
-    import!(log_info(message: u32, message_len: u32) = info),
-    import!(log_error(message: u32, message_len: u32) = error),
+    // Writes a line to the invocation's log.
+    import!(log_info(message: Slice) = info),
+    // Writes a line to the invocation's log. A first byte of 0xFF makes an error a warning.
+    import!(log_error(message: Slice) = error),
 ];
 
-fn info(caller: &mut Caller<'_, Guest>, ptr: u32, len: u32) {
-    write(caller, LogLevel::Info, ptr, len);
+fn info(caller: &mut Caller<'_, Guest>, message: Slice) {
+    write(caller, LogLevel::Info, message);
 }
 
-fn error(caller: &mut Caller<'_, Guest>, ptr: u32, len: u32) {
-    write(caller, LogLevel::Error, ptr, len);
+fn error(caller: &mut Caller<'_, Guest>, message: Slice) {
+    write(caller, LogLevel::Error, message);
 }
 
-fn write(caller: &mut Caller<'_, Guest>, level: LogLevel, ptr: u32, len: u32) {
+fn write(caller: &mut Caller<'_, Guest>, level: LogLevel, message: Slice) {
     let (memory, guest) = split(caller);
-    match memory.read(ptr, len) {
+    match memory.get(message) {
         Ok(&[WARNING, ref message @ ..]) if level == LogLevel::Error => {
             guest.log.push_bytes(LogLevel::Warn, message)
         }

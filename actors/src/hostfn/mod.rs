@@ -1,4 +1,4 @@
-//! What all host functions share, and the families that need no service of the node. See OVERVIEW.md.
+//! Helpers for all host functions, and the families that need no service of the node. See OVERVIEW.md.
 //!
 //! A service has its own family in its `host.rs`, and `platform/host.rs` lists them all.
 
@@ -7,6 +7,7 @@ mod caller_context;
 pub(crate) mod context;
 pub(crate) mod crypto;
 pub(crate) mod log;
+pub(crate) mod native;
 pub(crate) mod not_offered;
 pub(crate) mod sql_session;
 #[cfg(test)]

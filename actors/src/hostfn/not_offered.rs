@@ -7,11 +7,11 @@ use wasmtime::Caller;
 use super::bytes::warn;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
+use crate::runtime::memory::Slice;
 
 macro_rules! not_offered {
     ($($name:ident($($arg:ident: $ty:ident),*) -> $result:ident;)*) => {
         $(
-            #[allow(clippy::too_many_arguments, reason = "the signature is the guest's")]
             fn $name(caller: &mut Caller<'_, Guest>, $(_: $ty),*) -> $result {
                 warn(caller, concat!(stringify!($name), ": not offered by this platform"));
                 0
@@ -26,20 +26,20 @@ not_offered! {
     get_caller_device_state() -> u64;
     get_caller_attestation() -> u64;
     get_caller_attestation_verdict() -> u64;
-    approve_device(subject: u32, subject_len: u32, device: u32, device_len: u32) -> u32;
-    deny_device(subject: u32, subject_len: u32, device: u32, device_len: u32) -> u32;
-    deny_device_with_evidence(subject: u32, subject_len: u32, device: u32, device_len: u32, evidence: u32, evidence_len: u32) -> u32;
+    approve_device(subject: Slice, device: Slice) -> u32;
+    deny_device(subject: Slice, device: Slice) -> u32;
+    deny_device_with_evidence(subject: Slice, device: Slice, evidence: Slice) -> u32;
     get_caller_capability() -> u64;
-    capability_mint(resource: u32, resource_len: u32, seconds: i64) -> u64;
-    capability_revoke(token: u32, token_len: u32) -> u32;
-    push_send_topic(topic: u32, topic_len: u32, message: u32, message_len: u32) -> u64;
-    storage_fetch_cap_mint(cid: u32, cid_len: u32, count: u32, seconds: i64) -> u64;
+    capability_mint(resource: Slice, seconds: i64) -> u64;
+    capability_revoke(token: Slice) -> u32;
+    push_send_topic(topic: Slice, message: Slice) -> u64;
+    storage_fetch_cap_mint(cid: Slice, count: u32, seconds: i64) -> u64;
     turn_credentials() -> u64;
-    webrtc_admit(room: u32, room_len: u32, user: u32, user_len: u32, device: u32, device_len: u32, seconds: i64) -> u64;
-    webrtc_admit_with_mutes(room: u32, room_len: u32, user: u32, user_len: u32, device: u32, device_len: u32, seconds: i64, muted: u32, video_muted: u32) -> u64;
-    webrtc_admission(room: u32, room_len: u32, user: u32, user_len: u32, device: u32, device_len: u32) -> u64;
-    webrtc_kick(room: u32, room_len: u32, user: u32, user_len: u32) -> u32;
-    webrtc_kick_device(room: u32, room_len: u32, user: u32, user_len: u32, device: u32, device_len: u32) -> u32;
-    webrtc_mute(room: u32, room_len: u32, user: u32, user_len: u32, muted: u32) -> u32;
-    webrtc_mute_video(room: u32, room_len: u32, user: u32, user_len: u32, muted: u32) -> u32;
+    webrtc_admit(room: Slice, user: Slice, device: Slice, seconds: i64) -> u64;
+    webrtc_admit_with_mutes(room: Slice, user: Slice, device: Slice, seconds: i64, muted: u32, video_muted: u32) -> u64;
+    webrtc_admission(room: Slice, user: Slice, device: Slice) -> u64;
+    webrtc_kick(room: Slice, user: Slice) -> u32;
+    webrtc_kick_device(room: Slice, user: Slice, device: Slice) -> u32;
+    webrtc_mute(room: Slice, user: Slice, muted: u32) -> u32;
+    webrtc_mute_video(room: Slice, user: Slice, muted: u32) -> u32;
 }

@@ -4,18 +4,18 @@ use parking_lot::Mutex;
 
 /// The results of `last_insert_rowid()` and `changes()`, where they are known.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Known {
+pub(crate) struct SessionValues {
     pub(crate) rowid: Option<i64>,
     pub(crate) changes: Option<u64>,
 }
 
-/// What one SQLite connection would remember of an invocation's statements.
+/// The state that a single SQLite connection would keep between an invocation's statements.
 #[derive(Debug)]
-pub struct SqlSession(pub(crate) Mutex<Known>);
+pub struct SqlSession(pub(crate) Mutex<SessionValues>);
 
 impl Default for SqlSession {
     fn default() -> Self {
-        Self(Mutex::new(Known {
+        Self(Mutex::new(SessionValues {
             rowid: Some(0),
             changes: Some(0),
         }))
@@ -25,6 +25,6 @@ impl Default for SqlSession {
 impl SqlSession {
     /// For a workflow, whose earlier steps may have run in another invocation.
     pub(crate) fn forget(&self) {
-        *self.0.lock() = Known::default();
+        *self.0.lock() = SessionValues::default();
     }
 }

@@ -6,7 +6,11 @@ use wasmtime::Caller;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 
-pub(crate) const FAMILY: &[Import] = &[import!(get_trigger() -> u32 = trigger)];
+pub(crate) const FAMILY: &[Import] = &[
+    // The source of the invocation: 0 HTTP, 1 WebSocket frame, 2 message, 3 schedule, 4 another function, 5 a [workflow
+    // run](#workflow-steps).
+    import!(get_trigger() -> u32 = trigger),
+];
 
 fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
     match caller.data().trigger {

@@ -9,14 +9,18 @@ use wasmtime::Caller;
 
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
-use crate::runtime::memory::{GuestMemory, split};
+use crate::runtime::memory::{GuestMemory, Slice, split};
 
 /// The size limit of an argument. The guest's thread does nothing else while it is processed.
 const ARGUMENT_MAX_BYTES: usize = 16 * MIB;
 
 pub(crate) const FAMILY: &[Import] = &[
-    import!(web_call(operation: u32, operation_len: u32, options: u32, options_len: u32, first: u32, first_len: u32, second: u32, second_len: u32) -> i64 = call).since(Release::ASYNC_IO),
-    import!(web_result(buffer: u32, buffer_len: u32) = copy_result).since(Release::ASYNC_IO),
+    // For the JavaScript engine: runs an algorithm of a [Web API](web-apis.md), such as `url.parse`. Returns the length
+    // of the result, or the negated length of an error `Name: message`. Since 0.2.13.
+    import!(web_call(operation: Slice, options: Slice, first: Slice, second: Slice) -> i64 = call)
+        .since(Release::ASYNC_IO),
+    // Copies the result of `web_call` into a buffer of that length. Since 0.2.13.
+    import!(web_result(buffer: Slice) = copy_result).since(Release::ASYNC_IO),
 ];
 
 #[derive(Default)]
@@ -27,29 +31,24 @@ struct State {
 }
 
 /// Returns the length of the result, or the negated length of an error of the form `Name: message`.
-#[allow(clippy::too_many_arguments, reason = "four byte ranges of the guest")]
 fn call(
     caller: &mut Caller<'_, Guest>,
-    operation: u32,
-    operation_len: u32,
-    options: u32,
-    options_len: u32,
-    first: u32,
-    first_len: u32,
-    second: u32,
-    second_len: u32,
+    operation: Slice,
+    options: Slice,
+    first: Slice,
+    second: Slice,
 ) -> i64 {
     let (memory, guest) = split(caller);
     let mut run = || {
-        let operation = String::from_utf8_lossy(argument(&memory, operation, operation_len)?);
+        let operation = String::from_utf8_lossy(argument(&memory, operation)?);
         let request = Request {
-            options: argument(&memory, options, options_len)?,
-            first: argument(&memory, first, first_len)?,
-            second: argument(&memory, second, second_len)?,
+            options: argument(&memory, options)?,
+            first: argument(&memory, first)?,
+            second: argument(&memory, second)?,
         };
         let result = guest
-            .notes
-            .of::<State>()
+            .host_state
+            .get_or_default::<State>()
             .session
             .call(&operation, &request)?;
         let kept = guest.account.keep(result.len());
@@ -61,23 +60,26 @@ fn call(
         Err(error) => (-1, error.to_string().into_bytes()),
     };
     let length = i64::try_from(result.len()).unwrap_or(i64::MAX);
-    guest.notes.of::<State>().result = result;
+    guest.host_state.get_or_default::<State>().result = result;
     sign * length
 }
 
-fn argument<'a>(memory: &'a GuestMemory<'_>, ptr: u32, len: u32) -> Result<&'a [u8], Error> {
-    if len as usize > ARGUMENT_MAX_BYTES {
-        let message = format!("the input has {len} bytes, the limit is {ARGUMENT_MAX_BYTES}");
+fn argument<'a>(memory: &'a GuestMemory<'_>, slice: Slice) -> Result<&'a [u8], Error> {
+    if slice.len as usize > ARGUMENT_MAX_BYTES {
+        let message = format!(
+            "the input has {} bytes, the limit is {ARGUMENT_MAX_BYTES}",
+            slice.len
+        );
         return Err(Error::range_error(message));
     }
     let outside = |_| Error::type_error("an argument is not within the function's memory");
-    memory.read(ptr, len).map_err(outside)
+    memory.get(slice).map_err(outside)
 }
 
-fn copy_result(caller: &mut Caller<'_, Guest>, buffer: u32, buffer_len: u32) {
+fn copy_result(caller: &mut Caller<'_, Guest>, buffer: Slice) {
     let (mut memory, guest) = split(caller);
-    let result = std::mem::take(&mut guest.notes.of::<State>().result);
-    if result.len() != buffer_len as usize || memory.write(buffer, &result).is_err() {
+    let result = std::mem::take(&mut guest.host_state.get_or_default::<State>().result);
+    if result.len() != buffer.len as usize || memory.write(buffer.ptr, &result).is_err() {
         guest
             .log
             .warn("web_result: the buffer does not match the result");

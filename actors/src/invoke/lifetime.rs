@@ -11,10 +11,18 @@ use crate::runtime::import::{Import, import};
 use crate::runtime::{HttpExchange, ResponsePart, next_invocation, operations};
 
 pub(crate) const FAMILY: &[Import] = &[
+    // 1 if the function has `compatibility: workers`, else 0. Since 0.2.13.
     import!(get_compatibility() -> u32 = compatibility).since(Release::ASYNC_IO),
+    // With 1, sends the response or stdout now, and later failures are only logged. With 0, aborts a streaming
+    // response. Needs [`compatibility: workers`](#http-responses). Since 0.2.13.
     import!(finish_response(is_complete: u32) = finish).since(Release::ASYNC_IO),
+    // The descriptor of an operation that ends when the client disconnects, or 0 if there is no client. Needs
+    // [`compatibility: workers`](#http-responses). Since 0.2.13.
     import!(http_disconnect_start() -> u32 = disconnect).since(Release::ASYNC_IO),
+    // The descriptor of an operation that ends when `stream_http_response` can take 32 KiB without blocking, or 0 if it
+    // can now. Needs [`compatibility: workers`](#http-responses). Since 0.2.13.
     import!(http_writable_start() -> u32 = writable).since(Release::ASYNC_IO),
+    // Ends the invocation of a [command](#command), and waits for the next. 0 without `reuse: true`. Since 0.2.13.
     import!(async next_invocation(exit_code: u32) -> u32 = next_invocation).since(Release::REUSE),
 ];
 

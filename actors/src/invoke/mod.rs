@@ -23,11 +23,11 @@ pub struct Invoke {
     pub version: Option<u64>,
     /// The caller.
     pub principal: Arc<Principal>,
-    /// What started the invocation.
+    /// The source of the invocation.
     pub trigger: Trigger,
     /// The chain of messages and calls that led to it.
     pub lineage: Lineage,
-    /// The HTTP request that started it, if the function may read that or sends its answer in parts.
+    /// The HTTP request that started it, if the function reads the request or streams its response.
     pub http_request: Option<Arc<crate::runtime::HttpExchange>>,
     /// The input, which the function reads from stdin.
     pub input: Bytes,
@@ -37,6 +37,7 @@ pub struct Invoke {
 
 /// The result of an invocation that succeeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME Completed InvokeOutput
 pub struct Completed {
     /// stdout, or the body that the function chose.
     pub output: Bytes,

@@ -11,20 +11,22 @@ use wasmtime::Caller;
 use crate::hostfn::bytes::{text, warn};
 use crate::outbound::check_headers;
 use crate::runtime::guest::{Guest, GuestResponse};
-use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::{Slice, split};
 use crate::runtime::{HttpExchange, ResponsePart, slices};
 
-/// Longest JSON of headers.
+/// The longest JSON of headers.
 const HEADERS_MAX_BYTES: usize = 64 * KIB;
-/// A body that is sent while the guest runs leaves its memory in pieces of this size.
-const PIECE_BYTES: u32 = 32 * KIB as u32;
+/// A streaming body is copied from the guest's memory in chunks of this size.
+const CHUNK_BYTES: u32 = 32 * KIB as u32;
 const NOT_IN_MEMORY: &str = "the body is not within the function's memory";
 const CALLER_LEFT: &str = "the caller has disconnected";
 
 pub(crate) const FAMILY: &[Import] = &[
-    import!(set_http_response(status: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) -> u32 = set),
-    import!(async stream_http_response(data: u32, data_len: u32) -> u32 = stream),
+    // Sets the [HTTP response](#http-responses).
+    import!(set_http_response(status: u32, headers: Slice, body: Slice) -> u32 = set),
+    // Appends to the response body, for [streaming](../guides/web-apps.md#streaming-responses). 1 on success.
+    import!(async stream_http_response(data: Slice) -> u32 = stream),
 ];
 
 /// One value, or several for a header that comes more than once. So the headers that `http_fetch` returns can
@@ -36,27 +38,14 @@ enum Values {
     Many(Vec<String>),
 }
 
-/// Returns 1 when the response was accepted, and 0 when the guest's log says why not.
-fn set(
-    caller: &mut Caller<'_, Guest>,
-    status: u32,
-    headers: u32,
-    headers_len: u32,
-    body: u32,
-    body_len: u32,
-) -> u32 {
+/// Returns 1 if the response was accepted. Otherwise logs the reason and returns 0.
+fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice) -> u32 {
     let guest = caller.data();
-    // Whoever reads the request answers it, too.
+    // A function that reads the HTTP request may also set the response.
     let allowed = guest.function.spec.options.raw_http_response || guest.http_request.is_some();
-    match answer(
-        caller,
-        allowed,
-        status,
-        (headers, headers_len),
-        (body, body_len),
-    ) {
-        Ok(answer) => {
-            caller.data_mut().http = Some(answer);
+    match read_response(caller, allowed, status, headers, body) {
+        Ok(response) => {
+            caller.data_mut().http = Some(response);
             1
         }
         Err(problem) => {
@@ -66,12 +55,12 @@ fn set(
     }
 }
 
-fn answer(
+fn read_response(
     caller: &mut Caller<'_, Guest>,
     allowed: bool,
     status: u32,
-    headers: (u32, u32),
-    (body, body_len): (u32, u32),
+    headers: Slice,
+    body: Slice,
 ) -> Result<GuestResponse, String> {
     if !allowed {
         return Err("the function is deployed without `raw_http_response: true`, and is not handling an HTTP request".into());
@@ -109,14 +98,15 @@ fn answer(
         ));
     }
     check_headers(&pairs).map_err(|failure| failure.to_string())?;
-    if body_len as usize > OUTPUT_MAX_BYTES {
+    if body.len as usize > OUTPUT_MAX_BYTES {
         return Err(format!(
-            "the body has {body_len} bytes, the limit is {OUTPUT_MAX_BYTES}"
+            "the body has {} bytes, the limit is {OUTPUT_MAX_BYTES}",
+            body.len
         ));
     }
-    let kept = caller.data().account.keep(body_len as usize);
+    let kept = caller.data().account.keep(body.len as usize);
     kept.map_err(|stop| stop.to_string())?;
-    let body = split(caller).0.read(body, body_len).map(<[u8]>::to_vec);
+    let body = split(caller).0.get(body).map(<[u8]>::to_vec);
     Ok(GuestResponse {
         head: HttpHead {
             status,
@@ -127,25 +117,21 @@ fn answer(
     })
 }
 
-/// Adds to the body of the response that was set. Returns 1, or 0 when the guest's log says why not.
-async fn stream(
-    mut caller: Caller<'_, Guest>,
-    data: u32,
-    data_len: u32,
-) -> Result<u32, wasmtime::Error> {
+/// Appends to the body of the response. Returns 1, or logs the error and returns 0.
+async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     let http = caller.data().http_request.clone();
     let added = match (
         http.filter(|http| http.streams()),
         caller.data_mut().http.take(),
     ) {
         (_, None) => Err("call set_http_response first, to set the status and headers".to_owned()),
-        (http, Some(mut answer)) => {
+        (http, Some(mut response)) => {
             let added = match http {
                 _ if caller.data().has_responded => Err("the response is finished".to_owned()),
-                Some(http) => send(&mut caller, &http, &mut answer, data, data_len).await,
-                None => keep(&mut caller, &mut answer, data, data_len),
+                Some(http) => send(&mut caller, &http, &mut response, data).await,
+                None => keep(&mut caller, &mut response, data),
             };
-            caller.data_mut().http = Some(answer);
+            caller.data_mut().http = Some(response);
             added
         }
     };
@@ -155,39 +141,35 @@ async fn stream(
     Ok(u32::from(added.is_ok()))
 }
 
-/// Sends what was set and is not sent yet, and then the data. The guest waits as long as its caller does not read.
+/// Sends the unsent head and body, and then `data`. The guest blocks while the client does not read.
 async fn send(
     caller: &mut Caller<'_, Guest>,
     http: &HttpExchange,
-    answer: &mut GuestResponse,
-    data: u32,
-    data_len: u32,
+    response: &mut GuestResponse,
+    data: Slice,
 ) -> Result<(), String> {
-    if matches!(answer.head.status, 204 | 304) {
+    if matches!(response.head.status, 204 | 304) {
         return Err("a response with this status cannot have a body".into());
     }
-    split(caller)
-        .0
-        .read(data, data_len)
-        .map_err(|_| NOT_IN_MEMORY)?;
-    let set = std::mem::take(&mut answer.body);
-    answer.sent += set.len() as u64 + u64::from(data_len);
-    let head = (!http.has_begun()).then(|| ResponsePart::Head(answer.head.clone()));
-    let set = set.chunks(PIECE_BYTES as usize);
+    split(caller).0.get(data).map_err(|_| NOT_IN_MEMORY)?;
+    let set = std::mem::take(&mut response.body);
+    response.sent += set.len() as u64 + u64::from(data.len);
+    let head = (!http.has_begun()).then(|| ResponsePart::Head(response.head.clone()));
+    let set = set.chunks(CHUNK_BYTES as usize);
     let mut first = head
         .into_iter()
-        .chain(set.map(|piece| ResponsePart::Body(Bytes::copy_from_slice(piece))));
-    let mut places = (0..data_len).step_by(PIECE_BYTES as usize);
+        .chain(set.map(|chunk| ResponsePart::Body(Bytes::copy_from_slice(chunk))));
+    let mut offsets = (0..data.len).step_by(CHUNK_BYTES as usize);
     loop {
         let part = match first.next() {
             Some(part) => part,
             None => {
-                let Some(at) = places.next() else {
+                let Some(at) = offsets.next() else {
                     return Ok(());
                 };
                 let (memory, _) = split(caller);
-                let piece = memory.read(data + at, PIECE_BYTES.min(data_len - at));
-                ResponsePart::Body(Bytes::copy_from_slice(piece.map_err(|_| NOT_IN_MEMORY)?))
+                let chunk = memory.read(data.ptr + at, CHUNK_BYTES.min(data.len - at));
+                ResponsePart::Body(Bytes::copy_from_slice(chunk.map_err(|_| NOT_IN_MEMORY)?))
             }
         };
         if !slices::wait(caller, http.writable()).await {
@@ -197,30 +179,32 @@ async fn send(
     }
 }
 
-/// Remembers that the guest's log says why its answer is held back.
+/// Whether the warning about a buffered response has been logged.
 #[derive(Default)]
-struct ToldOfStream(bool);
+struct BufferingWarned(bool);
 
-/// Keeps the data for a caller who gets the whole answer at the end.
+/// Buffers the data for a caller that gets the whole response at the end.
 fn keep(
     caller: &mut Caller<'_, Guest>,
-    answer: &mut GuestResponse,
-    data: u32,
-    data_len: u32,
+    response: &mut GuestResponse,
+    data: Slice,
 ) -> Result<(), String> {
     let (memory, guest) = split(caller);
-    let told = std::mem::replace(&mut guest.notes.of::<ToldOfStream>().0, true);
-    if !told && !guest.function.spec.options.stream {
+    let warned = std::mem::replace(
+        &mut guest.host_state.get_or_default::<BufferingWarned>().0,
+        true,
+    );
+    if !warned && !guest.function.spec.options.stream {
         guest.log.warn("without `stream: true` in function.yaml the response is buffered until the function returns");
     }
-    let all = answer.body.len() + data_len as usize;
+    let all = response.body.len() + data.len as usize;
     if all > OUTPUT_MAX_BYTES {
         return Err(format!(
             "the body would have {all} bytes, the limit is {OUTPUT_MAX_BYTES}"
         ));
     }
     guest.account.keep(all).map_err(|stop| stop.to_string())?;
-    let data = memory.read(data, data_len).map_err(|_| NOT_IN_MEMORY)?;
-    answer.body.extend_from_slice(data);
+    let data = memory.get(data).map_err(|_| NOT_IN_MEMORY)?;
+    response.body.extend_from_slice(data);
     Ok(())
 }

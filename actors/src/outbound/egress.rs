@@ -18,7 +18,7 @@ const fn v6(a: u16, b: u16, prefix: u8) -> IpNet {
 }
 
 /// Networks that are not the public Internet. The first that matches gives the reason.
-const CLOSED: &[(IpNet, &str)] = &[
+const BLOCKED: &[(IpNet, &str)] = &[
     (v4(127, 0, 0, 0, 8), "a loopback address"),
     (v4(10, 0, 0, 0, 8), "a private address"),
     (v4(172, 16, 0, 0, 12), "a private address"),
@@ -54,9 +54,9 @@ const PUBLIC_V6: Ipv6Net = Ipv6Net::new_assert(Ipv6Addr::new(0x2000, 0, 0, 0, 0,
 /// The prefix of NAT64, by which a network without IPv4 reaches IPv4 addresses.
 const NAT64: Ipv6Net = Ipv6Net::new_assert(Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0, 0), 96);
 
-/// Why an address is closed; `None` for those of the public Internet.
-fn closed(address: IpAddr) -> Option<&'static str> {
-    let listed = CLOSED
+/// Why an address is blocked, or `None` if it is public.
+fn blocked(address: IpAddr) -> Option<&'static str> {
+    let listed = BLOCKED
         .iter()
         .find(|(network, _)| network.contains(&address));
     match (listed, address) {
@@ -69,9 +69,8 @@ fn closed(address: IpAddr) -> Option<&'static str> {
     }
 }
 
-/// The address that is reached in the end. In a network that has only IPv6, names of public hosts lead to
-/// NAT64.
-fn reached(address: IpAddr) -> IpAddr {
+/// Extracts the IPv4 address from a NAT64 address. In an IPv6-only network, public hosts resolve to NAT64.
+fn without_nat64(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) if NAT64.contains(&v6) => {
             let [.., a, b, c, d] = v6.octets();
@@ -144,7 +143,7 @@ fn plain_name(name: &str) -> String {
 pub struct BlockedAddress {
     /// The host as the function wrote it.
     pub host: String,
-    /// Why its address is closed.
+    /// Why its address is blocked.
     pub reason: &'static str,
 }
 
@@ -155,18 +154,18 @@ pub struct Egress {
 }
 
 impl Egress {
-    /// Opens these besides the public Internet.
+    /// Allows these destinations in addition to the public Internet.
     pub fn new(open: Vec<AllowRule>) -> Self {
         Self { open }
     }
 
     /// Checks a URL whose host is an address, since the HTTP client resolves nothing then. [`Url`] has
     /// normalised every way to write one: `0x7f.1`, `2130706433`, `127.0.0.1.`.
-    pub(super) fn judge(&self, url: &Url) -> Result<(), BlockedAddress> {
+    pub(super) fn check_url(&self, url: &Url) -> Result<(), BlockedAddress> {
         let host = url.host_str().unwrap_or_default();
         let address = host.trim_start_matches('[').trim_end_matches(']').parse();
         match address.map(|address| self.reason(address)) {
-            Ok(Some(reason)) => Err(refuse(host, reason)),
+            Ok(Some(reason)) => Err(blocked_address(host, reason)),
             _ => Ok(()),
         }
     }
@@ -174,8 +173,8 @@ impl Egress {
     /// The addresses of a name that the client may connect to.
     ///
     /// # Errors
-    /// When there are addresses, and none of them is open.
-    pub(super) fn choose(
+    /// All of the name's addresses are blocked.
+    pub(super) fn allowed_addresses(
         &self,
         name: &str,
         found: Vec<IpAddr>,
@@ -186,30 +185,30 @@ impl Egress {
             return Ok(found);
         }
         if let Some(reason) = well_known(&plain).and_then(|address| self.reason(address)) {
-            return Err(refuse(name, reason));
+            return Err(blocked_address(name, reason));
         }
         let mut reason = None;
         let mut open = found;
         open.retain(|address| {
-            let closed = self.reason(*address);
-            reason = reason.or(closed);
-            closed.is_none()
+            let blocked = self.reason(*address);
+            reason = reason.or(blocked);
+            blocked.is_none()
         });
         match reason {
-            Some(reason) if open.is_empty() => Err(refuse(name, reason)),
+            Some(reason) if open.is_empty() => Err(blocked_address(name, reason)),
             _ => Ok(open),
         }
     }
 
     /// Why the client may not connect to an address.
     fn reason(&self, address: IpAddr) -> Option<&'static str> {
-        let address = reached(address);
+        let address = without_nat64(address);
         let opens = |open: &AllowRule| matches!(open, AllowRule::Network(network) if network.contains(&address));
-        closed(address).filter(|_| !self.open.iter().any(opens))
+        blocked(address).filter(|_| !self.open.iter().any(opens))
     }
 }
 
-fn refuse(host: &str, reason: &'static str) -> BlockedAddress {
+fn blocked_address(host: &str, reason: &'static str) -> BlockedAddress {
     BlockedAddress {
         host: host.to_owned(),
         reason,
@@ -221,9 +220,9 @@ mod tests {
     use super::*;
 
     /// Checks the host of a URL, for which a resolver returns the addresses `found`.
-    fn judged(egress: &Egress, host: &str, found: &[&str]) -> Result<(), &'static str> {
+    fn check_host(egress: &Egress, host: &str, found: &[&str]) -> Result<(), &'static str> {
         let url = Url::parse(&format!("http://{host}:8080/path")).unwrap();
-        egress.judge(&url).map_err(|closed| closed.reason)?;
+        egress.check_url(&url).map_err(|blocked| blocked.reason)?;
         let host = url.host_str().unwrap();
         if host.starts_with('[') || host.parse::<IpAddr>().is_ok() {
             return Ok(());
@@ -233,13 +232,13 @@ mod tests {
             .map(|address| address.parse().unwrap())
             .collect();
         egress
-            .choose(host, found)
+            .allowed_addresses(host, found)
             .map(drop)
-            .map_err(|closed| closed.reason)
+            .map_err(|blocked| blocked.reason)
     }
 
     #[test]
-    fn only_the_public_internet_is_open() {
+    fn only_public_addresses_are_allowed_by_default() {
         let egress = Egress::default();
         for (host, what) in [
             ("127.0.0.1", "loopback"),
@@ -301,7 +300,7 @@ mod tests {
             ("[100::1]", "not a public"),
             ("[fec0::1]", "not a public"),
         ] {
-            let reason = judged(&egress, host, &["8.8.8.8"]).expect_err(host);
+            let reason = check_host(&egress, host, &["8.8.8.8"]).expect_err(host);
             assert!(reason.contains(what), "{host}: {reason}");
         }
         for host in [
@@ -313,12 +312,12 @@ mod tests {
             "[64:ff9b::808:808]",
             "example.com",
         ] {
-            assert_eq!(judged(&egress, host, &["8.8.8.8"]), Ok(()), "{host}");
+            assert_eq!(check_host(&egress, host, &["8.8.8.8"]), Ok(()), "{host}");
         }
     }
 
     #[test]
-    fn a_name_is_as_open_as_the_addresses_it_leads_to() {
+    fn host_names_are_checked_by_their_resolved_addresses() {
         let egress = Egress::default();
         for (found, reason) in [
             (&["10.1.2.3"][..], "private"),
@@ -326,21 +325,26 @@ mod tests {
             (&["::ffff:10.0.0.1"], "not a public"),
         ] {
             assert!(
-                judged(&egress, "evil.example", found)
+                check_host(&egress, "evil.example", found)
                     .unwrap_err()
                     .contains(reason)
             );
         }
         let mixed = ["10.0.0.1", "8.8.8.8", "::1"].map(|address| address.parse().unwrap());
         assert_eq!(
-            egress.choose("mixed.example", mixed.into()).unwrap(),
+            egress
+                .allowed_addresses("mixed.example", mixed.into())
+                .unwrap(),
             [mixed[1]]
         );
-        assert_eq!(egress.choose("nowhere.example", Vec::new()), Ok(Vec::new()));
+        assert_eq!(
+            egress.allowed_addresses("nowhere.example", Vec::new()),
+            Ok(Vec::new())
+        );
     }
 
     #[test]
-    fn the_operator_opens_networks_and_names() {
+    fn allowlist_admits_networks_and_host_names() {
         let open = [
             "10.1.0.0/16",
             "192.168.1.7",
@@ -366,17 +370,21 @@ mod tests {
             } else {
                 &[found][..]
             };
-            assert_eq!(judged(&egress, host, found).is_ok(), open, "{host}");
+            assert_eq!(check_host(&egress, host, found).is_ok(), open, "{host}");
         }
         let development = Egress::new(AllowRule::loopback().into());
         for host in ["localhost", "127.0.0.1", "[::1]", "app.localhost"] {
-            assert_eq!(judged(&development, host, &["127.0.0.1"]), Ok(()), "{host}");
+            assert_eq!(
+                check_host(&development, host, &["127.0.0.1"]),
+                Ok(()),
+                "{host}"
+            );
         }
-        assert!(judged(&development, "10.0.0.1", &[]).is_err());
+        assert!(check_host(&development, "10.0.0.1", &[]).is_err());
     }
 
     #[test]
-    fn what_is_neither_a_network_nor_a_name_opens_nothing() {
+    fn invalid_allowlist_entries_are_rejected() {
         for text in [
             "",
             ".",

@@ -1,4 +1,4 @@
-//! Errors of requests, in words for the author of a function.
+//! Errors of outbound requests, with messages for the function's author.
 
 use std::error::Error;
 
@@ -20,15 +20,15 @@ pub enum Problem {
     /// The request cannot be sent as it is.
     #[error("{0}")]
     Request(String),
-    /// Its address is closed to functions.
+    /// The egress policy blocks the address.
     #[error(transparent)]
     Blocked(BlockedAddress),
-    /// It leads to a port that the cluster's nodes use among themselves.
+    /// The URL points at a member's mesh port.
     #[error(
         "{0} is closed to functions at this port: the cluster's nodes talk to each other there"
     )]
     Mesh(String),
-    /// There were too many redirects, most often in a circle.
+    /// There were too many redirects, usually because of a loop.
     #[error("more than {FETCH_REDIRECTS_MAX} redirects")]
     Redirects,
     /// Too many other requests are in progress.
@@ -36,7 +36,7 @@ pub enum Problem {
     Busy,
     /// The response did not end in time.
     #[error("no complete response within {FETCH_MAX_SECS} s")]
-    Late,
+    Timeout,
     /// The response is larger than the limit.
     #[error("the response has more than {FETCH_BODY_MAX_BYTES} bytes")]
     TooLarge,
@@ -55,7 +55,7 @@ impl Problem {
             Self::Request(_) => "invalid_request",
             Self::Blocked(_) | Self::Mesh(_) => "blocked_address",
             Self::Redirects => "too_many_redirects",
-            Self::Busy | Self::Late => "timeout",
+            Self::Busy | Self::Timeout => "timeout",
             Self::TooLarge => "response_too_large",
             Self::NotSetUp | Self::Failed(_) => "failed",
         }
@@ -73,11 +73,11 @@ impl Failure {
 
     /// Explains an error of the HTTP client by its innermost cause. The outer ones only name parts of the
     /// client and contain the URL, which may have a secret in it.
-    pub(super) fn of(status: u16, host: &str, error: &reqwest::Error) -> Self {
+    pub(super) fn from_reqwest(status: u16, host: &str, error: &reqwest::Error) -> Self {
         let mut cause: &(dyn Error + 'static) = error;
         loop {
-            if let Some(closed) = cause.downcast_ref::<BlockedAddress>() {
-                return closed.clone().into();
+            if let Some(blocked) = cause.downcast_ref::<BlockedAddress>() {
+                return blocked.clone().into();
             }
             match cause.downcast_ref() {
                 Some(Problem::Redirects) => return Self::new(0, Problem::Redirects),
@@ -102,12 +102,12 @@ impl Failure {
 }
 
 /// Whether a connection ended after the request was sent and before a response began.
-pub(super) fn broke_off(error: &reqwest::Error) -> bool {
+pub(super) fn is_connection_lost(error: &reqwest::Error) -> bool {
     error.is_request() && !error.is_connect() && !error.is_timeout() && !error.is_redirect()
 }
 
 impl From<BlockedAddress> for Failure {
-    fn from(closed: BlockedAddress) -> Self {
-        Self::new(0, Problem::Blocked(closed))
+    fn from(blocked: BlockedAddress) -> Self {
+        Self::new(0, Problem::Blocked(blocked))
     }
 }

@@ -4,9 +4,9 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::Failure;
 
-/// Headers that control one connection. The HTTP client sets them itself: taken from somebody else, they could
-/// end the message early and begin another one.
-const OF_CONNECTIONS: &[&str] = &[
+/// Hop-by-hop and framing headers. The HTTP client sets them itself, because a tenant's values would allow request
+/// smuggling.
+const HOP_BY_HOP: &[&str] = &[
     "connection",
     "content-length",
     "expect",
@@ -17,9 +17,10 @@ const OF_CONNECTIONS: &[&str] = &[
     "upgrade",
 ];
 
-/// Whether a header, in lower case, controls one connection.
+/// Whether a lower-case header name is a hop-by-hop or framing header.
+// RENAME belongs_to_connection is_hop_by_hop
 pub fn belongs_to_connection(name: &str) -> bool {
-    OF_CONNECTIONS.contains(&name) || name.starts_with("proxy-")
+    HOP_BY_HOP.contains(&name) || name.starts_with("proxy-")
 }
 
 /// Checks that all headers are valid.

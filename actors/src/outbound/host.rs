@@ -17,29 +17,33 @@ use wasmtime::Caller;
 use super::streaming::fetch_start;
 use super::websocket::{websocket_send, websocket_start};
 use super::{Outbound, Request, Response};
-use crate::hostfn::bytes::{give, give_sized, text, warn};
+use crate::hostfn::bytes::{return_bytes, text, try_return_bytes, warn};
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
-type HostResult = Result<u64, wasmtime::Error>;
-
-/// Longest method, URL or JSON of headers.
+/// The longest method, URL or JSON of headers.
 pub(super) const TEXT_MAX_BYTES: usize = 64 * KIB;
 pub(super) const NOT_IN_CALL: &str = "requests cannot be sent while the module initialises";
 
 pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
-    import!(bytes http_fetch(method: u32, method_len: u32, url: u32, url_len: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) = fetch(outbound)),
-    import!(async fetch_start(request: u32, request_len: u32, body: u32, body_len: u32) -> u32 = fetch_start(outbound))
+    // Sends an [outbound HTTP request](#outbound-http-requests).
+    import!(bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
+    // Starts a [streaming request](#streaming-requests-and-websockets), and returns its descriptor.
+    import!(async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound))
         .since(Release::ASYNC_IO),
-    import!(async websocket_start(request: u32, request_len: u32) -> u32 = websocket_start(outbound))
+    // Opens a [WebSocket to a server](#streaming-requests-and-websockets), and returns its descriptor.
+    import!(async websocket_start(request: Slice) -> u32 = websocket_start(outbound))
         .since(Release::ASYNC_IO),
-    import!(websocket_send(descriptor: u32, kind: u32, data: u32, data_len: u32) -> u32 = websocket_send)
+    // Queues a message of up to 1 MiB on a WebSocket of `websocket_start`. 1 on success.
+    import!(websocket_send(descriptor: u32, kind: u32, data: Slice) -> u32 = websocket_send)
         .since(Release::ASYNC_IO),
-    import!(bytes anon_fetch(method: u32, method_len: u32, url: u32, url_len: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) = fetch_anonymously),
-    import!(bytes anyone_fetch(method: u32, method_len: u32, url: u32, url_len: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) = fetch_anonymously),
+    // Always returns an error. Exists for compatibility with Orama Network.
+    import!(bytes anon_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
+    // Always returns an error. Exists for compatibility with Orama Network.
+    import!(bytes anyone_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
 ];
 
 /// The JSON for the guest when there was a response.
@@ -60,21 +64,16 @@ struct FetchError<'a> {
     status: u16,
 }
 
-#[allow(clippy::too_many_arguments, reason = "four strings of the guest")]
 async fn fetch(
     mut caller: Caller<'_, Guest>,
     outbound: Arc<Outbound>,
-    method: u32,
-    method_len: u32,
-    url: u32,
-    url_len: u32,
-    headers: u32,
-    headers_len: u32,
-    body: u32,
-    body_len: u32,
+    method: Slice,
+    url: Slice,
+    headers: Slice,
+    body: Slice,
 ) -> HostResult {
-    let texts = [(method, method_len), (url, url_len), (headers, headers_len)];
-    let mut request = match request(&mut caller, texts, (body, body_len)) {
+    let texts = [method, url, headers];
+    let mut request = match request(&mut caller, texts, body) {
         Ok(request) => request,
         Err(problem) => return fail(&mut caller, &problem, 0).await,
     };
@@ -89,9 +88,9 @@ async fn fetch(
     match slices::wait(&mut caller, sent).await {
         Ok(response) => {
             let status = response.status;
-            let envelope = answered(&response);
+            let envelope = response_json(&response);
             drop(response);
-            match give_sized(&mut caller, &envelope).await? {
+            match try_return_bytes(&mut caller, &envelope).await? {
                 Some(packed) => Ok(packed),
                 None => {
                     let problem = format!("no memory for a response of {} bytes", envelope.len());
@@ -119,18 +118,13 @@ pub(super) fn trace(guest: &Guest, request: &mut Request) -> Span {
 }
 
 /// Anonymous requests are not offered here. Functions that import them get an error when they call this,
-/// instead of being refused at deploy.
-#[allow(clippy::too_many_arguments, reason = "as the one above")]
+/// instead of being rejected at deploy.
 async fn fetch_anonymously(
     mut caller: Caller<'_, Guest>,
-    _: u32,
-    _: u32,
-    _: u32,
-    _: u32,
-    _: u32,
-    _: u32,
-    _: u32,
-    _: u32,
+    _: Slice,
+    _: Slice,
+    _: Slice,
+    _: Slice,
 ) -> HostResult {
     let problem = "anonymous requests are not offered here; http_fetch sends them directly";
     fail(&mut caller, problem, 0).await
@@ -142,14 +136,14 @@ async fn fail(caller: &mut Caller<'_, Guest>, problem: &str, status: u16) -> Hos
         error: problem,
         status,
     };
-    give(caller, &json(&error)).await
+    return_bytes(caller, &json(&error)).await
 }
 
 /// Reads a request from the guest's memory.
 fn request(
     caller: &mut Caller<'_, Guest>,
-    [method, url, headers]: [(u32, u32); 3],
-    (body, body_len): (u32, u32),
+    [method, url, headers]: [Slice; 3],
+    body: Slice,
 ) -> Result<Request, String> {
     if !caller.data().in_call {
         return Err(NOT_IN_CALL.into());
@@ -163,12 +157,15 @@ fn request(
     };
     let method = text(caller, "the method", method, TEXT_MAX_BYTES)?;
     let url = text(caller, "the URL", url, TEXT_MAX_BYTES)?;
-    if body_len as usize > FETCH_BODY_MAX_BYTES {
-        let limit = format!("the body has {body_len} bytes, the limit is {FETCH_BODY_MAX_BYTES}");
+    if body.len as usize > FETCH_BODY_MAX_BYTES {
+        let limit = format!(
+            "the body has {} bytes, the limit is {FETCH_BODY_MAX_BYTES}",
+            body.len
+        );
         return Err(limit);
     }
     let (memory, _) = split(caller);
-    let body = memory.read(body, body_len);
+    let body = memory.get(body);
     Ok(Request {
         method,
         url,
@@ -192,7 +189,7 @@ pub(super) fn lists(all: &HeaderMap) -> BTreeMap<String, Vec<Cow<'_, str>>> {
     headers
 }
 
-fn answered(response: &Response) -> Vec<u8> {
+fn response_json(response: &Response) -> Vec<u8> {
     let body = String::from_utf8_lossy(&response.body);
     let replaced = matches!(body, Cow::Owned(_));
     json(&FetchResponse {

@@ -1,9 +1,9 @@
-//! Closes the ports that the cluster's nodes use among themselves. A function may call its own site at a node's
-//! public address, so the address is open, and these ports must be closed one by one.
+//! Blocks the cluster's internal ports. A function may call its own site at a node's public address, so the address is
+//! allowed, and these ports must be blocked individually.
 //!
-//! - The mesh's port is refused here: the members' records say where it is.
-//! - The port for metrics and probes refuses requests with the header [`OF_FUNCTIONS`]. So it is also closed at
-//!   addresses that nobody in the cluster knows of, such as those of a router in front of a node.
+//! - The mesh port is blocked here, using the members' recorded addresses.
+//! - The metrics port rejects requests with the header [`OF_FUNCTIONS`]. That also covers addresses that the cluster
+//!   does not know, such as that of a router in front of a node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,29 +13,33 @@ use reqwest::Url;
 
 use super::resolver::Lookup;
 
-/// A header of every request that leaves the cluster for a tenant, and of no other.
+/// The header that marks every outbound request of a tenant.
+// RENAME OF_FUNCTIONS FUNCTION_HEADER
 pub const OF_FUNCTIONS: &str = "orama-function";
 
 /// Returns the current members of the cluster.
 pub type Members = Arc<dyn Fn() -> Arc<Topology> + Send + Sync>;
 
-/// Whether a URL names a member and the port of its mesh. This is for redirects, which cannot wait until a name
-/// is resolved. They are safe, since the mesh does not answer HTTP.
+/// Whether a URL literally names a member's mesh address. Redirects use this check because they cannot wait for DNS.
+/// That is safe, since the mesh does not speak HTTP.
 pub(super) fn names_mesh(members: &Members, url: &Url) -> bool {
     let host = host(url);
     machines(members, url).iter().any(|machine| machine == host)
 }
 
-/// Whether a URL leads to the port of a member's mesh, by whatever name.
+/// Whether a URL resolves to a member's mesh address.
 pub(super) async fn is_mesh(members: &Members, lookup: Lookup, url: &Url) -> bool {
     let machines = machines(members, url);
     if machines.is_empty() {
         return false;
     }
-    let asked = found(lookup, host(url)).await;
+    let requested = found(lookup, host(url)).await;
     for machine in machines {
-        let theirs = found(lookup, &machine).await;
-        if theirs.iter().any(|address| asked.contains(address)) {
+        let member_addresses = found(lookup, &machine).await;
+        if member_addresses
+            .iter()
+            .any(|address| requested.contains(address))
+        {
             return true;
         }
     }

@@ -1,46 +1,28 @@
 //! Metrics of outbound HTTP requests.
 
 use orama_proto::metrics::Counters;
-use prometheus::{Histogram, HistogramOpts, HistogramTimer, IntGauge, Registry};
+use prometheus::{Histogram, HistogramTimer, IntGauge};
 
 use super::{Failure, Problem};
 
-pub(super) struct Metrics {
-    requests: Counters,
-    seconds: Histogram,
-    running: IntGauge,
+const BUCKETS: &[f64] = &[0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 30.0];
+
+orama_proto::metrics! {
+    pub(super) struct Metrics {
+        /// Outbound HTTP requests, by result: got a response of any status, rejected before sending, blocked address,
+        /// timed out, failed.
+        requests: Counters(
+            "orama_egress_requests_total",
+            &[("result", &["answered", "refused", "closed", "late", "failed"])],
+        ),
+        /// Duration of outbound HTTP requests, until the complete response or a failure.
+        seconds: Histogram("orama_egress_seconds", BUCKETS),
+        /// Outbound HTTP requests in progress or waiting for a concurrency slot.
+        running: IntGauge("orama_egress_running"),
+    }
 }
 
 impl Metrics {
-    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let metrics = Self {
-            requests: Counters::register(
-                registry,
-                "orama_egress_requests_total",
-                "Outbound HTTP requests, by result: got a response of any status, rejected before sending, \
-                 blocked address, timed out, failed.",
-                &[(
-                    "result",
-                    &["answered", "refused", "closed", "late", "failed"],
-                )],
-            )?,
-            seconds: Histogram::with_opts(
-                HistogramOpts::new(
-                    "orama_egress_seconds",
-                    "Duration of outbound HTTP requests, until the complete response or a failure.",
-                )
-                .buckets(vec![0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 30.0]),
-            )?,
-            running: IntGauge::new(
-                "orama_egress_running",
-                "Outbound HTTP requests in progress or waiting for a concurrency slot.",
-            )?,
-        };
-        registry.register(Box::new(metrics.seconds.clone()))?;
-        registry.register(Box::new(metrics.running.clone()))?;
-        Ok(metrics)
-    }
-
     /// Counts a request that begins. It ends when the result is dropped.
     pub(super) fn begin(&self) -> Running<'_> {
         self.running.inc();
@@ -60,12 +42,12 @@ pub(super) struct Running<'a> {
 
 impl Running<'_> {
     /// The last result that was noted is counted: a stream may fail after its head, or be cancelled.
-    pub(super) fn note<T>(&mut self, result: &Result<T, Failure>) {
+    pub(super) fn record<T>(&mut self, result: &Result<T, Failure>) {
         let result = match result.as_ref().map_err(|failure| &failure.problem) {
             Ok(_) => "answered",
             Err(Problem::Blocked(_) | Problem::Mesh(_)) => "closed",
             Err(Problem::Request(_)) => "refused",
-            Err(Problem::Late | Problem::Busy) => "late",
+            Err(Problem::Timeout | Problem::Busy) => "late",
             Err(_) => "failed",
         };
         self.result = Some(result);

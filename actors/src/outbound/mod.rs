@@ -88,9 +88,9 @@ tokio::task_local! {
 }
 
 /// A response whose head has arrived.
-struct Begun<'a> {
+struct OpenResponse<'a> {
     response: reqwest::Response,
-    /// The host that was asked, for error messages.
+    /// The requested host, for error messages.
     host: String,
     redirected: bool,
     /// The concurrency slots of the namespace and the node.
@@ -107,15 +107,15 @@ pub struct Outbound {
     /// Speaks only HTTP/1.1. On a shared HTTP/2 connection, one tenant's unread responses would use up the flow
     /// control window and stall those of the others.
     client_for_streams: OnceCell<Client>,
-    everybody: Semaphore,
+    node_slots: Semaphore,
     namespaces: KeyedSemaphore<Namespace>,
     /// The timeout of a request.
-    within: Duration,
+    timeout: Duration,
     metrics: Metrics,
 }
 
 impl Outbound {
-    /// Reaches the addresses that `egress` allows, and no inner port of the cluster's members.
+    /// Creates a client that reaches the addresses that `egress` allows, except the members' internal ports.
     pub fn new(
         egress: Egress,
         members: Members,
@@ -136,9 +136,9 @@ impl Outbound {
             lookup,
             client: OnceCell::new(),
             client_for_streams: OnceCell::new(),
-            everybody: Semaphore::new(FETCHES_MAX),
+            node_slots: Semaphore::new(FETCHES_MAX),
             namespaces: KeyedSemaphore::new(FETCHES_PER_NAMESPACE),
-            within: Duration::from_secs(FETCH_MAX_SECS),
+            timeout: Duration::from_secs(FETCH_MAX_SECS),
             metrics: Metrics::register(registry)?,
         })
     }
@@ -147,16 +147,16 @@ impl Outbound {
     /// requests in progress. Dropping the future cancels the request.
     ///
     /// # Errors
-    /// When there is no complete response. One with status 500 is no error.
+    /// No complete response arrived. An HTTP error status is not an error.
     pub async fn send(&self, namespace: &Namespace, request: Request) -> Result<Response, Failure> {
-        let until = Instant::now() + self.within;
+        let until = Instant::now() + self.timeout;
         let mut running = self.metrics.begin();
         let result = self.exchange(namespace, request, until).await;
-        running.note(&result);
+        running.record(&result);
         result
     }
 
-    /// Checks that a text can be the beginning of URLs.
+    /// Checks that a string is a valid and allowed base URL.
     pub fn check_base(&self, text: &str) -> Result<(), Failure> {
         let url = url(text)?;
         if url.query().is_some() || url.fragment().is_some() {
@@ -169,10 +169,10 @@ impl Outbound {
                 "it must be without credentials, because it is not kept secret".into(),
             ));
         }
-        self.egress.judge(&url)?;
-        // Names are judged when they are used, but for those that always lead to closed addresses.
+        self.egress.check_url(&url)?;
+        // Host names are checked when they are resolved. Only well-known names can be rejected now.
         self.egress
-            .choose(url.host_str().unwrap_or_default(), Vec::new())?;
+            .allowed_addresses(url.host_str().unwrap_or_default(), Vec::new())?;
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl Outbound {
         request: Request,
         mode: Mode,
         until: Instant,
-    ) -> Result<Begun<'_>, Failure> {
+    ) -> Result<OpenResponse<'_>, Failure> {
         let (method, url) = (method(&request.method)?, url(&request.url)?);
         let mut headers = headers::parse(&request.headers)?;
         headers.insert(OF_FUNCTIONS, HeaderValue::from_static("1"));
@@ -197,7 +197,7 @@ impl Outbound {
             headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
         }
         if request.body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
-            // Servers want to be told that there is no body.
+            // Some servers require a length even for an empty body.
             headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
         }
         if request.body.len() > FETCH_BODY_MAX_BYTES {
@@ -206,18 +206,18 @@ impl Outbound {
                 "the body has {bytes} bytes, the limit is {FETCH_BODY_MAX_BYTES}"
             )));
         }
-        self.egress.judge(&url)?;
+        self.egress.check_url(&url)?;
         let host = url.host_str().unwrap_or_default().to_owned();
         match timeout_at(until, members::is_mesh(&self.members, self.lookup, &url)).await {
             Ok(false) => {}
             Ok(true) => return Err(Failure::new(0, Problem::Mesh(host))),
-            Err(_) => return Err(Failure::new(0, Problem::Late)),
+            Err(_) => return Err(Failure::new(0, Problem::Timeout)),
         }
 
         let turn = self.namespaces.of(namespace);
         let slots = async {
             let own = turn.acquire_owned().await.ok();
-            (own, self.everybody.acquire().await.ok())
+            (own, self.node_slots.acquire().await.ok())
         };
         let _slots = timeout_at(until, slots)
             .await
@@ -228,13 +228,13 @@ impl Outbound {
             _ => &self.client_for_streams,
         };
         let client = client.get_or_try_init(|| self.make_client(mode)).await?;
-        let only_reads = [Method::GET, Method::HEAD].contains(&method);
+        let is_idempotent = [Method::GET, Method::HEAD].contains(&method);
         let mut sent = client.request(method, url).headers(headers);
         if !request.body.is_empty() {
             sent = sent.body(request.body);
         }
-        // A server may close a kept connection just when it is used again.
-        let again = sent.try_clone().filter(|_| only_reads);
+        // A server may close a keep-alive connection just as it is reused.
+        let retry = sent.try_clone().filter(|_| is_idempotent);
         let redirects = Redirects {
             are_followed: match mode {
                 Mode::Buffered => true,
@@ -243,21 +243,26 @@ impl Outbound {
             },
             happened: Cell::new(false),
         };
-        let answer = REDIRECTS.scope(redirects, async {
-            let answer = match (sent.send().await, again) {
-                (Err(error), Some(again)) if failure::broke_off(&error) => again.send().await,
-                (answer, _) => answer,
+        let response = REDIRECTS.scope(redirects, async {
+            let response = match (sent.send().await, retry) {
+                (Err(error), Some(retry)) if failure::is_connection_lost(&error) => {
+                    retry.send().await
+                }
+                (response, _) => response,
             };
-            (answer, REDIRECTS.with(|redirects| redirects.happened.get()))
+            (
+                response,
+                REDIRECTS.with(|redirects| redirects.happened.get()),
+            )
         });
         let (response, redirected) = match mode {
-            Mode::Buffered => timeout_at(until, answer)
+            Mode::Buffered => timeout_at(until, response)
                 .await
-                .map_err(|_| Failure::new(0, Problem::Late))?,
-            _ => answer.await,
+                .map_err(|_| Failure::new(0, Problem::Timeout))?,
+            _ => response.await,
         };
-        Ok(Begun {
-            response: response.map_err(|error| Failure::of(0, &host, &error))?,
+        Ok(OpenResponse {
+            response: response.map_err(|error| Failure::from_reqwest(0, &host, &error))?,
             host,
             redirected,
             _slots,
@@ -273,18 +278,18 @@ impl Outbound {
         let mut begun = self
             .begin(namespace, request, Mode::Buffered, until)
             .await?;
-        let Begun { response, host, .. } = &mut begun;
+        let OpenResponse { response, host, .. } = &mut begun;
         let status = response.status().as_u16();
         let mut body = Vec::new();
         loop {
             match timeout_at(until, response.chunk()).await {
-                Ok(Ok(Some(piece))) if body.len() + piece.len() > FETCH_BODY_MAX_BYTES => {
+                Ok(Ok(Some(chunk))) if body.len() + chunk.len() > FETCH_BODY_MAX_BYTES => {
                     return Err(Failure::new(status, Problem::TooLarge));
                 }
-                Ok(Ok(Some(piece))) => body.extend_from_slice(&piece),
+                Ok(Ok(Some(chunk))) => body.extend_from_slice(&chunk),
                 Ok(Ok(None)) => break,
-                Ok(Err(error)) => return Err(Failure::of(status, host, &error)),
-                Err(_) => return Err(Failure::new(status, Problem::Late)),
+                Ok(Err(error)) => return Err(Failure::from_reqwest(status, host, &error)),
+                Err(_) => return Err(Failure::new(status, Problem::Timeout)),
             }
         }
         Ok(Response {
@@ -320,7 +325,7 @@ fn build(
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let builder = || {
-        let (judge, egress) = (Arc::clone(egress), Arc::clone(egress));
+        let (policy, egress) = (Arc::clone(egress), Arc::clone(egress));
         let members = Arc::clone(members);
         let builder = match mode {
             Mode::Buffered => Client::builder(),
@@ -328,7 +333,7 @@ fn build(
         };
         builder
             .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
-            // What the node's environment names is for the node's operator.
+            // Proxy settings in the node's environment are not meant for tenants.
             .no_proxy()
             .dns_resolver(Resolver { egress, lookup })
             .redirect(redirect::Policy::custom(move |next| {
@@ -346,9 +351,9 @@ fn build(
                     let host = next.url().host_str().unwrap_or_default().to_owned();
                     return next.error(Problem::Mesh(host));
                 }
-                match judge.judge(next.url()) {
+                match policy.check_url(next.url()) {
                     Ok(()) => next.follow(),
-                    Err(closed) => next.error(closed),
+                    Err(blocked) => next.error(blocked),
                 }
             }))
             .referer(false)

@@ -32,7 +32,7 @@ impl Resolve for Resolver {
         Box::pin(async move {
             let name = name.as_str().to_owned();
             let found = lookup(name.clone()).await?;
-            let open = egress.choose(&name, found)?;
+            let open = egress.allowed_addresses(&name, found)?;
             // The client sets the port.
             let addresses: Addrs = Box::new(open.into_iter().map(|ip| SocketAddr::new(ip, 0)));
             Ok(addresses)

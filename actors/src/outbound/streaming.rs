@@ -12,11 +12,13 @@ use wasmtime::Caller;
 
 use super::host::{NOT_IN_CALL, TEXT_MAX_BYTES, json, lists, trace};
 use super::metrics::Running;
-use super::{Begun, Failure, Mode, Outbound, Request};
+use super::{Failure, Mode, OpenResponse, Outbound, Request};
 use crate::hostfn::bytes::{bytes, text};
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::guest::Guest;
-use crate::runtime::operations::{self, Failed, Frames, Held};
+use crate::runtime::import::HostResult;
+use crate::runtime::memory::Slice;
+use crate::runtime::operations::{self, BufferReservation, Failed, Frames};
 
 /// The kinds of frames.
 pub(super) const HEAD: u8 = 1;
@@ -60,7 +62,7 @@ pub(super) struct Pending {
     redirect: Redirect,
     namespace: Namespace,
     span: Span,
-    _memory: Held,
+    _memory: BufferReservation,
 }
 
 impl From<Failure> for Failed {
@@ -73,19 +75,20 @@ impl Pending {
     /// Reads a request from the guest's memory.
     pub(super) fn read(
         caller: &mut Caller<'_, Guest>,
-        head: (u32, u32),
-        (body, body_len): (u32, u32),
+        head: Slice,
+        body: Slice,
     ) -> Result<Self, Failed> {
         if !caller.data().in_call {
             return Err(Failed(NOT_IN_CALL.into()));
         }
-        if body_len as usize > FETCH_BODY_MAX_BYTES {
+        if body.len as usize > FETCH_BODY_MAX_BYTES {
             return Err(Failed(format!(
-                "the body has {body_len} bytes, the limit is {FETCH_BODY_MAX_BYTES}"
+                "the body has {} bytes, the limit is {FETCH_BODY_MAX_BYTES}",
+                body.len
             )));
         }
         let head = text(caller, "the JSON of the request", head, 2 * TEXT_MAX_BYTES)?;
-        let size = head.len() + body_len as usize;
+        let size = head.len() + body.len as usize;
         // The parser's message may quote a credential.
         let head: RequestHead = serde_json::from_str(&head).map_err(|error| {
             let at = error.column();
@@ -97,7 +100,7 @@ impl Pending {
             method: head.method,
             url: head.url,
             headers: head.headers,
-            body: bytes(caller, body, body_len, FETCH_BODY_MAX_BYTES)?,
+            body: bytes(caller, body, FETCH_BODY_MAX_BYTES)?,
         };
         Ok(Self {
             span: trace(caller.data(), &mut request),
@@ -115,14 +118,14 @@ impl Pending {
         outbound: &'a Outbound,
         frames: &Frames,
         mode: Mode,
-    ) -> Result<(Begun<'a>, Running<'a>), Failure> {
+    ) -> Result<(OpenResponse<'a>, Running<'a>), Failure> {
         let _slot = frames.slot().await;
         let mut running = outbound.metrics.begin();
-        let until = Instant::now() + outbound.within;
+        let until = Instant::now() + outbound.timeout;
         let begun = outbound
             .begin(&self.namespace, self.request, mode, until)
             .await;
-        running.note(&begun);
+        running.record(&begun);
         let status = begun.as_ref().map(|begun| begun.response.status().as_u16());
         self.span
             .end_fetch(status.map_err(|failure| failure.problem.error_type()));
@@ -133,12 +136,10 @@ impl Pending {
 pub(super) async fn fetch_start(
     mut caller: Caller<'_, Guest>,
     outbound: Arc<Outbound>,
-    head: u32,
-    head_len: u32,
-    body: u32,
-    body_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let pending = Pending::read(&mut caller, (head, head_len), (body, body_len));
+    head: Slice,
+    body: Slice,
+) -> HostResult<u32> {
+    let pending = Pending::read(&mut caller, head, body);
     let guest = caller.data_mut();
     Ok(match pending {
         Ok(pending) => operations::start(guest, |frames| fetch(outbound, pending, frames)),
@@ -166,8 +167,8 @@ async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Res
     }
     loop {
         let chunk = begun.response.chunk().await;
-        let chunk = chunk.map_err(|error| Failure::of(status, &begun.host, &error));
-        running.note(&chunk);
+        let chunk = chunk.map_err(|error| Failure::from_reqwest(status, &begun.host, &error));
+        running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}
             Some(chunk) => frames.send(CHUNK, chunk).await?,
@@ -176,7 +177,7 @@ async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Res
     }
 }
 
-pub(super) fn head(begun: &Begun<'_>) -> Vec<u8> {
+pub(super) fn head(begun: &OpenResponse<'_>) -> Vec<u8> {
     let status = begun.response.status();
     json(&ResponseHead {
         status: status.as_u16(),

@@ -1,4 +1,4 @@
-//! The client with servers of the test's own, on loopback.
+//! Tests the client against local servers on loopback.
 
 use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,22 +17,22 @@ use super::*;
 /// How a test server handles a request.
 pub(crate) enum Reply {
     /// Sends this response and waits for the next request.
-    Answer(Vec<u8>),
+    Respond(Vec<u8>),
     /// Sends the beginning of a response, then nothing more.
-    Begin(Vec<u8>),
+    Stall(Vec<u8>),
     /// Sends the beginning of a response, then bytes without end.
-    Forever(Vec<u8>),
+    Endless(Vec<u8>),
     /// Ends the connection without a response.
-    Leave,
+    Disconnect,
 }
 
 /// A response with a body.
-pub(crate) fn answer(status: u16, headers: &str, body: &[u8]) -> Reply {
+pub(crate) fn respond(status: u16, headers: &str, body: &[u8]) -> Reply {
     let head = format!(
         "HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\n\r\n",
         body.len()
     );
-    Reply::Answer([head.as_bytes(), body].concat())
+    Reply::Respond([head.as_bytes(), body].concat())
 }
 
 /// A server on loopback that remembers its requests.
@@ -43,13 +43,13 @@ pub(crate) struct Upstream {
 }
 
 impl Upstream {
-    pub(crate) async fn start(say: impl Fn(&str) -> Reply + Send + Sync + 'static) -> Self {
-        Self::at(Ipv4Addr::LOCALHOST, say).await
+    pub(crate) async fn start(handler: impl Fn(&str) -> Reply + Send + Sync + 'static) -> Self {
+        Self::at(Ipv4Addr::LOCALHOST, handler).await
     }
 
     pub(crate) async fn at(
         ip: Ipv4Addr,
-        say: impl Fn(&str) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&str) -> Reply + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind((ip, 0)).await.unwrap();
         let upstream = Self {
@@ -58,11 +58,11 @@ impl Upstream {
             connections: Arc::default(),
         };
         let (requests, connections) = (upstream.requests.clone(), upstream.connections.clone());
-        let say = Arc::new(say);
+        let handler = Arc::new(handler);
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 *connections.lock() += 1;
-                tokio::spawn(serve(socket, say.clone(), requests.clone()));
+                tokio::spawn(serve(socket, handler.clone(), requests.clone()));
             }
         });
         upstream
@@ -79,21 +79,21 @@ impl Upstream {
 
 async fn serve(
     mut socket: TcpStream,
-    say: Arc<impl Fn(&str) -> Reply>,
+    handler: Arc<impl Fn(&str) -> Reply>,
     requests: Arc<Mutex<Vec<String>>>,
 ) -> std::io::Result<()> {
     while let Some(request) = read(&mut socket).await? {
-        let said = say(&request);
+        let reply = handler(&request);
         requests.lock().push(request);
-        match said {
-            Reply::Answer(bytes) => socket.write_all(&bytes).await?,
-            Reply::Leave => break,
-            Reply::Begin(bytes) => {
+        match reply {
+            Reply::Respond(bytes) => socket.write_all(&bytes).await?,
+            Reply::Disconnect => break,
+            Reply::Stall(bytes) => {
                 socket.write_all(&bytes).await?;
-                // Until the client has had enough.
+                // Waits until the client closes the connection.
                 let _ = socket.read(&mut [0]).await?;
             }
-            Reply::Forever(bytes) => {
+            Reply::Endless(bytes) => {
                 socket.write_all(&bytes).await?;
                 loop {
                     socket.write_all(&[b'x'; 4096]).await?;
@@ -130,7 +130,7 @@ pub(crate) fn client() -> Outbound {
     client_beside(&[])
 }
 
-/// The same in a cluster whose members' meshes listen at these addresses.
+/// Like [`client`], in a cluster with these mesh addresses.
 fn client_beside(mesh: &[String]) -> Outbound {
     let mut topology = Topology::default();
     let member = Member {
@@ -179,8 +179,8 @@ async fn problem(client: &Outbound, url: String) -> Failure {
 }
 
 #[tokio::test]
-async fn requests_arrive_as_they_were_meant() {
-    let upstream = Upstream::start(|_| answer(201, "x-a: 1\r\nx-a: 2\r\n", b"made")).await;
+async fn requests_are_sent_without_hop_by_hop_headers() {
+    let upstream = Upstream::start(|_| respond(201, "x-a: 1\r\nx-a: 2\r\n", b"made")).await;
     let client = client();
     let headers = [
         ("X-Text", "värde"),
@@ -223,16 +223,12 @@ async fn requests_arrive_as_they_were_meant() {
         assert!(!first.contains(absent), "{absent}: {first}");
     }
     assert!(second.contains("content-length: 0\r\n"), "{second}");
-    assert_eq!(
-        *upstream.connections.lock(),
-        1,
-        "the second request uses the first one's"
-    );
+    assert_eq!(*upstream.connections.lock(), 1, "the connection is reused");
 }
 
 #[tokio::test]
-async fn what_cannot_be_sent_is_said() {
-    let upstream = Upstream::start(|_| answer(200, "", b"")).await;
+async fn invalid_requests_fail_before_sending() {
+    let upstream = Upstream::start(|_| respond(200, "", b"")).await;
     let client = client();
     let header = |name: &str, value: &str| Request {
         headers: vec![(name.into(), value.into())],
@@ -268,11 +264,11 @@ async fn what_cannot_be_sent_is_said() {
 }
 
 #[tokio::test]
-async fn redirects_are_followed_and_circles_end() {
+async fn redirects_are_followed_up_to_a_limit() {
     let upstream = Upstream::start(|request| match request.split(' ').nth(1) {
-        Some("/once") => answer(302, "location: /there\r\n", b""),
-        Some("/there") => answer(200, "", b"there"),
-        _ => answer(307, "location: /circle\r\n", b""),
+        Some("/once") => respond(302, "location: /there\r\n", b""),
+        Some("/there") => respond(200, "", b"there"),
+        _ => respond(307, "location: /circle\r\n", b""),
     })
     .await;
     let client = client();
@@ -283,13 +279,13 @@ async fn redirects_are_followed_and_circles_end() {
     assert_eq!(upstream.requests().len(), 2 + 11);
 }
 
-/// The closed address is another one of loopback, with a server that would answer.
+/// The blocked address is a second loopback address, with a running server.
 #[tokio::test]
-async fn closed_addresses_are_not_dialled() {
-    let closed = Upstream::at(Ipv4Addr::new(127, 0, 0, 2), |_| answer(200, "", b"secret")).await;
-    let port = closed.address.port();
+async fn blocked_addresses_are_not_dialled() {
+    let blocked = Upstream::at(Ipv4Addr::new(127, 0, 0, 2), |_| respond(200, "", b"secret")).await;
+    let port = blocked.address.port();
     let locations = [
-        closed.url("/"),
+        blocked.url("/"),
         format!("http://closed.test:{port}/"),
         format!("http://0x7f.2:{port}/"),
     ];
@@ -297,8 +293,8 @@ async fn closed_addresses_are_not_dialled() {
     let upstream = Upstream::start(move |request| {
         let at = request.split(['/', ' ']).nth(2).unwrap();
         match at.parse::<usize>() {
-            Ok(at) => answer(302, &format!("location: {}\r\n", redirects[at]), b""),
-            Err(_) => answer(200, "", b"open"),
+            Ok(at) => respond(302, &format!("location: {}\r\n", redirects[at]), b""),
+            Err(_) => respond(200, "", b"open"),
         }
     })
     .await;
@@ -312,7 +308,7 @@ async fn closed_addresses_are_not_dialled() {
             "{failure:?}"
         );
     }
-    assert_eq!(*closed.connections.lock(), 0);
+    assert_eq!(*blocked.connections.lock(), 0);
     let by_name = format!("http://open.test:{}/open", upstream.address.port());
     assert_eq!(send(&client, get(by_name)).await.unwrap().body, b"open");
     let unknown = problem(&client, "http://unknown.test/?token=secret".into())
@@ -323,14 +319,14 @@ async fn closed_addresses_are_not_dialled() {
 
 /// A member's site and its mesh have the same address.
 #[tokio::test]
-async fn the_mesh_is_closed_at_open_addresses() {
-    let mesh = Upstream::start(|_| answer(200, "", b"no HTTP")).await;
+async fn mesh_port_is_blocked_on_allowed_addresses() {
+    let mesh = Upstream::start(|_| respond(200, "", b"no HTTP")).await;
     let port = mesh.address.port();
     let urls = [mesh.url("/"), format!("http://open.test:{port}/")];
     let redirect = mesh.url("/");
     let site = Upstream::start(move |request| match request.split(' ').nth(1) {
-        Some("/inside") => answer(302, &format!("location: {redirect}\r\n"), b""),
-        _ => answer(200, "", b"site"),
+        Some("/inside") => respond(302, &format!("location: {redirect}\r\n"), b""),
+        _ => respond(200, "", b"site"),
     })
     .await;
     for machine in ["/ip4/127.0.0.1", "/dns/open.test"] {
@@ -357,25 +353,25 @@ fn packed(bytes: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn answers_are_unpacked_within_a_limit() {
+async fn responses_are_decompressed_up_to_a_limit() {
     let upstream = Upstream::start(|request| match request.split(' ').nth(1) {
-        Some("/small") => answer(200, "content-encoding: gzip\r\n", &packed(100_000)),
-        Some("/largest") => answer(
+        Some("/small") => respond(200, "content-encoding: gzip\r\n", &packed(100_000)),
+        Some("/largest") => respond(
             200,
             "content-encoding: gzip\r\n",
             &packed(FETCH_BODY_MAX_BYTES),
         ),
-        Some("/bomb") => answer(
+        Some("/bomb") => respond(
             203,
             "content-encoding: gzip\r\n",
             &packed(4 * FETCH_BODY_MAX_BYTES),
         ),
         Some("/brotli") if request.contains("accept-encoding: gzip\r\n") => {
-            answer(200, "content-encoding: br\r\n", b"\x0b\x02\x80hello\x03")
+            respond(200, "content-encoding: br\r\n", b"\x0b\x02\x80hello\x03")
         }
-        Some("/broken") => answer(203, "content-encoding: gzip\r\n", b"no gzip"),
-        Some("/cut") => answer(203, "content-encoding: gzip\r\n", &packed(100_000)[..60]),
-        _ => Reply::Forever(b"HTTP/1.1 203 X\r\n\r\n".to_vec()),
+        Some("/broken") => respond(203, "content-encoding: gzip\r\n", b"no gzip"),
+        Some("/cut") => respond(203, "content-encoding: gzip\r\n", &packed(100_000)[..60]),
+        _ => Reply::Endless(b"HTTP/1.1 203 X\r\n\r\n".to_vec()),
     })
     .await;
     let client = client();
@@ -403,12 +399,12 @@ async fn answers_are_unpacked_within_a_limit() {
 }
 
 #[tokio::test]
-async fn a_kept_connection_that_ends_costs_no_request_that_only_reads() {
+async fn dropped_connection_retries_get_but_not_post() {
     let count = AtomicUsize::new(0);
-    // Every second request finds that the server has had enough of its connection.
+    // The server drops the connection on every third request.
     let upstream = Upstream::start(move |_| match count.fetch_add(1, Relaxed) % 3 {
-        1 => Reply::Leave,
-        _ => answer(200, "", b"here"),
+        1 => Reply::Disconnect,
+        _ => respond(200, "", b"here"),
     })
     .await;
     let client = client();
@@ -417,7 +413,7 @@ async fn a_kept_connection_that_ends_costs_no_request_that_only_reads() {
         assert_eq!(response.body, b"here");
     }
     assert!(upstream.requests().len() > 4);
-    // One that changes something may have done so.
+    // A POST is not retried, because it may have had an effect.
     let mut failures = 0;
     for _ in 0..3 {
         let mut post = get(upstream.url("/"));
@@ -428,26 +424,26 @@ async fn a_kept_connection_that_ends_costs_no_request_that_only_reads() {
 }
 
 #[tokio::test]
-async fn a_slow_answer_ends_at_the_limit() {
+async fn slow_response_times_out() {
     let upstream = Upstream::start(|request| match request.split(' ').nth(1) {
-        Some("/silent") => Reply::Begin(Vec::new()),
-        _ => Reply::Begin(b"HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nabc".to_vec()),
+        Some("/silent") => Reply::Stall(Vec::new()),
+        _ => Reply::Stall(b"HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nabc".to_vec()),
     })
     .await;
     let mut client = client();
-    client.within = Duration::from_millis(300);
+    client.timeout = Duration::from_millis(300);
     for (path, status) in [("/silent", 0), ("/unfinished", 200)] {
         let failure = problem(&client, upstream.url(path)).await;
-        assert!(matches!(failure.problem, Problem::Late), "{failure:?}");
+        assert!(matches!(failure.problem, Problem::Timeout), "{failure:?}");
         assert_eq!(failure.status, status);
     }
 }
 
 #[tokio::test]
-async fn a_namespace_that_is_full_waits_and_others_do_not() {
+async fn namespace_at_its_limit_does_not_block_others() {
     let upstream = Upstream::start(|request| match request.split(' ').nth(1) {
-        Some("/silent") => Reply::Begin(Vec::new()),
-        _ => answer(200, "", b"now"),
+        Some("/silent") => Reply::Stall(Vec::new()),
+        _ => respond(200, "", b"now"),
     })
     .await;
     let mut client = client();

@@ -21,7 +21,9 @@ use super::streaming::{HEAD, Pending, head};
 use super::{Mode, Outbound};
 use crate::hostfn::bytes::{bytes, warn};
 use crate::runtime::guest::Guest;
-use crate::runtime::operations::{self, Failed, Frames, Held};
+use crate::runtime::import::HostResult;
+use crate::runtime::memory::Slice;
+use crate::runtime::operations::{self, BufferReservation, Failed, Frames};
 
 /// The kinds of frames after the head, in both directions.
 const TEXT: u8 = 2;
@@ -37,7 +39,7 @@ const CLOSE_MAX_BYTES: usize = 125;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The memory of queued messages is counted, which bounds the channel.
-type Outgoing = (Message, Held);
+type Outgoing = (Message, BufferReservation);
 
 /// The WebSockets of an invocation, by descriptor.
 #[derive(Default)]
@@ -46,10 +48,9 @@ struct Senders(HashMap<u32, mpsc::UnboundedSender<Outgoing>>);
 pub(super) async fn websocket_start(
     mut caller: Caller<'_, Guest>,
     outbound: Arc<Outbound>,
-    head: u32,
-    head_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let pending = Pending::read(&mut caller, (head, head_len), (0, 0));
+    head: Slice,
+) -> HostResult<u32> {
+    let pending = Pending::read(&mut caller, head, Slice::EMPTY);
     let guest = caller.data_mut();
     let pending = match pending {
         Ok(pending) => pending,
@@ -57,7 +58,7 @@ pub(super) async fn websocket_start(
     };
     let (sender, outgoing) = mpsc::unbounded_channel();
     let descriptor = operations::start(guest, |frames| run(outbound, pending, outgoing, frames));
-    let Senders(senders) = guest.notes.of();
+    let Senders(senders) = guest.host_state.get_or_default();
     senders.retain(|_, sender| !sender.is_closed());
     senders.insert(descriptor, sender);
     Ok(descriptor)
@@ -69,14 +70,13 @@ pub(super) fn websocket_send(
     caller: &mut Caller<'_, Guest>,
     descriptor: u32,
     kind: u32,
-    data: u32,
-    data_len: u32,
+    data: Slice,
 ) -> u32 {
     let mut queue = || {
-        let data = bytes(caller, data, data_len, MESSAGE_MAX_BYTES)?;
+        let data = bytes(caller, data, MESSAGE_MAX_BYTES)?;
         let held = operations::hold(caller.data_mut(), data.len() + MESSAGE_OVERHEAD)?;
         let message = message(kind, data).ok_or("the message is not valid".to_owned())?;
-        let Senders(senders) = caller.data_mut().notes.of();
+        let Senders(senders) = caller.data_mut().host_state.get_or_default();
         if let Some(sender) = senders.get(&descriptor) {
             let _ = sender.send((message, held));
         }

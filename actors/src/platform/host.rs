@@ -5,39 +5,53 @@ use std::sync::Arc;
 use crate::auth::{self, EndUsers};
 use crate::cache::{self, CacheStore};
 use crate::database::{self, SqlStore};
-use crate::events::{self, Functions, Messages};
+use crate::events::Events;
+use crate::events::host::{calls, durable, pubsub, transaction};
 use crate::outbound::{self, Outbound};
 use crate::push::{self, PushSender};
 use crate::runtime::ImportTable;
 use crate::secrets::{self, SecretStore};
-use crate::sockets::{self, SocketClients};
-use crate::storage::{self, FileStore};
+use crate::sockets::{self, Clients};
+use crate::storage::{self, Storage};
 use crate::{hostfn, invoke};
 
 /// The services of the node that host functions use.
+#[derive(Clone)]
 pub struct HostServices {
     pub secrets: Arc<dyn SecretStore>,
     pub sql: Arc<dyn SqlStore>,
-    pub messages: Arc<dyn Messages>,
-    pub functions: Arc<dyn Functions>,
+    // SHIM: merge `messages` and `functions` into one field `events`, here and in start.rs.
+    pub messages: Arc<Events>,
+    pub functions: Arc<Events>,
     pub cache: Arc<dyn CacheStore>,
-    pub files: Arc<dyn FileStore>,
+    pub files: Arc<Storage>,
     pub outbound: Arc<Outbound>,
     pub end_users: Arc<dyn EndUsers>,
     pub push: Arc<dyn PushSender>,
-    pub clients: Arc<dyn SocketClients>,
+    pub clients: Arc<Clients>,
 }
 
 /// All families of host functions. A deploy rejects a module that imports any other function.
 pub fn host_functions(node: HostServices) -> ImportTable {
+    table(Arc::clone(&node.outbound), Some(&node))
+}
+
+impl HostServices {
+    /// The same imports for a runtime without a node. Functions that need any other service than `outbound` return 0.
+    pub fn imports_without_node(outbound: Arc<Outbound>) -> ImportTable {
+        table(outbound, None)
+    }
+}
+
+fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
     ImportTable::default()
-        .with(auth::host::FAMILY, node.end_users)
-        .with(cache::host::FAMILY, node.cache)
-        .with(database::host::FAMILY, node.sql)
-        .with(events::host::calls::FAMILY, Arc::clone(&node.functions))
-        .with(events::host::durable::FAMILY, node.functions)
-        .with(events::host::pubsub::FAMILY, Arc::clone(&node.messages))
-        .with(events::host::transaction::FAMILY, node.messages)
+        .with_optional(auth::host::FAMILY, node.map(|n| n.end_users.clone()))
+        .with_optional(cache::host::FAMILY, node.map(|n| n.cache.clone()))
+        .with_optional(database::host::FAMILY, node.map(|n| n.sql.clone()))
+        .with_optional(calls::FAMILY, node.map(|n| n.functions.clone()))
+        .with_optional(durable::FAMILY, node.map(|n| n.functions.clone()))
+        .with_optional(pubsub::FAMILY, node.map(|n| n.messages.clone()))
+        .with_optional(transaction::FAMILY, node.map(|n| n.messages.clone()))
         .with(hostfn::context::FAMILY, ())
         .with(hostfn::crypto::FAMILY, ())
         .with(hostfn::log::FAMILY, ())
@@ -46,10 +60,10 @@ pub fn host_functions(node: HostServices) -> ImportTable {
         .with_for_top_level(hostfn::web::FAMILY)
         .with(invoke::lifetime::FAMILY, ())
         .with(invoke::response::FAMILY, ())
-        .with(outbound::host::FAMILY, node.outbound)
-        .with(push::host::FAMILY, node.push)
+        .with(outbound::host::FAMILY, outbound)
+        .with_optional(push::host::FAMILY, node.map(|n| n.push.clone()))
         .with_for_top_level(crate::runtime::STACK_FAMILY)
-        .with(secrets::host::FAMILY, node.secrets)
-        .with(sockets::host::FAMILY, node.clients)
-        .with(storage::host::FAMILY, node.files)
+        .with_optional(secrets::host::FAMILY, node.map(|n| n.secrets.clone()))
+        .with_optional(sockets::host::FAMILY, node.map(|n| n.clients.clone()))
+        .with_optional(storage::host::FAMILY, node.map(|n| n.files.clone()))
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use orama_proto::api::push::{
     DeviceInfo, Notification, Provider, PushConfig, PushReport, RegisterDeviceRequest,
     SetPushConfigRequest,
@@ -42,9 +42,8 @@ const FORGET_FORMER_OWNERS: &str = "DELETE FROM _orama_devices \
     WHERE token = ?1 AND provider = ?2 AND (user, device) <> (?3, ?4)";
 const FORGET_OLDEST: &str = "DELETE FROM _orama_devices WHERE id IN \
     (SELECT id FROM _orama_devices WHERE user = ?1 ORDER BY updated_at DESC, id LIMIT -1 OFFSET ?2)";
-/// Leaves out devices that somebody else registered later, since nodes of releases before 0.2.4 keep their old
-/// rows.
-const OF_USER: &str = "SELECT id, device, provider, token, platform, app_version, created_at, updated_at \
+/// Omits devices that another user registered later, since nodes before release 0.2.4 keep the old rows.
+const USER_DEVICES: &str = "SELECT id, device, provider, token, platform, app_version, created_at, updated_at \
     FROM _orama_devices AS own WHERE user = ?1 AND NOT EXISTS \
     (SELECT 1 FROM _orama_devices AS later WHERE later.token = own.token AND later.provider = own.provider \
     AND (later.updated_at, later.id) > (own.updated_at, own.id)) ORDER BY created_at, id";
@@ -52,7 +51,7 @@ const DELETE: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND user = ?2";
 /// Compares the token too, because the app may have registered the device again meanwhile.
 const FORGET: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND token = ?2";
 
-/// A device as its row has it.
+/// A row of `_orama_devices`.
 #[derive(Deserialize)]
 struct Row {
     id: String,
@@ -65,7 +64,7 @@ struct Row {
     updated_at: u64,
 }
 
-/// The parts of the node that sending needs.
+/// The push service of a node.
 pub struct Push {
     pub(crate) meta: Metadata,
     pub(crate) outbound: Arc<Outbound>,
@@ -91,7 +90,7 @@ impl Push {
     }
 
     async fn device_rows(&self, caller: SqlCaller<'_>, user: &str) -> Result<Vec<Row>, ApiError> {
-        let query = platform_query(OF_USER, vec![text(user)]);
+        let query = platform_query(USER_DEVICES, vec![text(user)]);
         let read = ReadOptions::default();
         let rows = self
             .sql
@@ -120,7 +119,7 @@ impl Push {
         user: &str,
         notification: &Notification,
     ) -> Result<PushReport, ApiError> {
-        let services = Services::of(&self.settings(caller.namespace).await?, &self.defaults);
+        let services = Services::resolve(&self.settings(caller.namespace).await?, &self.defaults);
         let devices: Vec<Device> = match &notification.push_token {
             Some(token) => vec![unregistered(token, notification.target_provider)?],
             None => {
@@ -181,7 +180,7 @@ impl Push {
     /// The settings of a namespace, without credentials.
     pub async fn config(&self, namespace: &Namespace) -> Result<PushConfig, ApiError> {
         let settings = self.settings(namespace).await?;
-        Ok(settings.shown(namespace.as_str()))
+        Ok(settings.redacted(namespace.as_str()))
     }
 
     /// Changes the settings that are given.
@@ -217,7 +216,7 @@ impl Push {
             value: sealed.map_err(|e| secrets::api_error(&e))?,
         };
         self.meta.change(request_id, command).await?;
-        Ok(settings.shown(namespace.as_str()))
+        Ok(settings.redacted(namespace.as_str()))
     }
 
     /// Deletes the settings of a namespace, if there are any.
@@ -309,7 +308,7 @@ impl Push {
     }
 }
 
-/// Deletes devices whose app is gone, as Expo says some minutes after a notification.
+/// Deletes the devices that Expo's receipts report as unregistered.
 pub(crate) async fn follow_receipts(push: Arc<Push>) {
     loop {
         for (namespace, device) in push.sender.read_receipts().await {
@@ -320,18 +319,17 @@ pub(crate) async fn follow_receipts(push: Arc<Push>) {
     }
 }
 
+#[async_trait]
 impl PushSender for Push {
-    fn push<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        user: &'a str,
-        notification: &'a Notification,
-    ) -> BoxFuture<'a, Result<PushReport, String>> {
+    async fn push(
+        &self,
+        context: &CallerContext,
+        user: &str,
+        notification: &Notification,
+    ) -> Result<PushReport, String> {
         let caller = SqlCaller::new(context.namespace(), &context.request_id);
-        Box::pin(async move {
-            let sent = self.send(caller, user, notification).await;
-            sent.map_err(|error| error.message)
-        })
+        let sent = self.send(caller, user, notification).await;
+        sent.map_err(|error| error.message)
     }
 }
 
@@ -362,8 +360,8 @@ impl From<Row> for DeviceInfo {
 
 /// A device that a function names by its token, without having registered it.
 fn unregistered(token: &str, provider: Option<Provider>) -> Result<Device, ApiError> {
-    let of_expo = token.starts_with("ExponentPushToken[") || token.starts_with("ExpoPushToken[");
-    let provider = provider.unwrap_or(if of_expo {
+    let is_expo = token.starts_with("ExponentPushToken[") || token.starts_with("ExpoPushToken[");
+    let provider = provider.unwrap_or(if is_expo {
         Provider::Expo
     } else {
         Provider::Ntfy

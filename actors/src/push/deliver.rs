@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::metrics::Metrics;
 use super::receipts::{self, Receipts};
-use super::{Attempt, Device, Refusal, Services, expo, ntfy};
+use super::{Attempt, DeliveryError, Device, Services, expo, ntfy};
 use crate::outbound::{Outbound, Problem};
 
 /// Devices that one notification is sent to at the same time.
@@ -24,7 +24,7 @@ const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(500), Duration::from_
 pub(crate) struct Sender {
     pub(super) outbound: Arc<Outbound>,
     pub(super) metrics: Metrics,
-    pub(super) answer: Duration,
+    pub(super) response_timeout: Duration,
     pub(super) pauses: [Duration; 2],
     pub(super) receipts: Receipts,
     pub(super) receipt_delay: Duration,
@@ -32,7 +32,7 @@ pub(crate) struct Sender {
 
 /// The result of a notification to one device.
 pub(crate) struct Delivery {
-    /// The device, if it is gone and is to be deleted.
+    /// The device, if it is unregistered and must be deleted.
     pub(crate) gone: Option<Device>,
     pub(crate) result: DeviceResult,
 }
@@ -46,7 +46,7 @@ impl Sender {
         Ok(Self {
             outbound,
             metrics: Metrics::register(registry)?,
-            answer: RESPONSE_TIMEOUT,
+            response_timeout: RESPONSE_TIMEOUT,
             pauses: RETRY_DELAYS,
             receipts: Receipts::default(),
             receipt_delay: receipt_delay.unwrap_or(receipts::DELAY),
@@ -79,21 +79,21 @@ impl Sender {
                 .attempt(namespace, services, &device, notification)
                 .await;
             match (&attempt, pauses.next()) {
-                (Attempt::Later(_), Some(pause)) => sleep(*pause).await,
+                (Attempt::Retryable(_), Some(pause)) => sleep(*pause).await,
                 _ => break attempt,
             }
         };
         self.metrics.ended(device.provider, &ended);
-        let unregistered = matches!(ended, Attempt::Gone(_));
-        let refusal = match ended {
-            Attempt::Taken(receipt) => {
+        let unregistered = matches!(ended, Attempt::Unregistered(_));
+        let error = match ended {
+            Attempt::Accepted(receipt) => {
                 if let Some(id) = receipt {
                     self.await_receipt(namespace, &device, &services.expo, id);
                 }
                 None
             }
-            Attempt::Later(refusal) | Attempt::Refused(refusal) | Attempt::Gone(refusal) => {
-                Some(refusal)
+            Attempt::Retryable(error) | Attempt::Rejected(error) | Attempt::Unregistered(error) => {
+                Some(error)
             }
         };
         let without_data = device.provider == Provider::Ntfy
@@ -102,13 +102,13 @@ impl Sender {
         let result = DeviceResult {
             device_id: device.device_id.clone(),
             provider: device.provider,
-            success: refusal.is_none(),
-            http_status: refusal.as_ref().map_or(Some(200), |refusal| {
-                Some(refusal.status).filter(|status| *status > 0)
+            success: error.is_none(),
+            http_status: error.as_ref().map_or(Some(200), |error| {
+                Some(error.status).filter(|status| *status > 0)
             }),
-            reason: refusal.as_ref().map(|refusal| refusal.reason.clone()),
-            message: match refusal {
-                Some(refusal) => Some(refusal.message),
+            reason: error.as_ref().map(|error| error.reason.clone()),
+            message: match error {
+                Some(error) => Some(error.message),
                 None => without_data.then(|| ntfy::WITHOUT_DATA.into()),
             },
             unregistered,
@@ -126,7 +126,7 @@ impl Sender {
         device: &Device,
         notification: &Notification,
     ) -> Attempt {
-        let refusal = |status, reason: &str, message: String| Refusal {
+        let error = |status, reason: &str, message: String| DeliveryError {
             status,
             reason: reason.to_owned(),
             message,
@@ -136,33 +136,38 @@ impl Sender {
             (Provider::Ntfy, Some(ntfy)) => ntfy::request(ntfy, &device.token, notification),
             (Provider::Ntfy, None) => {
                 let text = "ntfy_base_url is not set; PUT /v1/push/config sets it";
-                Err(refusal(0, "not_configured", text.into()))
+                Err(error(0, "not_configured", text.into()))
             }
         };
         let request = match request {
             Ok(request) => request,
-            Err(refusal) => return Attempt::Refused(refusal),
+            Err(error) => return Attempt::Rejected(error),
         };
-        match timeout(self.answer, self.outbound.send(namespace, request)).await {
+        match timeout(
+            self.response_timeout,
+            self.outbound.send(namespace, request),
+        )
+        .await
+        {
             Ok(Ok(response)) => match device.provider {
                 Provider::Ntfy => ntfy::parse_response(&response),
                 Provider::Expo => expo::parse_response(&response),
             },
             Ok(Err(failure)) => {
-                let told = refusal(failure.status, "unreachable", failure.to_string());
+                let reported = error(failure.status, "unreachable", failure.to_string());
                 match failure.problem {
                     Problem::Blocked(_)
                     | Problem::Mesh(_)
                     | Problem::Request(_)
                     | Problem::TooLarge
-                    | Problem::Redirects => Attempt::Refused(told),
-                    _ => Attempt::Later(told),
+                    | Problem::Redirects => Attempt::Rejected(reported),
+                    _ => Attempt::Retryable(reported),
                 }
             }
-            Err(_) => Attempt::Later(refusal(
+            Err(_) => Attempt::Retryable(error(
                 0,
                 "unreachable",
-                format!("no response within {:?}", self.answer),
+                format!("no response within {:?}", self.response_timeout),
             )),
         }
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::services::Service;
-use super::{Attempt, Refusal};
+use super::{Attempt, DeliveryError};
 use crate::outbound::{Request, Response};
 
 #[derive(Serialize)]
@@ -79,12 +79,12 @@ pub(super) fn request(service: &Service, token: &str, notification: &Notificatio
     post(service, service.url.clone(), &message)
 }
 
-/// Asks for receipts. They are beside the address for notifications.
+/// Builds a request for receipts. Their endpoint is a sibling of the endpoint for notifications.
 pub(super) fn receipts_request(service: &Service, ids: &[&str]) -> Request {
-    let beside = service.url.rsplit_once('/').map_or("", |(base, _)| base);
+    let base_url = service.url.rsplit_once('/').map_or("", |(base, _)| base);
     post(
         service,
-        format!("{beside}/getReceipts"),
+        format!("{base_url}/getReceipts"),
         &ReceiptsRequest { ids },
     )
 }
@@ -103,8 +103,8 @@ fn post(service: &Service, url: String, body: &impl Serialize) -> Request {
 
 /// The receipts by the ids of their tickets; `None` when Expo returned an error.
 pub(super) fn parse_receipts(response: &Response) -> Option<HashMap<String, Attempt>> {
-    let told: ReceiptsResponse = serde_json::from_slice(&response.body).ok()?;
-    let receipts = told.data.into_iter();
+    let reported: ReceiptsResponse = serde_json::from_slice(&response.body).ok()?;
+    let receipts = reported.data.into_iter();
     Some(
         receipts
             .map(|(id, receipt)| (id, ended(receipt, response.status)))
@@ -113,22 +113,22 @@ pub(super) fn parse_receipts(response: &Response) -> Option<HashMap<String, Atte
 }
 
 pub(super) fn parse_response(response: &Response) -> Attempt {
-    let told: TicketResponse = serde_json::from_slice(&response.body).unwrap_or_default();
+    let reported: TicketResponse = serde_json::from_slice(&response.body).unwrap_or_default();
     ended(
-        told.errors.into_iter().next().unwrap_or(told.data),
+        reported.errors.into_iter().next().unwrap_or(reported.data),
         response.status,
     )
 }
 
-/// What a ticket or a receipt says.
+/// Interprets a ticket or a receipt.
 fn ended(ticket: Ticket, status: u16) -> Attempt {
     if status == 200 && ticket.status == "ok" {
-        return Attempt::Taken(Some(ticket.id).filter(|id| !id.is_empty()));
+        return Attempt::Accepted(Some(ticket.id).filter(|id| !id.is_empty()));
     }
     let reason = [ticket.details.error, ticket.code]
         .into_iter()
         .find(|reason| !reason.is_empty());
-    let refusal = Refusal {
+    let error = DeliveryError {
         status,
         reason: reason.unwrap_or_else(|| "refused".into()),
         message: match &*ticket.message {
@@ -136,9 +136,9 @@ fn ended(ticket: Ticket, status: u16) -> Attempt {
             message => format!("Expo: {message}"),
         },
     };
-    match (&*refusal.reason, status) {
-        ("DeviceNotRegistered", _) => Attempt::Gone(refusal),
-        ("MessageRateExceeded", _) | (_, 429 | 500..) => Attempt::Later(refusal),
-        _ => Attempt::Refused(refusal),
+    match (&*error.reason, status) {
+        ("DeviceNotRegistered", _) => Attempt::Unregistered(error),
+        ("MessageRateExceeded", _) | (_, 429 | 500..) => Attempt::Retryable(error),
+        _ => Attempt::Rejected(error),
     }
 }

@@ -2,66 +2,63 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use orama_proto::api::push::{Notification, PushReport};
 use orama_proto::limits::{KIB, PUSH_MESSAGE_MAX_BYTES};
 use wasmtime::Caller;
 
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{give, text, warn};
+use crate::hostfn::bytes::{return_bytes, text, warn};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
-/// Longest name of a user, in bytes.
+/// The longest name of a user, in bytes.
 const USER_MAX_BYTES: usize = KIB;
 
-/// Sends push notifications for guests. The default method refuses, for tests that need none.
+/// Sends push notifications for guests. Unit tests fake it.
+#[async_trait]
 pub trait PushSender: Send + Sync + 'static {
     /// Sends a notification to the devices of a user. The error is a text for the function's author.
-    fn push<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        user: &'a str,
-        notification: &'a Notification,
-    ) -> BoxFuture<'a, Result<PushReport, String>> {
-        let _ = (context, user, notification);
-        Box::pin(async { Err("no push notifications here".into()) })
-    }
+    async fn push(
+        &self,
+        context: &CallerContext,
+        user: &str,
+        notification: &Notification,
+    ) -> Result<PushReport, String>;
 }
 
 pub(crate) const FAMILY: &[Import<Arc<dyn PushSender>>] = &[
-    import!(async push_send(user: u32, user_len: u32, message: u32, message_len: u32) -> u32 = send(sender)),
-    import!(bytes push_send_v2(user: u32, user_len: u32, message: u32, message_len: u32) = send_and_report(sender)),
+    // Sends a [push notification](../guides/push-notifications.md) to a user's devices.
+    import!(async push_send(user: Slice, message: Slice) -> u32 = send(sender)),
+    // Like `push_send`, and returns a delivery report.
+    import!(bytes push_send_v2(user: Slice, message: Slice) = send_and_report(sender)),
 ];
 
 /// Returns 1 when no device failed, also when there is none or push is not set up.
 async fn send(
     mut caller: Caller<'_, Guest>,
     sender: Arc<dyn PushSender>,
-    user: u32,
-    user_len: u32,
-    message: u32,
-    message_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let asked = [(user, user_len), (message, message_len)];
-    let report = deliver(&mut caller, &*sender, "push_send", asked).await;
+    user: Slice,
+    message: Slice,
+) -> HostResult<u32> {
+    let args = [user, message];
+    let report = deliver(&mut caller, &*sender, "push_send", args).await;
     Ok(u32::from(report.ok))
 }
 
 async fn send_and_report(
     mut caller: Caller<'_, Guest>,
     sender: Arc<dyn PushSender>,
-    user: u32,
-    user_len: u32,
-    message: u32,
-    message_len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let asked = [(user, user_len), (message, message_len)];
-    let report = deliver(&mut caller, &*sender, "push_send_v2", asked).await;
+    user: Slice,
+    message: Slice,
+) -> HostResult {
+    let args = [user, message];
+    let report = deliver(&mut caller, &*sender, "push_send_v2", args).await;
     // A report can always be serialized.
     let report = serde_json::to_vec(&report).unwrap_or_default();
-    give(&mut caller, &report).await
+    return_bytes(&mut caller, &report).await
 }
 
 /// Sends the notification, and logs failures for the function's author.
@@ -69,9 +66,9 @@ async fn deliver(
     caller: &mut Caller<'_, Guest>,
     sender: &dyn PushSender,
     function: &str,
-    asked: [(u32, u32); 2],
+    args: [Slice; 2],
 ) -> PushReport {
-    let report = match read(caller, asked) {
+    let report = match read(caller, args) {
         Ok((context, user, notification)) => {
             let sent = sender.push(&context, &user, &notification);
             slices::wait(caller, sent).await
@@ -99,9 +96,9 @@ async fn deliver(
 
 fn read(
     caller: &mut Caller<'_, Guest>,
-    [user, message]: [(u32, u32); 2],
+    [user, message]: [Slice; 2],
 ) -> Result<(CallerContext, String, Notification), String> {
-    let context = CallerContext::of(caller.data())
+    let context = CallerContext::from_guest(caller.data())
         .ok_or("notifications cannot be sent while the module initialises")?;
     let user = text(caller, "the user", user, USER_MAX_BYTES)?;
     let message = text(caller, "the message", message, PUSH_MESSAGE_MAX_BYTES)?;

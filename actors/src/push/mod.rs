@@ -20,7 +20,7 @@ pub use host::PushSender;
 pub use services::{Credential, PushDefaults};
 pub(crate) use services::{Services, Settings};
 
-/// Longest topic of ntfy.
+/// The longest topic of ntfy.
 const TOPIC_MAX_BYTES: usize = 64;
 
 /// A device that a notification is sent to.
@@ -36,11 +36,11 @@ pub(crate) struct Device {
 
 /// Checks that a token is valid for a service.
 pub(crate) fn check_token(provider: Provider, token: &str) -> Result<(), String> {
-    // It becomes a part of the URL, so it must be nothing else than a name there.
-    let of_topic = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+    // An ntfy token becomes a URL path segment, so it must have no special characters.
+    let is_topic_byte = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     match provider {
         _ if token.is_empty() => Err("a device needs a token".into()),
-        Provider::Ntfy if token.len() > TOPIC_MAX_BYTES || !token.bytes().all(of_topic) => {
+        Provider::Ntfy if token.len() > TOPIC_MAX_BYTES || !token.bytes().all(is_topic_byte) => {
             let text =
                 "the token of an ntfy device is its topic: up to 64 letters, digits, - and _";
             Err(text.into())
@@ -56,18 +56,18 @@ pub(crate) fn check_token(provider: Provider, token: &str) -> Result<(), String>
 /// The result of one attempt.
 #[derive(Debug, PartialEq, Eq)]
 enum Attempt {
-    /// The service has taken it. Expo names the receipt that will say what became of it.
-    Taken(Option<String>),
+    /// The service accepted the notification. Expo also returns the id of its receipt.
+    Accepted(Option<String>),
     /// It failed, and another attempt may succeed.
-    Later(Refusal),
-    Refused(Refusal),
+    Retryable(DeliveryError),
+    Rejected(DeliveryError),
     /// The service does not know the device any more.
-    Gone(Refusal),
+    Unregistered(DeliveryError),
 }
 
-/// The error of a service, or of the way to it.
+/// An error from a push service or from the network.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Refusal {
+struct DeliveryError {
     status: u16,
     reason: String,
     message: String,

@@ -6,7 +6,7 @@ use orama_proto::api::push::Notification;
 use reqwest::header::CONTENT_TYPE;
 
 use super::services::Service;
-use super::{Attempt, Refusal};
+use super::{Attempt, DeliveryError};
 use crate::outbound::{Request, Response};
 
 /// Characters of a title in one encoded word, whose length is limited to 75.
@@ -15,7 +15,7 @@ const WORD_CHARS: usize = 11;
 /// The longest text that ntfy shows. It turns a longer one into a file.
 const TEXT_MAX_BYTES: usize = 4_096;
 
-/// What the sender of `data` is told when it does not arrive.
+/// The warning for a notification whose `data` was omitted.
 pub(super) const WITHOUT_DATA: &str =
     "ntfy cannot send data together with a body, so the data was left out";
 
@@ -23,7 +23,7 @@ pub(super) fn request(
     service: &Service,
     topic: &str,
     notification: &Notification,
-) -> Result<Request, Refusal> {
+) -> Result<Request, DeliveryError> {
     // Without a text, ntfy shows the word "triggered".
     let (title, body) = match (&*notification.body, &notification.data) {
         ("", Some(data)) => (&*notification.title, data.to_string()),
@@ -31,7 +31,7 @@ pub(super) fn request(
         (body, _) => (&*notification.title, body.to_owned()),
     };
     if body.len() > TEXT_MAX_BYTES {
-        return Err(Refusal {
+        return Err(DeliveryError {
             status: 0,
             reason: "MessageTooBig".into(),
             message: format!(
@@ -67,7 +67,7 @@ pub(super) fn parse_response(response: &Response) -> Attempt {
     let kind = response.headers.get(CONTENT_TYPE);
     if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html")) && response.status < 300 {
         // This happens when `http:` is redirected to `https:`, because the redirect turns the POST into a GET.
-        return Attempt::Refused(Refusal {
+        return Attempt::Rejected(DeliveryError {
             status: response.status,
             reason: "refused".into(),
             message: "ntfy responded with a web page: `ntfy_base_url` must be the server's own URL, without \
@@ -75,20 +75,20 @@ pub(super) fn parse_response(response: &Response) -> Attempt {
         });
     }
     if (200..300).contains(&response.status) {
-        return Attempt::Taken(None);
+        return Attempt::Accepted(None);
     }
-    let told: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    let refusal = Refusal {
+    let reported: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let error = DeliveryError {
         status: response.status,
         reason: "refused".into(),
-        message: match told["error"].as_str() {
+        message: match reported["error"].as_str() {
             Some(error) => format!("ntfy: {error}"),
             None => format!("ntfy responded with status {}", response.status),
         },
     };
     match response.status {
-        429 | 500.. => Attempt::Later(refusal),
-        _ => Attempt::Refused(refusal),
+        429 | 500.. => Attempt::Retryable(error),
+        _ => Attempt::Rejected(error),
     }
 }
 
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn titles_are_ascii_on_the_way() {
+    fn non_ascii_titles_become_encoded_words() {
         for (title, header) in [
             ("Hello, you!", "Hello, you!"),
             ("Grüße", "=?UTF-8?B?R3LDvMOfZQ==?="),

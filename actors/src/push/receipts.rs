@@ -12,18 +12,18 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::deliver::Sender;
 use super::services::Service;
-use super::{Attempt, Device, Refusal, expo};
+use super::{Attempt, DeliveryError, Device, expo};
 
-/// How long after a notification Expo advises to ask.
+/// The delay that Expo recommends before fetching a receipt.
 pub(super) const DELAY: Duration = Duration::from_secs(15 * 60);
-/// Receipts that a node waits for at most. Further ones are not read.
+/// The maximum number of pending receipts. Further receipts are not fetched.
 const WAITING_MAX: usize = 50_000;
 /// Receipts in one request.
 const AT_ONCE: usize = 300;
-/// How often Expo is asked for the same receipts when it does not respond.
+/// The maximum number of attempts to fetch a receipt.
 const TRIES_MAX: u8 = 4;
 
-/// A notification that Expo has taken.
+/// A notification that Expo has accepted.
 pub(super) struct Ticket {
     pub(super) id: String,
     pub(super) namespace: Namespace,
@@ -52,13 +52,13 @@ impl Receipts {
         has_room
     }
 
-    /// Waits until receipts are due, and for a moment more, so that one request asks for many.
-    async fn due(&self, gathering: Duration) -> Vec<Ticket> {
+    /// Waits until receipts are due, and a little longer, so that they can be fetched in one batch.
+    async fn due(&self, batch_window: Duration) -> Vec<Ticket> {
         loop {
             let first = self.waiting.lock().front().map(|ticket| ticket.due);
             match first {
                 Some(due) => {
-                    sleep_until(due + gathering).await;
+                    sleep_until(due + batch_window).await;
                     break;
                 }
                 None => self.added.notified().await,
@@ -72,7 +72,7 @@ impl Receipts {
 }
 
 impl Sender {
-    /// Has the receipt of a notification read later.
+    /// Schedules fetching a notification's receipt.
     pub(super) fn await_receipt(
         &self,
         namespace: &Namespace,
@@ -93,7 +93,7 @@ impl Sender {
         }
     }
 
-    /// Waits for the next receipts. Returns the devices that are gone.
+    /// Waits for the next receipts. Returns the unregistered devices.
     pub(crate) async fn read_receipts(&self) -> Vec<(Namespace, Device)> {
         let mut gone = Vec::new();
         let mut tickets = self.receipts.due(self.receipt_delay / 60).await;
@@ -106,45 +106,49 @@ impl Sender {
             tickets = others;
             while !same.is_empty() {
                 let part = same.split_off(same.len().saturating_sub(AT_ONCE));
-                self.read_some(part, &mut gone).await;
+                self.fetch_batch(part, &mut gone).await;
             }
         }
         gone
     }
 
-    /// Asks for the receipts of one namespace.
-    async fn read_some(&self, tickets: Vec<Ticket>, gone: &mut Vec<(Namespace, Device)>) {
+    /// Fetches a batch of one namespace's receipts.
+    async fn fetch_batch(&self, tickets: Vec<Ticket>, gone: &mut Vec<(Namespace, Device)>) {
         let Some(first) = tickets.first() else {
             return;
         };
         let ids: Vec<&str> = tickets.iter().map(|ticket| ticket.id.as_str()).collect();
         let request = expo::receipts_request(&first.service, &ids);
-        let answer = timeout(self.answer, self.outbound.send(&first.namespace, request)).await;
-        let receipts = match answer {
+        let response = timeout(
+            self.response_timeout,
+            self.outbound.send(&first.namespace, request),
+        )
+        .await;
+        let receipts = match response {
             Ok(Ok(response)) => expo::parse_receipts(&response),
             _ => None,
         };
         let Some(mut receipts) = receipts else {
-            self.ask_again(tickets);
+            self.retry_later(tickets);
             return;
         };
         for ticket in tickets {
             match receipts.remove(&ticket.id) {
-                Some(Attempt::Taken(_)) => self.metrics.receipts("ok", 1),
-                Some(Attempt::Gone(_)) => {
+                Some(Attempt::Accepted(_)) => self.metrics.receipts("ok", 1),
+                Some(Attempt::Unregistered(_)) => {
                     self.metrics.receipts("gone", 1);
                     gone.push((ticket.namespace, ticket.device));
                 }
-                Some(Attempt::Refused(refusal) | Attempt::Later(refusal)) => {
+                Some(Attempt::Rejected(error) | Attempt::Retryable(error)) => {
                     self.metrics.receipts("failed", 1);
-                    log_failure(&ticket, &refusal);
+                    log_failure(&ticket, &error);
                 }
                 None => self.metrics.receipts("unknown", 1),
             }
         }
     }
 
-    fn ask_again(&self, tickets: Vec<Ticket>) {
+    fn retry_later(&self, tickets: Vec<Ticket>) {
         for mut ticket in tickets {
             ticket.tries += 1;
             ticket.due = Instant::now() + self.receipt_delay;
@@ -155,12 +159,12 @@ impl Sender {
     }
 }
 
-fn log_failure(ticket: &Ticket, refusal: &Refusal) {
+fn log_failure(ticket: &Ticket, error: &DeliveryError) {
     tracing::warn!(
         namespace = %ticket.namespace,
         device = ticket.device.device_id,
-        reason = refusal.reason,
-        error = refusal.message,
+        reason = error.reason,
+        error = error.message,
         "a push notification did not reach Apple's or Google's push service"
     );
 }

@@ -101,7 +101,7 @@ impl Settings {
     }
 
     /// The settings without credentials.
-    pub(crate) fn shown(&self, namespace: &str) -> PushConfig {
+    pub(crate) fn redacted(&self, namespace: &str) -> PushConfig {
         let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         PushConfig {
             namespace: namespace.to_owned(),
@@ -131,7 +131,7 @@ pub(super) struct Service {
 
 impl Services {
     /// Takes the namespace's own settings, and the node's where those are missing.
-    pub(crate) fn of(settings: &Settings, node: &PushDefaults) -> Self {
+    pub(crate) fn resolve(settings: &Settings, node: &PushDefaults) -> Self {
         let token = &settings.ntfy_auth_token;
         let ntfy = match (&*settings.ntfy_base_url, &node.ntfy_url) {
             ("", None) => None,
@@ -149,7 +149,7 @@ impl Services {
         }
     }
 
-    /// Whether somebody has set up a service.
+    /// Whether any service is configured.
     pub(crate) fn any(&self) -> bool {
         self.ntfy.is_some() || self.expo.token.is_some()
     }

@@ -1,4 +1,4 @@
-//! Push notifications with services of the test's own.
+//! Tests push notifications against fake services.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -11,7 +11,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::outbound::tests::{Reply, Upstream, answer, client};
+use crate::outbound::tests::{Reply, Upstream, client, respond};
 
 fn sender() -> Sender {
     let mut sender = Sender::new(
@@ -45,7 +45,7 @@ fn services(upstream: &Upstream) -> Services {
         expo_url: Some(upstream.url("/expo")),
         ..PushDefaults::default()
     };
-    Services::of(&settings, &node)
+    Services::resolve(&settings, &node)
 }
 
 async fn push(
@@ -61,10 +61,10 @@ async fn push(
 }
 
 #[tokio::test]
-async fn each_service_gets_what_it_understands() {
+async fn ntfy_and_expo_get_their_request_formats() {
     let upstream = Upstream::start(|request| match request.starts_with("POST /expo ") {
-        true => answer(200, "", br#"{"data":{"status":"ok","id":"1"}}"#),
-        false => answer(200, "", b"{}"),
+        true => respond(200, "", br#"{"data":{"status":"ok","id":"1"}}"#),
+        false => respond(200, "", b"{}"),
     })
     .await;
     let devices = vec![
@@ -101,12 +101,12 @@ async fn each_service_gets_what_it_understands() {
 }
 
 #[tokio::test]
-async fn what_may_succeed_later_is_tried_again() {
-    let asked = AtomicU16::new(0);
-    let upstream = Upstream::start(move |_| match asked.fetch_add(1, Ordering::Relaxed) {
-        0 => answer(500, "", b""),
-        1 => answer(429, "", b""),
-        _ => answer(200, "", b""),
+async fn transient_delivery_errors_are_retried() {
+    let attempts = AtomicU16::new(0);
+    let upstream = Upstream::start(move |_| match attempts.fetch_add(1, Ordering::Relaxed) {
+        0 => respond(500, "", b""),
+        1 => respond(429, "", b""),
+        _ => respond(200, "", b""),
     })
     .await;
     let results = push(
@@ -120,7 +120,7 @@ async fn what_may_succeed_later_is_tried_again() {
 }
 
 #[tokio::test]
-async fn refusals_name_their_reason_and_dead_devices_are_found() {
+async fn rejections_report_the_reason_and_unregistered_devices() {
     let upstream = Upstream::start(|request| {
         let error = |word: &str| {
             format!(
@@ -129,13 +129,13 @@ async fn refusals_name_their_reason_and_dead_devices_are_found() {
         };
         match request {
             _ if request.contains("dead") => {
-                answer(200, "", error("DeviceNotRegistered").as_bytes())
+                respond(200, "", error("DeviceNotRegistered").as_bytes())
             }
-            _ if request.contains("large") => answer(200, "", error("MessageTooBig").as_bytes()),
+            _ if request.contains("large") => respond(200, "", error("MessageTooBig").as_bytes()),
             _ if request.contains("closed") => {
-                answer(403, "", br#"{"code":40301,"error":"forbidden"}"#)
+                respond(403, "", br#"{"code":40301,"error":"forbidden"}"#)
             }
-            _ => answer(503, "", b"later"),
+            _ => respond(503, "", b"later"),
         }
     })
     .await;
@@ -146,7 +146,7 @@ async fn refusals_name_their_reason_and_dead_devices_are_found() {
         device(Provider::Ntfy, "broken"),
     ];
     let results = push(&upstream, devices, json!({"body": "b"})).await;
-    let told: Vec<_> = results
+    let reported: Vec<_> = results
         .iter()
         .map(|Delivery { gone, result }| {
             assert!(!result.success && gone.is_some() == result.unregistered);
@@ -158,7 +158,7 @@ async fn refusals_name_their_reason_and_dead_devices_are_found() {
         })
         .collect();
     assert_eq!(
-        told,
+        reported,
         [
             ("DeviceNotRegistered", Some(200), true),
             ("MessageTooBig", Some(200), false),
@@ -178,8 +178,8 @@ async fn refusals_name_their_reason_and_dead_devices_are_found() {
 }
 
 #[tokio::test]
-async fn ntfy_gets_what_it_shows_or_the_sender_is_told() {
-    let upstream = Upstream::start(|_| answer(200, "", b"{}")).await;
+async fn ntfy_limits_are_reported_to_the_sender() {
+    let upstream = Upstream::start(|_| respond(200, "", b"{}")).await;
     let sent = async |notification: serde_json::Value| {
         let devices = vec![device(Provider::Ntfy, "a")];
         let [Delivery { result, .. }] = &push(&upstream, devices, notification).await[..] else {
@@ -192,30 +192,36 @@ async fn ntfy_gets_what_it_shows_or_the_sender_is_told() {
         sent(json!({"title": "Ada calls"})).await,
         (true, String::new())
     );
-    let (left_out, told) = sent(json!({"title": "t", "body": "b", "data": {"a": 1}})).await;
-    assert!(left_out && told.contains("cannot send data"), "{told}");
+    let (left_out, reported) = sent(json!({"title": "t", "body": "b", "data": {"a": 1}})).await;
+    assert!(
+        left_out && reported.contains("cannot send data"),
+        "{reported}"
+    );
     let (longest, long) = ("x".repeat(4_096), "x".repeat(4_097));
     assert!(sent(json!({"body": longest})).await.0);
-    let (success, told) = sent(json!({"body": long})).await;
-    assert!(!success && told.contains("this one has 4097"), "{told}");
+    let (success, reported) = sent(json!({"body": long})).await;
+    assert!(
+        !success && reported.contains("this one has 4097"),
+        "{reported}"
+    );
     let requests = upstream.requests();
     assert_eq!(requests.len(), 3, "{requests:?}");
     assert!(requests[0].ends_with("\r\n\r\nAda calls") && !requests[0].contains("title:"));
 }
 
 #[tokio::test]
-async fn receipts_name_the_devices_that_are_gone() {
-    let asked = AtomicU16::new(0);
+async fn receipts_report_unregistered_devices() {
+    let attempts = AtomicU16::new(0);
     let upstream = Upstream::start(move |request| {
         if request.starts_with("POST /expo ") {
             let dead = request.contains("dead");
             let ticket = format!(r#"{{"data":{{"status":"ok","id":"{dead}"}}}}"#);
-            return answer(200, "", ticket.as_bytes());
+            return respond(200, "", ticket.as_bytes());
         }
-        match asked.fetch_add(1, Ordering::Relaxed) {
-            // They are asked for again.
-            0 => answer(502, "", b"later"),
-            _ => answer(
+        match attempts.fetch_add(1, Ordering::Relaxed) {
+            // The first request for receipts fails, and is retried.
+            0 => respond(502, "", b"later"),
+            _ => respond(
                 200,
                 "",
                 br#"{"data":{"false":{"status":"ok"},"true":{"status":"error","message":"no","details":{"error":"DeviceNotRegistered"}}}}"#,
@@ -245,13 +251,13 @@ async fn receipts_name_the_devices_that_are_gone() {
 }
 
 #[tokio::test]
-async fn a_silent_service_costs_a_bounded_time() {
+async fn unresponsive_service_times_out_after_three_attempts() {
     let namespace = Namespace::parse("tenant").unwrap();
     // A machine that is slow or busy needs a while to send a request at all.
-    for answer in [50, 500, 5_000].map(Duration::from_millis) {
-        let upstream = Upstream::start(|_| Reply::Begin(Vec::new())).await;
+    for timeout in [50, 500, 5_000].map(Duration::from_millis) {
+        let upstream = Upstream::start(|_| Reply::Stall(Vec::new())).await;
         let mut sender = sender();
-        sender.answer = answer;
+        sender.response_timeout = timeout;
         let devices = vec![device(Provider::Ntfy, "a")];
         let services = services(&upstream);
         let results = sender
@@ -262,7 +268,7 @@ async fn a_silent_service_costs_a_bounded_time() {
             return;
         }
     }
-    panic!("the service was not asked three times");
+    panic!("the service did not get three requests");
 }
 
 #[test]
@@ -281,7 +287,7 @@ fn a_namespace_overrides_the_node_field_by_field() {
             expo_access_token: None,
         };
         settings.change(given, Timestamp(0), "me");
-        let ntfy = Services::of(&settings, &node).ntfy.unwrap();
+        let ntfy = Services::resolve(&settings, &node).ntfy.unwrap();
         (ntfy.url, ntfy.token)
     };
     assert_eq!(
@@ -298,6 +304,9 @@ fn a_namespace_overrides_the_node_field_by_field() {
     );
     // The node's token is for the node's server.
     assert_eq!(ntfy(None, Some("")), ("https://own".into(), credential("")));
-    assert_eq!(Services::of(&settings, &node).expo.token, credential(""));
-    assert!(!Services::of(&Settings::default(), &PushDefaults::default()).any());
+    assert_eq!(
+        Services::resolve(&settings, &node).expo.token,
+        credential("")
+    );
+    assert!(!Services::resolve(&Settings::default(), &PushDefaults::default()).any());
 }

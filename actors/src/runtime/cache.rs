@@ -22,7 +22,7 @@ use wasmtime::{Engine, Module};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::headroom::Headroom;
-use super::snapshot::Resumed;
+use super::snapshot::ResumeState;
 
 /// A part of the fingerprint. Raise it when modules must be compiled again although wasmtime is the same, for
 /// example because validation became stricter.
@@ -43,21 +43,21 @@ const ENGINE: &str = "-engine";
 struct Check {
     length: u64,
     xxh3: [u8; 16],
-    facts: Facts,
+    metadata: CodeMetadata,
 }
 
-/// What is stored about a module besides its machine code.
+/// The metadata that is stored with a module's machine code.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Facts {
+pub(crate) struct CodeMetadata {
     pub(crate) headroom: Headroom,
     /// Set for a snapshot.
-    pub(crate) resumed: Option<Box<Resumed>>,
+    pub(crate) resumed: Option<Box<ResumeState>>,
 }
 
-/// Machine code with its facts.
+/// Machine code with its metadata.
 pub(crate) struct Compiled {
     pub(crate) module: Module,
-    pub(crate) facts: Facts,
+    pub(crate) metadata: CodeMetadata,
 }
 
 /// The name of machine code: of a module, or of its snapshot for a function.
@@ -85,7 +85,7 @@ impl CodeName {
         Self(format!("{cid}{SNAPSHOT}{function:032x}"))
     }
 
-    /// The single functions of a module, which are kept until its snapshot is compiled.
+    /// A module's individually compiled functions, which are kept until its snapshot is compiled.
     pub(crate) fn functions(cid: &ContentId) -> Self {
         Self(format!("{cid}{SNAPSHOT}{FUNCTIONS}"))
     }
@@ -98,7 +98,7 @@ pub(crate) enum Cached {
     /// The file did not match its record and was deleted.
     Damaged(String),
     /// The file was intact, but the engine does not accept it. It was deleted.
-    Unfit(String),
+    Incompatible(String),
 }
 
 /// The directory of compiled modules that fit this engine.
@@ -151,16 +151,16 @@ impl Cache {
             self.remove(name)?;
             return Ok(Cached::Absent);
         };
-        let refused = match verify(check, &mut code) {
-            Ok(facts) => match map(engine, code) {
-                Ok(module) => return Ok(Cached::Module(Compiled { module, facts })),
-                Err(e) => Cached::Unfit(format!("{e:#}")),
+        let rejected = match verify(check, &mut code) {
+            Ok(metadata) => match map(engine, code) {
+                Ok(module) => return Ok(Cached::Module(Compiled { module, metadata })),
+                Err(e) => Cached::Incompatible(format!("{e:#}")),
             },
             Err(Mismatch::Damaged(why)) => Cached::Damaged(why),
             Err(Mismatch::Io(e)) => return Err(e),
         };
         self.remove(name)?;
-        Ok(refused)
+        Ok(rejected)
     }
 
     /// Reads a file after checking it against its record, and deletes it. `None` when it is missing or damaged.
@@ -183,8 +183,13 @@ impl Cache {
     /// Stores machine code. When this returns, it survives a power cut.
     ///
     /// # Errors
-    /// Also when the metadata would not be left its room on the disk.
-    pub(crate) fn store(&self, name: &CodeName, code: &[u8], facts: Facts) -> io::Result<()> {
+    /// Also fails if the write would use the disk space that is reserved for the cluster's metadata.
+    pub(crate) fn store(
+        &self,
+        name: &CodeName,
+        code: &[u8],
+        metadata: CodeMetadata,
+    ) -> io::Result<()> {
         if !orama_cluster::has_space_for_bulk(&self.dir, code.len() as u64) {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -193,7 +198,7 @@ impl Cache {
         let check = Check {
             length: code.len() as u64,
             xxh3: hash.digest128().to_le_bytes(),
-            facts,
+            metadata,
         };
         let check = record::encode(CHECK_VERSION, &check).map_err(io::Error::other)?;
         self.replace(&self.path(name, CODE), code)?;
@@ -293,10 +298,10 @@ impl From<io::Error> for Mismatch {
     }
 }
 
-/// Checks a file against its record, and leaves the file at its beginning. Returns its facts.
-fn verify(check: File, code: &mut File) -> Result<Facts, Mismatch> {
+/// Checks a file against its record and rewinds it. Returns its metadata.
+fn verify(check: File, code: &mut File) -> Result<CodeMetadata, Mismatch> {
     let mut bytes = Vec::new();
-    // A record is tens of bytes; a longer file is not one.
+    // A valid record has only tens of bytes.
     check.take(4096).read_to_end(&mut bytes)?;
     let check: Check = record::decode(CHECK_VERSION, &bytes)
         .map_err(|e| Mismatch::Damaged(format!("its checksum file is unreadable: {e}")))?;
@@ -319,7 +324,7 @@ fn verify(check: File, code: &mut File) -> Result<Facts, Mismatch> {
         return Err(Mismatch::Damaged("its checksum is wrong".into()));
     }
     code.rewind()?;
-    Ok(check.facts)
+    Ok(check.metadata)
 }
 
 /// Maps checked machine code into memory.

@@ -19,7 +19,7 @@ pub struct Call {
     pub function: Arc<FunctionVersion>,
     /// The caller.
     pub principal: Arc<Principal>,
-    /// What started the invocation.
+    /// The source of the invocation.
     pub trigger: Trigger,
     /// The chain of messages and calls that led to it.
     pub lineage: Lineage,
@@ -31,7 +31,7 @@ pub struct Call {
     pub memory: Option<Arc<Reservation>>,
     /// The slow lane of this worker thread, which a guest needs for every slice after its first few.
     pub slow_lane: Arc<SlowLane>,
-    /// Where the guest says what it waits for, if its CPU time is measured.
+    /// Shows whether the guest is waiting. Set if its CPU time is measured.
     pub activity: Option<Arc<Activity>>,
 }
 
@@ -51,18 +51,18 @@ pub enum GuestError {
     /// The guest ran out of time.
     #[error("function execution timeout")]
     Timeout { after: Duration },
-    /// The guest exited with another code than 0.
-    #[error("the function exited with code {code}{}", followed(detail))]
+    /// The guest exited with a non-zero code.
+    #[error("the function exited with code {code}{}", detail_suffix(detail))]
     Exit {
         code: i32,
-        /// The end of its stderr, or else of its stdout. Of an expected failure, the message.
+        /// The end of its stderr, or else of its stdout. For an expected failure, this is the message.
         detail: String,
     },
     /// The guest trapped. The text has the reason and the end of stderr.
     #[error("the function trapped: {0}")]
     Trap(String),
-    /// The guest failed after it was refused memory.
-    #[error("memory limit exceeded ({limit_mb} MB){}", followed(detail))]
+    /// The guest failed after reaching its memory limit.
+    #[error("memory limit exceeded ({limit_mb} MB){}", detail_suffix(detail))]
     Memory {
         limit_mb: u32,
         /// The failure that followed.
@@ -95,7 +95,7 @@ impl GuestError {
     }
 }
 
-fn followed(detail: &str) -> String {
+fn detail_suffix(detail: &str) -> String {
     if detail.is_empty() {
         String::new()
     } else {
@@ -103,8 +103,7 @@ fn followed(detail: &str) -> String {
     }
 }
 
-/// Where a guest leaves its outcome, above all its log, when the future that runs it is dropped. The output so
-/// far stands in place of a result.
+/// Receives a guest's outcome, mainly its log, when its future is dropped. The result is the output so far.
 pub type PartialOutcome = parking_lot::Mutex<Option<Outcome>>;
 
 /// The outcome of an attempt, however it ended.

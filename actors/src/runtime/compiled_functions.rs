@@ -1,8 +1,7 @@
-//! The machine code of single functions, which one compilation leaves for the next.
+//! Caches the machine code of individual functions between compilations.
 //!
-//! A snapshot is a module with the same functions as the one that it was taken of, and with other data. With
-//! these, compiling it takes a fifth of the time. The compiler finds a function by a hash of all that its code
-//! depends on, so whatever does not fit is recompiled.
+//! A snapshot has the same functions as its module, but different data. This cache makes it compile five times as fast.
+//! The key is a hash of everything that a function's code depends on, so changed functions are recompiled.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -21,14 +20,14 @@ const VERSION: u8 = 1;
 pub(super) struct CompiledFunctions(Mutex<HashMap<ByteBuf, ByteBuf>>);
 
 impl CompiledFunctions {
-    /// Reads what [`Self::encode`] wrote. Anything else, such as no bytes at all, has no functions.
+    /// Decodes the output of [`Self::encode`]. Empty or invalid bytes give an empty cache.
     pub(super) fn decode(bytes: &[u8]) -> Self {
         Self(Mutex::new(
             record::decode(VERSION, bytes).unwrap_or_default(),
         ))
     }
 
-    /// No bytes when there are too many to be read again.
+    /// Returns no bytes if the cache is too large to be decoded.
     pub(super) fn encode(&self) -> Vec<u8> {
         let bytes = record::encode(VERSION, &*self.0.lock()).ok();
         let readable = bytes.filter(|bytes| bytes.len() <= record::DECODE_LIMIT);
@@ -57,7 +56,7 @@ mod tests {
 
     const FUNCTIONS: usize = 20;
 
-    /// Compiles a module with what is known, and returns its machine code and what is known then.
+    /// Compiles a module with an encoded cache. Returns its machine code and the updated cache.
     fn compile(known: &[u8], data: &str) -> (Vec<u8>, Arc<CompiledFunctions>) {
         let function = |at| format!("(func (result i32) (i32.load (i32.const {at})))");
         let functions: String = (0..FUNCTIONS).map(function).collect();
@@ -69,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_module_with_other_data_finds_its_functions_and_gets_the_same_code() {
+    fn module_with_different_data_reuses_compiled_functions() {
         let (_, first) = compile(&[], "one");
         let (code, second) = compile(&first.encode(), "two");
         let (first, second) = (first.0.lock(), second.0.lock());

@@ -4,11 +4,10 @@
 //! a running compilation cannot be cancelled. So a node compiles in a child process. This is the same program,
 //! started with [`COMPILE_ARGUMENT`] and without the node's environment. It limits its own memory and time
 //! before it reads the module, and is the first to be killed when the machine is out of memory.
-//! `compiler_process.rs` is its side.
+//! `compiler_process.rs` implements the child.
 //!
-//! Compilers run at normal priority, since somebody may wait for each of them, and a process cannot raise its
-//! priority again. The node's threads are protected because all these compilers together use at most half of
-//! the CPUs ([`Shares`]).
+//! Compilers run at normal priority, since a request may be waiting for them and a process cannot raise its priority
+//! again. To protect the node's threads, all compilers together use at most half of the CPUs ([`CpuShares`]).
 
 use std::num::NonZero;
 use std::os::unix::process::ExitStatusExt;
@@ -28,7 +27,7 @@ use wasmtime::Engine;
 
 use super::compiled_functions::WORTH_KEEPING_BYTES;
 use super::compiler_process::{
-    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, MEMORY_LIMIT, REFUSED, Task,
+    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, EXIT_REJECTED, MEMORY_LIMIT, Task,
     split_off_functions,
 };
 use super::error::ModuleError;
@@ -41,8 +40,8 @@ const COMPILE_WAIT: Duration = Duration::from_secs(360);
 /// of the module's size. A module that needs more is compiled again with the most that is allowed.
 const USUAL_MEMORY: usize = 40 * MIB;
 const USUAL_PER_THREAD: usize = 8 * MIB;
-const USUAL_TIMES: usize = 64;
-/// Most threads of one compiler, which bounds its memory on a machine with many CPUs.
+const USUAL_SIZE_FACTOR: usize = 64;
+/// The maximum number of threads of one compiler, which bounds its memory on a machine with many CPUs.
 const THREADS_MAX: usize = 8;
 /// The kernel limits the address space, of which the compiler never uses this much. The allocator maps a segment for
 /// each thread.
@@ -50,29 +49,29 @@ const UNTOUCHED: usize = 64 * MIB;
 const UNTOUCHED_PER_THREAD: usize = 32 * MIB;
 /// How long a compilation waits for its memory.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Most bytes of the compiler's error that are shown.
-const COMPLAINT_MAX_BYTES: u64 = 4096;
+/// The maximum number of bytes of the compiler's error that are shown.
+const ERROR_MAX_BYTES: u64 = 4096;
 
 /// The environment variable that sets the number of threads wasmtime compiles with.
 const THREADS: &str = "RAYON_NUM_THREADS";
 
 /// How the compilers of a node share their half of the CPUs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Shares {
-    /// Modules that are compiled at once. Where there is room it is more than one, so that one expensive module
-    /// does not delay all others.
+pub(super) struct CpuShares {
+    /// The number of concurrent compilations. With enough CPUs it is more than one, so that an expensive module does
+    /// not delay all others.
     pub(super) at_once: usize,
     /// Threads of each compiler.
     pub(super) threads: usize,
 }
 
-impl Shares {
-    pub(super) fn of_this_machine() -> Self {
-        Self::of(std::thread::available_parallelism().map_or(1, NonZero::get))
+impl CpuShares {
+    pub(super) fn for_this_machine() -> Self {
+        Self::for_cpus(std::thread::available_parallelism().map_or(1, NonZero::get))
     }
 
-    fn of(processors: usize) -> Self {
-        let half = (processors / 2).max(1);
+    fn for_cpus(cpus: usize) -> Self {
+        let half = (cpus / 2).max(1);
         let at_once = half.min(2);
         Self {
             at_once,
@@ -82,7 +81,7 @@ impl Shares {
 
     /// The memory that a compiler first reserves for a module of this size.
     fn usual_memory(self, wasm_bytes: usize) -> usize {
-        (USUAL_MEMORY + USUAL_PER_THREAD * self.threads + USUAL_TIMES * wasm_bytes)
+        (USUAL_MEMORY + USUAL_PER_THREAD * self.threads + USUAL_SIZE_FACTOR * wasm_bytes)
             .min(MEMORY_LIMIT)
     }
 }
@@ -91,6 +90,7 @@ impl Shares {
 #[derive(Debug, Clone)]
 pub enum Compiler {
     /// On a thread of this process without limits, for tests and benchmarks.
+    // RENAME Here InProcess
     Here,
     /// In a child process. The path is this program, or another one that knows [`COMPILE_ARGUMENT`].
     Child(PathBuf),
@@ -108,7 +108,7 @@ impl Compiler {
         Self::Child(test_wrapper().unwrap_or_else(|| "/proc/self/exe".into()))
     }
 
-    /// Runs a program to the end of its start-up, and returns the functions that are running then.
+    /// Runs a program to the end of its start-up, and returns its call stack.
     pub(super) async fn suspend(
         &self,
         wasm: Bytes,
@@ -118,11 +118,11 @@ impl Compiler {
         memory: &Arc<Holder>,
     ) -> Result<Vec<Frame>, ModuleError> {
         match self {
-            Self::Here => snapshot::suspend(&wasm, name, up, seed).map_err(|why| refused(&why)),
+            Self::Here => snapshot::suspend(&wasm, name, up, seed).map_err(|why| rejected(&why)),
             Self::Child(program) => {
                 let task = Task::Suspend(name.clone(), up, seed);
-                let made = with_memory(program, &task, &[], &wasm, memory);
-                let (frames, _memory) = made.await?;
+                let child = with_memory(program, &task, &[], &wasm, memory);
+                let (frames, _memory) = child.await?;
                 serde_json::from_slice(&frames).map_err(failed)
             }
         }
@@ -151,7 +151,7 @@ impl Compiler {
         }
     }
 
-    /// Compiles a module with the help of the `functions` that another one has left.
+    /// Compiles a module, reusing the `functions` from an earlier compilation.
     pub(super) async fn compile_again(
         &self,
         engine: &Engine,
@@ -165,7 +165,7 @@ impl Compiler {
                 let code = tokio::task::spawn_blocking(move || engine.precompile_module(&wasm))
                     .await
                     .map_err(failed)?
-                    .map_err(|e| refused(&format!("{e:#}")))?;
+                    .map_err(|e| rejected(&format!("{e:#}")))?;
                 (code, None)
             }
             Self::Child(program) => {
@@ -209,12 +209,12 @@ async fn with_memory(
     wasm: &[u8],
     memory: &Arc<Holder>,
 ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
-    let shares = Shares::of_this_machine();
+    let shares = CpuShares::for_this_machine();
     let untouched = UNTOUCHED + UNTOUCHED_PER_THREAD * shares.threads;
-    let mut most = shares.usual_memory(wasm.len());
+    let mut max = shares.usual_memory(wasm.len());
     let task = serde_json::to_string(task).map_err(failed)?;
     loop {
-        let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(most)).await else {
+        let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(max)).await else {
             memory.refused();
             return Err(ModuleError::NoMemory);
         };
@@ -224,8 +224,8 @@ async fn with_memory(
         match in_child(command, &[functions, wasm], COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
             // Tried again with more memory, unless this was the most that the node has.
-            Err(ModuleError::NoMemory) if most < MEMORY_LIMIT && reserved.bytes() >= most => {
-                most = MEMORY_LIMIT;
+            Err(ModuleError::NoMemory) if max < MEMORY_LIMIT && reserved.bytes() >= max => {
+                max = MEMORY_LIMIT;
             }
             Err(ModuleError::NoMemory) => return Err(too_costly(reserved.bytes())),
             Err(error) => return Err(error),
@@ -243,7 +243,7 @@ async fn in_child(
         .env_clear()
         // Else the program's allocator takes 1 GiB at once, which its limit counts although most is never used.
         .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
-        .env(THREADS, Shares::of_this_machine().threads.to_string())
+        .env(THREADS, CpuShares::for_this_machine().threads.to_string())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -255,9 +255,9 @@ async fn in_child(
     else {
         return Err(failed("it has no pipes"));
     };
-    let (mut code, mut complaint) = (Vec::new(), Vec::new());
+    let (mut code, mut error_output) = (Vec::new(), Vec::new());
     let work = async {
-        let give = async {
+        let write_input = async {
             for part in input {
                 // An error means that the child has exited. Its exit code says why.
                 let _ = stdin.write_all(part).await;
@@ -266,12 +266,12 @@ async fn in_child(
         };
         // Each closes its pipe when it has reached its limit, so that a child that writes too much does not
         // wait for ever.
-        let ((), code_read, complaint_read) = tokio::join!(
-            give,
+        let ((), code_read, error_read) = tokio::join!(
+            write_input,
             take(CODE_MAX_BYTES as u64 + 1, stdout, &mut code),
-            take(COMPLAINT_MAX_BYTES, stderr, &mut complaint),
+            take(ERROR_MAX_BYTES, stderr, &mut error_output),
         );
-        code_read.and(complaint_read)?;
+        code_read.and(error_read)?;
         child.wait().await
     };
     match tokio::time::timeout(limit, work).await {
@@ -282,7 +282,9 @@ async fn in_child(
             "the module compiles to more than {} MiB of machine code",
             CODE_MAX_BYTES / MIB
         ))),
-        Ok(Ok(status)) => check_exit(status, &String::from_utf8_lossy(&complaint)).map(|()| code),
+        Ok(Ok(status)) => {
+            check_exit(status, &String::from_utf8_lossy(&error_output)).map(|()| code)
+        }
     }
 }
 
@@ -294,11 +296,11 @@ async fn take(
     pipe.take(limit).read_to_end(into).await
 }
 
-fn check_exit(status: ExitStatus, complaint: &str) -> Result<(), ModuleError> {
+fn check_exit(status: ExitStatus, error_output: &str) -> Result<(), ModuleError> {
     match status.code() {
         Some(0) => Ok(()),
-        Some(code) if code == i32::from(REFUSED) => Err(refused(complaint.trim())),
-        Some(_) => Err(failed(format_args!("{status}: {complaint}"))),
+        Some(code) if code == i32::from(EXIT_REJECTED) => Err(rejected(error_output.trim())),
+        Some(_) => Err(failed(format_args!("{status}: {error_output}"))),
         // A process that gets no memory aborts.
         None if status.signal() == Some(Signal::ABORT.as_raw()) => Err(ModuleError::NoMemory),
         // It used up its CPU time.
@@ -306,7 +308,7 @@ fn check_exit(status: ExitStatus, complaint: &str) -> Result<(), ModuleError> {
     }
 }
 
-fn refused(why: &str) -> ModuleError {
+fn rejected(why: &str) -> ModuleError {
     ModuleError::Invalid(format!("the module does not compile: {why}"))
 }
 
@@ -338,9 +340,9 @@ mod tests {
     const LONG: Duration = Duration::from_secs(60);
 
     #[test]
-    fn compilers_take_at_most_half_of_the_processors() {
-        let shares = |processors| {
-            let Shares { at_once, threads } = Shares::of(processors);
+    fn compilers_use_at_most_half_of_the_cpus() {
+        let shares = |cpus| {
+            let CpuShares { at_once, threads } = CpuShares::for_cpus(cpus);
             (at_once, threads)
         };
         assert_eq!((shares(1), shares(2), shares(3)), ((1, 1), (1, 1), (1, 1)));
@@ -349,19 +351,19 @@ mod tests {
 
     #[test]
     fn a_compiler_reserves_memory_only_for_its_own_threads() {
-        let mib = [2, 8, 64, 512].map(|processors| Shares::of(processors).usual_memory(MIB) / MIB);
+        let mib = [2, 8, 64, 512].map(|cpus| CpuShares::for_cpus(cpus).usual_memory(MIB) / MIB);
         assert_eq!(mib, [112, 120, 168, 168]);
     }
 
     #[tokio::test]
-    async fn what_the_child_writes_is_the_code() {
+    async fn child_stdout_is_returned_as_machine_code() {
         let code = shell("/bin/cat", LONG).await.unwrap();
         assert_eq!(code.len(), 3 * MIB);
     }
 
     #[tokio::test]
-    async fn every_end_of_the_child_has_words() {
-        for (script, says) in [
+    async fn each_child_failure_has_an_error_message() {
+        for (script, expected) in [
             (
                 "echo no such type >&2; exit 1",
                 "does not compile: no such type",
@@ -371,7 +373,7 @@ mod tests {
             ("kill -XCPU $$", "too large"),
         ] {
             let error = shell(script, LONG).await.unwrap_err();
-            assert!(error.contains(says), "{script}: {error}");
+            assert!(error.contains(expected), "{script}: {error}");
         }
         let error = in_child(Command::new("/nowhere"), &[], LONG).await;
         assert!(matches!(error, Err(ModuleError::Unavailable(_))));
@@ -388,14 +390,14 @@ mod tests {
         assert!(error.contains("seconds"), "{error}");
         let pid = std::fs::read_to_string(pid).unwrap();
         let alive = format!("/proc/{}/cmdline", pid.trim());
-        // A killed child that nobody has waited for yet has no command line.
+        // A killed child that has not been reaped has an empty command line.
         while std::fs::read(&alive).is_ok_and(|line| !line.is_empty()) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
     #[tokio::test]
-    async fn the_environment_stays_with_the_node() {
+    async fn child_does_not_inherit_the_environment() {
         let seen = shell("/usr/bin/env", LONG).await.unwrap();
         let seen = String::from_utf8(seen).unwrap();
         assert!(!seen.contains("CARGO"), "{seen}");

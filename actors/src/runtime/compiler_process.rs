@@ -20,14 +20,14 @@ use super::snapshot::{self, StartUp};
 pub const COMPILE_ARGUMENT: &str = "compile-module";
 /// The CPU time of one compilation.
 pub(super) const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Most memory for one compilation, if the node has that much.
+/// The maximum memory for one compilation, if the node has that much.
 pub(super) const MEMORY_LIMIT: usize = 2048 * MIB;
-/// Most machine code of one module.
+/// The maximum machine code of one module.
 pub(super) const CODE_MAX_BYTES: usize = 256 * MIB;
-/// The exit code when a module is refused.
-pub(super) const REFUSED: u8 = 1;
+/// The exit code when a module is rejected.
+pub(super) const EXIT_REJECTED: u8 = 1;
 
-/// What the process does with the module.
+/// The job of the child process.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) enum Task {
     /// Writes its machine code.
@@ -37,30 +37,29 @@ pub(super) enum Task {
     CompileAndKeep,
     /// Writes its machine code. This many bytes of [`CompiledFunctions`] come before the module.
     CompileAgain(usize),
-    /// Runs it as this function, with this seed, to the end of its start-up, and lists the functions that are
-    /// running there.
+    /// Runs the module with this function name and seed to the end of its start-up, and writes its call stack.
     Suspend(FunctionName, StartUp, u64),
 }
 
 /// Runs the child process. Returns its exit code.
 pub fn compile_stdin() -> u8 {
-    let mut words = std::env::args().skip(2);
-    let memory = words.next().and_then(|bytes| bytes.parse().ok());
-    confine(memory.unwrap_or(MEMORY_LIMIT as u64));
-    let task = words
+    let mut args = std::env::args().skip(2);
+    let memory = args.next().and_then(|bytes| bytes.parse().ok());
+    set_limits(memory.unwrap_or(MEMORY_LIMIT as u64));
+    let task = args
         .next()
         .and_then(|task| serde_json::from_str(&task).ok());
-    let written = match carry_out(&task.unwrap_or_default()) {
+    let written = match run_task(&task.unwrap_or_default()) {
         Ok(output) => std::io::stdout().write_all(&output).map(|()| 0),
         Err(why) => std::io::stderr()
             .write_all(why.as_bytes())
-            .map(|()| REFUSED),
+            .map(|()| EXIT_REJECTED),
     };
     // The node does not read the output any more.
-    written.unwrap_or(REFUSED)
+    written.unwrap_or(EXIT_REJECTED)
 }
 
-fn carry_out(task: &Task) -> Result<Vec<u8>, String> {
+fn run_task(task: &Task) -> Result<Vec<u8>, String> {
     let functions = Arc::new(match task {
         Task::CompileAgain(bytes) => CompiledFunctions::decode(&read(*bytes)?),
         _ => CompiledFunctions::default(),
@@ -75,7 +74,7 @@ fn carry_out(task: &Task) -> Result<Vec<u8>, String> {
     let mut output = code.map_err(|e| format!("{e:#}"))?;
     if let Task::CompileAndKeep = task {
         let mut kept = functions.encode();
-        // They must not be the reason why a module is refused.
+        // The cache must not push a module over the size limit.
         if output.len() + kept.len() >= CODE_MAX_BYTES {
             kept.clear();
         }
@@ -94,21 +93,21 @@ pub(super) fn split_off_functions(output: &mut Vec<u8>) -> Option<Vec<u8>> {
     Some(functions)
 }
 
-fn read(most: usize) -> Result<Vec<u8>, String> {
+fn read(max: usize) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     std::io::stdin()
-        .take(most as u64)
+        .take(max as u64)
         .read_to_end(&mut bytes)
         .map_err(|e| format!("the module cannot be read: {e}"))?;
     Ok(bytes)
 }
 
 /// Sets the limits. An error is ignored, since the other limits still hold.
-fn confine(memory: u64) {
-    let limit = |resource, most: u64| {
+fn set_limits(memory: u64) {
+    let limit = |resource, max: u64| {
         let limit = Rlimit {
-            current: Some(most),
-            maximum: Some(most),
+            current: Some(max),
+            maximum: Some(max),
         };
         let _ = setrlimit(resource, limit);
     };

@@ -12,9 +12,9 @@ use wasmtime::{Config, Enabled, Engine, OptLevel, PoolingAllocationConfig};
 use super::compiled_functions::CompiledFunctions;
 use super::warm_memory::WarmShares;
 
-/// Largest linear memory of an instance.
+/// The largest linear memory of an instance.
 pub(crate) const MAX_MEMORY_BYTES: usize = MEMORY_MAX_MB as usize * MIB;
-/// Largest table, in elements. Stock Go needs about 6,500.
+/// The largest table, in elements. Standard Go needs about 6,500.
 pub(crate) const MAX_TABLE_ELEMENTS: usize = 65_536;
 /// The stack of a guest; using more is a trap.
 pub(crate) const WASM_STACK_BYTES: usize = 512 * 1024;
@@ -28,7 +28,7 @@ const MAX_INSTANCE_BYTES: usize = 4 * MIB;
 /// An image up to this size is mapped copy-on-write, however sparse it is. With a higher limit, a module with
 /// two bytes of data that are far apart could take as much disk space as their distance.
 const DENSE_IMAGE_BYTES: u64 = 16 * MIB as u64;
-/// Most memory that a free slot keeps resident on a kernel that cannot say which pages were used, so that all of
+/// The maximum memory that a free slot keeps resident on a kernel that cannot say which pages were used, so that all of
 /// them must be cleared after every call.
 const RESIDENT_WITHOUT_SCAN: usize = 64 * KIB;
 
@@ -51,7 +51,7 @@ pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, w
     }
 }
 
-/// An engine that only compiles. It takes what it finds in `functions`, and adds the rest.
+/// An engine that only compiles, with `functions` as its incremental cache.
 pub(super) fn compiling(functions: Arc<CompiledFunctions>) -> Result<Engine, wasmtime::Error> {
     let mut config = config(1, WarmShares::new(1, 0), Enabled::No);
     Engine::new(config.enable_incremental_compilation(functions)?)

@@ -5,16 +5,16 @@
 #[error("the WebAssembly engine cannot start: {0}")]
 pub struct RuntimeError(pub String);
 
-/// A module is refused or cannot be loaded.
+/// A module is rejected or cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum ModuleError {
-    /// The module is wrong. The text names module, field and limit. Answers 400.
+    /// The module is invalid. The text names the module, field and limit. Returns 400.
     #[error("{0}")]
     Invalid(String),
-    /// The node is at fault, and a later try may succeed. Answers 503 for an invocation, 500 for a deploy.
+    /// The node is at fault, and a retry may succeed. Returns 503 for an invocation, 500 for a deploy.
     #[error("{0}")]
     Unavailable(String),
-    /// There is no free memory for compiling. Answers 503.
+    /// There is no free memory for compiling. Returns 503.
     #[error("this node has no memory free to compile the module now")]
     NoMemory,
     /// Other compilations keep the CPUs busy. Returns 503.

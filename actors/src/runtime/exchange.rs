@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 /// A guest waits while the client has this much to read, so a slow client takes no more memory.
 const UNREAD_MAX_BYTES: usize = 64 * KIB;
 
-/// What a guest sends while it runs: a whole response, or the head, pieces of the body and the end.
+/// A message from a running guest: a whole response, or its head, a chunk of its body, or its end.
 ///
 /// Nodes send these to each other, so only new variants may be added.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +92,7 @@ impl HttpExchange {
         })
     }
 
-    /// Waits until `check` returns a value. `changes` wakes it whenever that may have become so.
+    /// Waits until `check` returns a value. It is called again on each notification of `changes`.
     async fn when<T>(&self, changes: &Notify, check: impl Fn(&mut State) -> Option<T>) -> T {
         loop {
             let changed = changes.notified();
@@ -129,8 +129,8 @@ impl HttpExchange {
         let mut state = self.state.lock();
         match part {
             _ if state.end.is_some() => return,
-            ResponsePart::Body(piece) if state.unread.is_empty() => state.unread = piece.into(),
-            ResponsePart::Body(piece) => state.unread.extend_from_slice(&piece),
+            ResponsePart::Body(chunk) if state.unread.is_empty() => state.unread = chunk.into(),
+            ResponsePart::Body(chunk) => state.unread.extend_from_slice(&chunk),
             ResponsePart::End { is_complete } => state.end = Some(is_complete),
             first => {
                 state.end = matches!(first, ResponsePart::Whole { .. }).then_some(true);
@@ -142,7 +142,7 @@ impl HttpExchange {
         self.readable.notify_waiters();
     }
 
-    /// Ends the response, unless it has ended.
+    /// Ends the response. Later calls have no effect.
     pub fn end(&self, is_complete: bool) {
         self.push(ResponsePart::End { is_complete });
     }
@@ -162,7 +162,7 @@ impl HttpExchange {
         self.when(&self.writable, check).await
     }
 
-    /// The next part for the client. A piece has all of the body that the guest has sent since the last one.
+    /// The next part for the client. A chunk has all of the body that the guest has sent since the last one.
     pub async fn next(&self) -> ResponsePart {
         let take = |state: &mut State| match state.first.take() {
             None if state.unread.is_empty() => {
@@ -177,7 +177,7 @@ impl HttpExchange {
         part
     }
 
-    /// Says that the client takes no more parts. After the end of the response, that is no disconnect.
+    /// Marks the client as no longer reading. This counts as a disconnect only before the end of the response.
     pub fn leave(&self) {
         let mut state = self.state.lock();
         state.client_has_left |= state.end.is_none();
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_client_stops_the_guest_and_gets_every_byte_before_the_end() {
+    fn slow_client_causes_backpressure_and_loses_no_bytes() {
         let http = HttpExchange::streaming(None);
         let head = HttpHead {
             status: 200,

@@ -9,11 +9,11 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::call::{BoxFuture, Outcome};
-use super::guest::{Guest, Notes};
+use super::guest::{Guest, HostState};
 
 /// Runs after the guest has ended, and may change its outcome.
 pub(crate) type Epilogue =
-    Box<dyn for<'a> FnOnce(&'a mut Notes, &'a mut Outcome) -> BoxFuture<'a, ()> + Send>;
+    Box<dyn for<'a> FnOnce(&'a mut HostState, &'a mut Outcome) -> BoxFuture<'a, ()> + Send>;
 
 /// The part of a guest that only such an invocation has.
 pub(crate) struct Extension {

@@ -39,11 +39,11 @@ pub(crate) enum Failure {
     Timeout,
 }
 
-/// What a failure means to the author. `Ok` when it is none, such as `proc_exit(0)`.
+/// Converts a failure to an error for the function's author. Returns `Ok` for a normal exit, such as `proc_exit(0)`.
 pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestError> {
     let error = match failure {
         Failure::Timeout => {
-            if let Some(sql) = guest.waits_for.take() {
+            if let Some(sql) = guest.pending_sql.take() {
                 guest
                     .log
                     .warn(&format!("it timed out while running: {sql}"));
@@ -57,9 +57,9 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
                 "all instances of this node are in use".into(),
             ));
         }
-        // A start function is code of the guest, and the memory is demanded by the module.
+        // Traps in a start function, and initial memory above the limit, are the guest's fault and not the node's.
         Failure::Instance(error)
-            if !error.is::<Stop>() && !error.is::<Trap>() && !guest.account.refused =>
+            if !error.is::<Stop>() && !error.is::<Trap>() && !guest.account.hit_limit =>
         {
             return Err(GuestError::Instance(format!("{error:#}")));
         }
@@ -74,11 +74,11 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
                 limit: OUTPUT_MAX_BYTES,
             });
         }
-        Some(Stop::Exit(code)) if !guest.account.refused => {
+        Some(Stop::Exit(code)) if !guest.account.hit_limit => {
             return Err(GuestError::Exit {
                 code: *code,
                 detail: match *code {
-                    GO_GAVE_UP => last_words(guest),
+                    GO_PANIC_EXIT_CODE => failure_detail(guest),
                     code if EXPECTED_FAILURES.contains(&code) => guest.stderr.last_line(),
                     _ => end_of_output(guest),
                 },
@@ -87,16 +87,16 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
         _ => {}
     }
     let reason = reason(&error);
-    if guest.account.refused {
-        let words = last_words(guest);
+    if guest.account.hit_limit {
+        let detail = failure_detail(guest);
         return Err(GuestError::Memory {
             limit_mb: guest.account.limit_mb(),
-            detail: if words.is_empty() { reason } else { words },
+            detail: if detail.is_empty() { reason } else { detail },
         });
     }
-    Err(GuestError::Trap(match last_words(guest) {
-        words if words.is_empty() => reason,
-        words => format!("{reason}: {words}"),
+    Err(GuestError::Trap(match failure_detail(guest) {
+        detail if detail.is_empty() => reason,
+        detail => format!("{reason}: {detail}"),
     }))
 }
 
@@ -105,11 +105,11 @@ fn timeout(after: Duration) -> GuestError {
 }
 
 /// The exit code of a Go program that panicked, or whose runtime failed.
-const GO_GAVE_UP: i32 = 2;
+const GO_PANIC_EXIT_CODE: i32 = 2;
 
-/// The last message of the language's runtime, else the end of the guest's output. A panic in a command's
-/// stdout is also written to the log, because the output of a failed guest is shown to nobody.
-fn last_words(guest: &mut Guest) -> String {
+/// The panic message of the language's runtime, or else the end of the guest's output. A panic on a command's stdout is
+/// also logged, because a failed guest's output is discarded.
+fn failure_detail(guest: &mut Guest) -> String {
     if let Stdout::Result(output) = &guest.stdout
         && let Some(panic) = panic_text(&output.bytes)
     {
@@ -121,14 +121,14 @@ fn last_words(guest: &mut Guest) -> String {
     }
     guest
         .log
-        .giving_up()
+        .panic_message()
         .unwrap_or_else(|| end_of_output(guest))
 }
 
 /// The end of stderr, else of stdout.
 fn end_of_output(guest: &Guest) -> String {
     match guest.stderr.tail() {
-        words if !words.is_empty() => words,
+        detail if !detail.is_empty() => detail,
         _ => match &guest.stdout {
             Stdout::Result(output) => tail_text(&output.bytes),
             Stdout::Log(stream) => stream.tail(),

@@ -67,13 +67,13 @@ pub(crate) enum Allocator {
     Busy,
 }
 
-/// What families of host functions remember during a call, each in a type of its own.
+/// Per-invocation state of the host function families, keyed by type.
 #[derive(Default)]
-pub(crate) struct Notes(Vec<Box<dyn Any + Send>>);
+pub(crate) struct HostState(Vec<Box<dyn Any + Send>>);
 
-impl Notes {
+impl HostState {
     /// The value of this type, created when it is first used.
-    pub(crate) fn of<T: Default + Send + 'static>(&mut self) -> &mut T {
+    pub(crate) fn get_or_default<T: Default + Send + 'static>(&mut self) -> &mut T {
         let found = self.0.iter().position(|note| note.is::<T>());
         let at = found.unwrap_or_else(|| {
             self.0.push(Box::<T>::default());
@@ -126,7 +126,7 @@ pub(crate) struct Guest {
     pub(crate) http_request: Option<Arc<HttpExchange>>,
     /// False while a reactor initialises, because there is no caller then.
     pub(crate) in_call: bool,
-    /// Whether this is no call, but the start-up that a snapshot is taken of.
+    /// Whether this run is the start-up for a snapshot, and not an invocation.
     pub(crate) becomes_snapshot: bool,
 
     pub(crate) stdin: Bytes,
@@ -140,7 +140,7 @@ pub(crate) struct Guest {
     pub(crate) stderr: LineStream,
     pub(crate) stdio: Stdio,
     pub(crate) log: Log,
-    pub(crate) notes: Notes,
+    pub(crate) host_state: HostState,
     pub(crate) stacks: Stacks,
     pub(crate) operations: Operations,
     /// Set in an instance that can be reused.
@@ -158,8 +158,8 @@ pub(crate) struct Guest {
     pub(crate) account: MemoryAccount,
     pub(crate) memory: Option<Memory>,
     pub(crate) allocator: Allocator,
-    /// The SQL whose result it waits for. If its time ends meanwhile, its log names it.
-    pub(crate) waits_for: Option<String>,
+    /// The SQL that the guest is waiting for. It is logged on a timeout.
+    pub(crate) pending_sql: Option<String>,
     pub(crate) sql_wait: Stopwatch,
 }
 
@@ -169,11 +169,11 @@ impl Guest {
         self.function.spec.options.compatibility == Compatibility::Workers
     }
 
-    /// Prepares an instance that serves several calls for the next one, and drops the data of the one before.
+    /// Resets a long-lived instance for its next call, and drops the previous call's data.
     pub(crate) fn take(&mut self, call: Call) {
-        // Its clock goes on.
-        let shown = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        let shown = self.monotonic_start.saturating_add(shown);
+        // The monotonic clock continues across calls.
+        let clock = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        let clock = self.monotonic_start.saturating_add(clock);
         let Self {
             allocator, account, ..
         } = self;
@@ -192,18 +192,18 @@ impl Guest {
         self.stacks = stacks;
         self.operations = operations;
         self.account = account;
-        self.account.refused = false;
-        self.monotonic_start = shown;
+        self.account.hit_limit = false;
+        self.monotonic_start = clock;
         self.memory = memory;
     }
 
-    /// Releases what a finished call holds of the node, while its instance waits for another.
+    /// Releases the node's resources that a finished call holds, while its instance is idle.
     pub(super) fn become_idle(&mut self) {
         self.lane.release();
         self.account.set_reservation(None);
         (self.http_request, self.activity) = (None, None);
         self.stdin = Bytes::new();
-        self.notes = Notes::default();
+        self.host_state = HostState::default();
     }
 
     /// Like [`Self::take`], for an idle command. The call's reservation must cover the instance's memory.
@@ -255,7 +255,7 @@ impl Guest {
             stderr: LineStream::new(LogLevel::Error),
             stdio: Stdio::default(),
             log: Log::default(),
-            notes: Notes::default(),
+            host_state: HostState::default(),
             stacks: Stacks::default(),
             operations: Operations::default(),
             mailbox: None,
@@ -265,7 +265,7 @@ impl Guest {
             monotonic_start: MONOTONIC_START_NANOS,
             memory: None,
             allocator,
-            waits_for: None,
+            pending_sql: None,
             sql_wait: Stopwatch::default(),
         }
     }

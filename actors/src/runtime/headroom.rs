@@ -1,17 +1,15 @@
-//! More memory at the start than a module declares.
+//! Raises a module's initial memory above its declared size.
 //!
-//! Compilers declare as little memory as a program needs to begin. TinyGo's heap
-//! is what is left of that, so that it collects garbage within single calls.
-//! Stock Go moves the end of its memory in every call, which costs the kernel's
-//! help twice. So a module is compiled with more:
+//! Compilers declare the least memory that a program needs to start. TinyGo's heap is the remainder of it, so TinyGo
+//! collects garbage even in short calls. Standard Go grows its memory in every call, which costs two system calls. So
+//! modules are rewritten before they are compiled:
 //!
-//! - A small one that asks for the size of its memory with up to 1 MiB, which is
-//!   within every function's limit. TinyGo and wasi-libc take the end of their
-//!   heap from that size and use it all.
-//! - Stock Go's with 2 MiB on top. It counts from the end of its data and never
-//!   comes to use them, so they do not count against its limit.
-//! - Others as they are: who never asks for the size uses only what it declared
-//!   and what it has grown itself, and would lose the rest of its limit.
+//! - A small module that reads `memory.size` gets up to 1 MiB, which is within every function's limit. TinyGo and
+//!   wasi-libc derive the end of their heap from that size and use all of it.
+//! - A standard Go module gets 2 MiB more. Go counts from the end of its data and never uses them, so they do not count
+//!   against its limit.
+//! - Other modules are unchanged. They use only the memory that they declared or grew, so headroom would waste a part
+//!   of their limit.
 
 use std::ops::Range;
 
@@ -28,12 +26,12 @@ pub(crate) const PAGE: usize = 64 * 1024;
 const SMALL_PAGES: u64 = 8;
 /// The smallest memory limit that a function can have.
 const SMALLEST_LIMIT_PAGES: u64 = (MEMORY_MIN_MB as usize * MIB / PAGE) as u64;
-/// Additional pages for stock Go.
+/// Additional pages for standard Go.
 const GO_PAGES: u64 = 32;
-/// The first custom section of modules by stock Go's linker.
+/// The first custom section of modules by standard Go's linker.
 pub(crate) const GO_SECTION: &str = "go:buildid";
 
-/// The memory that a module has at its start besides what it declares.
+/// The initial memory that was added to a module's declared size.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Headroom {
     pub(crate) bytes: u32,
@@ -42,7 +40,7 @@ pub(crate) struct Headroom {
 }
 
 /// Gives a valid module more memory at its start.
-pub(crate) fn give(wasm: Bytes) -> (Bytes, Headroom) {
+pub(crate) fn add(wasm: Bytes) -> (Bytes, Headroom) {
     raised(&wasm).unwrap_or((wasm, Headroom::default()))
 }
 
@@ -54,13 +52,13 @@ fn raised(wasm: &[u8]) -> Option<(Bytes, Headroom)> {
         true => declared + GO_PAGES,
         false => small_start(declared),
     };
-    if pages != declared && !is_go && !asks_for_size(wasm) {
+    if pages != declared && !is_go && !reads_memory_size(wasm) {
         return None;
     }
-    let most = maximum
+    let max_pages = maximum
         .unwrap_or(u64::MAX)
         .min((MAX_MEMORY_BYTES / PAGE) as u64);
-    if pages == declared || pages > most {
+    if pages == declared || pages > max_pages {
         return None;
     }
     // One memory: a flag that says whether there is a maximum, the minimum, the maximum.
@@ -81,8 +79,8 @@ fn raised(wasm: &[u8]) -> Option<(Bytes, Headroom)> {
     Some((raised.into(), headroom))
 }
 
-fn asks_for_size(wasm: &[u8]) -> bool {
-    let asks = |body: &FunctionBody<'_>| {
+fn reads_memory_size(wasm: &[u8]) -> bool {
+    let reads_size = |body: &FunctionBody<'_>| {
         let operators = body.get_operators_reader().into_iter().flatten();
         operators
             .map_while(Result::ok)
@@ -91,7 +89,7 @@ fn asks_for_size(wasm: &[u8]) -> bool {
     Parser::new(0)
         .parse_all(wasm)
         .map_while(Result::ok)
-        .any(|payload| matches!(payload, Payload::CodeSectionEntry(body) if asks(&body)))
+        .any(|payload| matches!(payload, Payload::CodeSectionEntry(body) if reads_size(&body)))
 }
 
 /// The new size is the old one doubled several times. TinyGo's heap grows by doubling the memory, so that from
@@ -107,8 +105,8 @@ fn small_start(declared: u64) -> u64 {
     pages
 }
 
-/// Finds the section with the only memory. Returns its place with its length but without its id, the memory,
-/// and whether stock Go made the module.
+/// Finds the memory section. Returns its byte range (with the length, without the id), the memory's type, and whether
+/// standard Go built the module.
 fn memory_section(wasm: &[u8]) -> Option<(Range<usize>, MemoryType, bool)> {
     const HEADER: usize = 8;
     let mut before = HEADER;
@@ -143,19 +141,19 @@ fn leb128(mut value: u64, into: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    fn given(wat: &str) -> (MemoryType, Headroom) {
+    fn with_headroom(wat: &str) -> (MemoryType, Headroom) {
         let wasm = Bytes::from(wat::parse_str(wat).unwrap());
-        let (roomy, headroom) = give(wasm.clone());
-        wasmparser::validate(&roomy).unwrap();
-        let (section, memory, _) = memory_section(&roomy).unwrap();
+        let (enlarged, headroom) = add(wasm.clone());
+        wasmparser::validate(&enlarged).unwrap();
+        let (section, memory, _) = memory_section(&enlarged).unwrap();
         let (old_section, ..) = memory_section(&wasm).unwrap();
-        assert_eq!(roomy[..section.start], wasm[..old_section.start]);
-        assert_eq!(roomy[section.end..], wasm[old_section.end..]);
+        assert_eq!(enlarged[..section.start], wasm[..old_section.start]);
+        assert_eq!(enlarged[section.end..], wasm[old_section.end..]);
         (memory, headroom)
     }
 
     #[test]
-    fn a_module_starts_with_more_than_it_declares() {
+    fn initial_memory_is_raised() {
         const GO: &str = r#"(@custom "go:buildid" (before first) "id")"#;
         for (first, declared, pages) in [
             ("", 0, 0),
@@ -169,7 +167,7 @@ mod tests {
             (GO, 47, 79),
             (GO, 4090, 4090),
         ] {
-            let (memory, headroom) = given(&format!(
+            let (memory, headroom) = with_headroom(&format!(
                 r#"(module {first} (type (func)) (import "a" "b" (func)) (memory (export "memory") {declared}) (func (drop (memory.size))) (data (i32.const 0) ""))"#
             ));
             assert_eq!((memory.initial, memory.maximum), (pages, None));
@@ -179,9 +177,9 @@ mod tests {
     }
 
     #[test]
-    fn a_maximum_of_its_own_is_kept() {
+    fn declared_maximum_memory_is_respected() {
         for (limits, pages) in [("2 7", 2), ("2 8", 8), ("2 65536", 8), ("20 20", 20)] {
-            let (memory, _) = given(&format!(
+            let (memory, _) = with_headroom(&format!(
                 "(module (memory {limits}) (func (drop (memory.size))))"
             ));
             assert_eq!(memory.initial, pages, "{limits}");
@@ -191,13 +189,13 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_ask_for_the_size_keeps_what_it_declares() {
+    fn module_that_never_reads_memory_size_is_unchanged() {
         for wat in [
             "(module (func))",
             "(module (memory 1) (func (drop (memory.grow (i32.const 1)))))",
         ] {
             let wasm = Bytes::from(wat::parse_str(wat).unwrap());
-            assert_eq!(give(wasm.clone()), (wasm, Headroom::default()));
+            assert_eq!(add(wasm.clone()), (wasm, Headroom::default()));
         }
     }
 }

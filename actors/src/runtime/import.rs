@@ -4,7 +4,7 @@
 //! with, so it knows none of them.
 
 use orama_proto::topology::Release;
-use wasmtime::Linker;
+use wasmtime::{FuncType, Linker, Val, ValType};
 
 use super::guest::Guest;
 use super::wasi;
@@ -13,6 +13,9 @@ use super::wasi;
 pub(crate) const WASI: &str = "wasi_snapshot_preview1";
 /// The module names under which host functions can be imported. Each has all of them.
 const HOST: [&str; 3] = ["env", "host", "orama"];
+
+/// The result of a host function; by default a packed pointer and length. An error stops the guest.
+pub(crate) type HostResult<T = u64> = Result<T, wasmtime::Error>;
 
 /// A number type of WebAssembly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +62,32 @@ pub(crate) struct Signature {
     pub(crate) since: Release,
 }
 
-/// A function that guests may import. `S` is what its family needs from the node.
+impl Signature {
+    /// Links a function with this signature that does nothing and returns 0.
+    fn link_placeholder(&self, linker: &mut Linker<Guest>, module: &str) -> HostResult<()> {
+        let value_type = |ty: &WasmType| match ty {
+            WasmType::I32 => ValType::I32,
+            WasmType::I64 => ValType::I64,
+        };
+        let (params, results) = (self.params.iter(), self.results.iter());
+        let ty = FuncType::new(
+            linker.engine(),
+            params.map(value_type),
+            results.map(value_type),
+        );
+        let zero = match self.results {
+            [WasmType::I64] => Val::I64(0),
+            _ => Val::I32(0),
+        };
+        linker.func_new(module, self.name, ty, move |_, _, results| {
+            results.fill(zero);
+            Ok(())
+        })?;
+        Ok(())
+    }
+}
+
+/// A function that guests may import. `S` is the service that its family uses.
 pub(crate) struct Import<S = ()> {
     pub(crate) signature: Signature,
     pub(crate) link: fn(&mut Linker<Guest>, &str, &S) -> Result<(), wasmtime::Error>,
@@ -79,80 +107,72 @@ impl<S> Import<S> {
 /// |---|---|
 /// | `import!(name(arg: type, …) -> type = function)` | returns immediately: `fn(&mut Caller<'_, Guest>, arg, …)` |
 /// | `import!(async name(…) -> type = function)` | may wait: `async fn(Caller<'_, Guest>, arg, …)` |
-/// | `import!(bytes name(…) = function)` | may wait, and returns a `u64`: pointer in the high half, length in the low one (`hostfn::bytes::give`) |
-/// | `= function(node)` in the last two | gets the family's service as its second argument |
+/// | `import!(bytes name(…) = function)` | may wait, and returns a `u64`: pointer in the high half, length in the low one (`hostfn::bytes::return_bytes`) |
+/// | `= function(service)` in the last two | gets the family's service as its second argument |
 ///
-/// The SDK bindings are generated from these entries by `tests/tests/repository/host_functions.rs`. Declare a
-/// pointer and its length as `NAME: u32, NAME_len: u32`, so that the generator recognises the pair.
+/// An argument is a number or a [`Slice`](super::memory::Slice), which the guest passes as a pointer and a length.
+///
+/// `tests/tests/repository/host_functions.rs` generates the SDK bindings from these entries, and the rows of the
+/// reference from the comments above them.
 macro_rules! import {
-    ($name:ident($($arg:ident: $ty:ident),*) $(-> $result:ident)? = $function:expr) => {
+    ($name:ident($($params:tt)*) $(-> $result:ident)? = $function:expr) => {
+        import!(@params [$($params)*] [] [] $name [$($result)?] false, sync $function)
+    };
+    (async $name:ident($($params:tt)*) $(-> $result:ident)? = $($function:tt)+) => {
+        import!(@params [$($params)*] [] [] $name [$($result)?] false, async $($function)+)
+    };
+    (bytes $name:ident($($params:tt)*) = $($function:tt)+) => {
+        import!(@params [$($params)*] [] [] $name [u64] true, async $($function)+)
+    };
+
+    // Moves one parameter at a time to two lists: the WebAssembly parameters, and the Rust function's arguments.
+    (@params [$arg:ident: Slice $(, $($more:tt)*)?] [$($wasm:tt)*] [$($rust:tt)*] $($rest:tt)*) => {
+        import!(
+            @params [$($($more)*)?]
+            [$($wasm)* ptr: u32, len: u32,]
+            [$($rust)* $crate::runtime::memory::Slice { ptr, len },]
+            $($rest)*
+        )
+    };
+    (@params [$arg:ident: $ty:ident $(, $($more:tt)*)?] [$($wasm:tt)*] [$($rust:tt)*] $($rest:tt)*) => {
+        import!(@params [$($($more)*)?] [$($wasm)* $arg: $ty,] [$($rust)* $arg,] $($rest)*)
+    };
+    (@params [] [$($arg:ident: $ty:ident,)*] $rust:tt $name:ident [$($result:ident)?] $bytes:tt, $($function:tt)+) => {
         $crate::runtime::import::Import {
-            signature: $crate::runtime::import::import!(@signature false, $name($($ty),*) $(-> $result)?),
-            link: |linker, module, _| {
-                linker
-                    .func_wrap(
-                        module,
-                        stringify!($name),
-                        |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, $($arg: $ty),*| {
-                            $function(&mut caller, $($arg),*)
-                        },
-                    )
-                    .map(drop)
+            signature: $crate::runtime::import::Signature {
+                name: stringify!($name),
+                params: &[$(<$ty as $crate::runtime::import::WasmValue>::TYPE),*],
+                results: &[$(<$result as $crate::runtime::import::WasmValue>::TYPE)?],
+                returns_bytes: $bytes,
+                since: orama_proto::topology::Release::FIRST,
             },
+            link: import!(@link $name [$($arg: $ty,)*] $rust $bytes $($function)+),
         }
     };
-    (async $name:ident($($arg:ident: $ty:ident),*) $(-> $result:ident)? = $function:ident $(($node:ident))?) => {
-        $crate::runtime::import::import!(@waits false, $name($($arg: $ty),*) $(-> $result)? = $function $(($node))?)
-    };
-    (bytes $name:ident($($arg:ident: $ty:ident),*) = $function:ident $(($node:ident))?) => {
-        $crate::runtime::import::import!(@waits true, $name($($arg: $ty),*) -> u64 = $function $(($node))?)
-    };
-    (@waits $bytes:literal, $name:ident($($arg:ident: $ty:ident),*) $(-> $result:ident)? = $function:ident) => {
-        $crate::runtime::import::Import {
-            signature: $crate::runtime::import::import!(@signature $bytes, $name($($ty),*) $(-> $result)?),
-            link: |linker, module, _| {
-                linker
-                    .func_wrap_async(
-                        module,
-                        stringify!($name),
-                        |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, ($($arg,)*): ($($ty,)*)| {
-                            if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
-                                return Box::new(async { Ok(Default::default()) });
-                            }
-                            Box::new($function(caller, $($arg),*))
-                        },
-                    )
-                    .map(drop)
-            },
+
+    (@link $name:ident [$($wasm:tt)*] [$($rust:tt)*] $bytes:tt sync $function:expr) => {
+        |linker, module, _| {
+            let call = |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, $($wasm)*| {
+                $function(&mut caller, $($rust)*)
+            };
+            linker.func_wrap(module, stringify!($name), call).map(drop)
         }
     };
-    (@waits $bytes:literal, $name:ident($($arg:ident: $ty:ident),*) $(-> $result:ident)? = $function:ident($node:ident)) => {
-        $crate::runtime::import::Import {
-            signature: $crate::runtime::import::import!(@signature $bytes, $name($($ty),*) $(-> $result)?),
-            link: |linker, module, $node| {
-                let $node = Clone::clone($node);
-                linker
-                    .func_wrap_async(
-                        module,
-                        stringify!($name),
-                        move |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, ($($arg,)*): ($($ty,)*)| {
-                            if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
-                                return Box::new(async { Ok(Default::default()) });
-                            }
-                            Box::new($function(caller, Clone::clone(&$node), $($arg),*))
-                        },
-                    )
-                    .map(drop)
-            },
-        }
-    };
-    (@signature $bytes:literal, $name:ident($($ty:ident),*) $(-> $result:ident)?) => {
-        $crate::runtime::import::Signature {
-            name: stringify!($name),
-            params: &[$(<$ty as $crate::runtime::import::WasmValue>::TYPE),*],
-            results: &[$(<$result as $crate::runtime::import::WasmValue>::TYPE)?],
-            returns_bytes: $bytes,
-            since: orama_proto::topology::Release::FIRST,
+    (@link $name:ident [$($arg:ident: $ty:ident,)*] [$($rust:tt)*] $bytes:tt async $function:ident $(($service:ident))?) => {
+        |linker, module, _service| {
+            $(let $service = Clone::clone(_service);)?
+            linker
+                .func_wrap_async(
+                    module,
+                    stringify!($name),
+                    move |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, ($($arg,)*): ($($ty,)*)| {
+                        if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
+                            return Box::new(async { Ok(Default::default()) });
+                        }
+                        Box::new($function(caller, $(Clone::clone(&$service),)? $($rust)*))
+                    },
+                )
+                .map(drop)
         }
     };
 }
@@ -175,7 +195,7 @@ pub(crate) fn cannot_return_bytes(caller: &mut wasmtime::Caller<'_, Guest>, name
 type LinkFamily =
     Box<dyn Fn(&mut Linker<Guest>, &str) -> Result<(), wasmtime::Error> + Send + Sync>;
 
-/// Families of functions that guests may import, each with what it needs from the node.
+/// Families of functions that guests may import, each with its service.
 #[derive(Default)]
 pub struct ImportTable {
     signatures: Vec<&'static Signature>,
@@ -184,18 +204,45 @@ pub struct ImportTable {
 }
 
 impl ImportTable {
-    /// Adds a family. All its functions and all calls share `node`.
+    /// Adds a family. All its functions and all calls share `service`.
     pub(crate) fn with<S: Send + Sync + 'static>(
+        self,
+        family: &'static [Import<S>],
+        service: S,
+    ) -> Self {
+        self.with_optional(family, Some(service))
+    }
+
+    /// Adds a family whose functions return 0 if the service is absent, as in benchmarks and unit tests.
+    pub(crate) fn with_optional<S: Send + Sync + 'static>(
         mut self,
         family: &'static [Import<S>],
-        node: S,
+        service: Option<S>,
     ) -> Self {
         let signatures = family.iter().map(|import| &import.signature);
         self.signatures.extend(signatures);
         self.families.push(Box::new(move |linker, module| {
-            family
-                .iter()
-                .try_for_each(|import| (import.link)(linker, module, &node))
+            family.iter().try_for_each(|import| match &service {
+                Some(service) => (import.link)(linker, module, service),
+                None => import.signature.link_placeholder(linker, module),
+            })
+        }));
+        self
+    }
+
+    /// Replaces the service of a family that was added before.
+    #[cfg(test)]
+    pub(crate) fn with_fake<S: Send + Sync + 'static>(
+        mut self,
+        family: &'static [Import<S>],
+        fake: S,
+    ) -> Self {
+        self.families.push(Box::new(move |linker, module| {
+            for import in family {
+                (import.link)(linker.allow_shadowing(true), module, &fake)?;
+            }
+            linker.allow_shadowing(false);
+            Ok(())
         }));
         self
     }

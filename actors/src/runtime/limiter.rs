@@ -1,4 +1,4 @@
-//! The memory of a guest: its limit, its peak, and whether it was refused more.
+//! Tracks a guest's memory: its limit, its peak, and whether it hit the limit.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::failure::Stop;
 use super::headroom::Headroom;
 use crate::budget::Reservation;
 
-/// Most memory that a guest uses besides its linear memory: its stack, its tables and its log.
+/// The maximum memory that a guest uses besides its linear memory: its stack, its tables and its log.
 pub(crate) const GUEST_BYTES: usize = MIB;
 
 /// A result up to this size counts as a part of [`GUEST_BYTES`].
@@ -34,15 +34,15 @@ pub(crate) struct MemoryAccount {
     headroom: Headroom,
     /// The node's memory that is reserved for the guest. A guest outside of any call has none.
     reserved: Option<Arc<Reservation>>,
-    /// The size of the linear memory, with what it had at the start.
+    /// The size of the linear memory, including its initial size.
     linear: usize,
     /// The most memory that its additional stacks could take at once.
     stacks: usize,
     /// The largest size that it had, in bytes.
     pub(crate) peak: usize,
     /// Whether the guest asked for more than its limit. `memory.grow` returns -1 then, as on a machine that is
-    /// out of memory, and the guest may go on.
-    pub(crate) refused: bool,
+    /// out of memory, and the guest may continue.
+    pub(crate) hit_limit: bool,
 }
 
 impl MemoryAccount {
@@ -60,7 +60,7 @@ impl MemoryAccount {
             linear: 0,
             stacks: 0,
             peak: 0,
-            refused: false,
+            hit_limit: false,
         }
     }
 
@@ -79,7 +79,7 @@ impl MemoryAccount {
 
     /// Whether another invocation might have less than half of the limit for itself.
     pub(super) fn is_over_half(&self) -> bool {
-        self.refused || self.peak > self.limit / 2
+        self.hit_limit || self.peak > self.limit / 2
     }
 
     pub(crate) fn limit_mb(&self) -> u32 {
@@ -99,7 +99,7 @@ impl MemoryAccount {
         }
     }
 
-    /// Counts the memory of so many additional stacks.
+    /// Reserves memory for this number of additional stacks.
     pub(crate) fn count_stacks(&mut self, stacks: u32) -> Result<(), Stop> {
         self.stacks = self.stacks.max(stacks as usize * WASM_STACK_BYTES);
         self.cover(self.linear)
@@ -140,10 +140,10 @@ impl ResourceLimiter for MemoryAccount {
             false => desired,
         };
         if counted > self.limit {
-            self.refused = true;
+            self.hit_limit = true;
             return Ok(false);
         }
-        // Exceeding the module's own maximum is not counted as a refusal.
+        // Exceeding the module's own maximum is not counted as a rejection.
         if maximum.is_some_and(|maximum| desired > maximum) {
             return Ok(false);
         }

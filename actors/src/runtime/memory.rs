@@ -8,10 +8,25 @@ use super::guest::Guest;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fault;
 
-/// The memory of the instance that called.
+/// A string or byte argument of a host function. The guest passes it as two numbers, which are not checked yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Slice {
+    pub(crate) ptr: u32,
+    pub(crate) len: u32,
+}
+
+impl Slice {
+    pub(crate) const EMPTY: Self = Self { ptr: 0, len: 0 };
+}
+
+/// The memory of the calling instance.
 pub(crate) struct GuestMemory<'a>(&'a mut [u8]);
 
 impl GuestMemory<'_> {
+    /// The bytes of an argument.
+    pub(crate) fn get(&self, slice: Slice) -> Result<&[u8], Fault> {
+        self.read(slice.ptr, slice.len)
+    }
     /// The bytes at `ptr`.
     pub(crate) fn read(&self, ptr: u32, len: u32) -> Result<&[u8], Fault> {
         let (start, end) = range(ptr, len);

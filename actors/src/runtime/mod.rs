@@ -81,7 +81,7 @@ pub struct RuntimeOptions {
     pub max_instances: u32,
     /// The memory that finished instances may keep resident for the next ones, in bytes.
     pub warm_memory: usize,
-    /// Most loaded modules that are kept in memory.
+    /// The maximum number of loaded modules that are kept in memory.
     pub max_loaded_modules: usize,
     /// The memory of the node, of which compilers take some.
     pub memory: Arc<MemoryBudget>,
@@ -100,17 +100,17 @@ struct Inner {
     warm_memory: WarmMemory,
     idle: Arc<IdlePool>,
     orders: mpsc::Sender<Order>,
-    /// The orders for snapshots, until [`Runtime::orders`] takes them.
-    ordered: Mutex<Option<mpsc::Receiver<Order>>>,
+    /// The receiver of snapshot requests, until the task that serves them takes it.
+    receiver: Mutex<Option<mpsc::Receiver<Order>>>,
 }
 
 /// Memory to reserve for a call whose module is not loaded yet. It is enough for most.
 const UNKNOWN_PEAK: usize = 4 * MIB;
 
-/// Most snapshots that wait to be made. Functions beyond them ask again.
-const ORDERS_MAX: usize = 64;
-/// They do so after this many calls.
-const CALLS_UNTIL_ROOM: u32 = 16;
+/// The maximum number of queued snapshot requests.
+const SNAPSHOT_REQUESTS_MAX: usize = 64;
+/// If that queue is full, a function requests its snapshot again after this many calls.
+const CALLS_UNTIL_REQUEUE: u32 = 16;
 
 impl Runtime {
     /// Creates the engine and starts its clock. Guests may import `host_functions` besides WASI.
@@ -126,7 +126,7 @@ impl Runtime {
         let failed = |e: wasmtime::Error| RuntimeError(format!("{e:#}"));
         let engine =
             engine::engine(options.max_instances.max(1), options.warm_memory).map_err(failed)?;
-        let metrics = Metrics::register(registry, &engine, options.warm_memory);
+        let metrics = Metrics::register_all(registry, &engine, options.warm_memory);
         let metrics = Arc::new(metrics.map_err(|e| RuntimeError(e.to_string()))?);
         let dir = &options.compiled_dir;
         let cache = Cache::open(dir, &engine)
@@ -144,7 +144,7 @@ impl Runtime {
             Arc::clone(&options.memory.compilers),
             metrics.clone(),
         )?;
-        let (orders, ordered) = mpsc::channel(ORDERS_MAX);
+        let (orders, receiver) = mpsc::channel(SNAPSHOT_REQUESTS_MAX);
         Ok(Self {
             inner: Arc::new(Inner {
                 ticker,
@@ -153,7 +153,7 @@ impl Runtime {
                 warm_memory,
                 idle,
                 orders,
-                ordered: Mutex::new(Some(ordered)),
+                receiver: Mutex::new(Some(receiver)),
             }),
         })
     }
@@ -219,15 +219,15 @@ impl Runtime {
             .await
     }
 
-    /// Like [`Self::run`], for a future that may be dropped. The guest's outcome until then is in `left`.
+    /// Like [`Self::run`], for a future that may be dropped. The guest's outcome until then is in `partial`.
     pub async fn run_cancellable(
         &self,
         module: &Arc<PreparedModule>,
         call: Call,
-        left: &PartialOutcome,
+        partial: &PartialOutcome,
     ) -> Outcome {
         let _running = self.inner.ticker.enter();
-        let _counted = Counted::new(&self.inner.metrics.running);
+        let _counted = GaugeGuard::new(&self.inner.metrics.running);
         let snapshot = self.snapshot_for(module, &call.function);
         if let Some(memory) = &call.memory {
             memory.record_peak_in(&module.recent);
@@ -236,19 +236,19 @@ impl Runtime {
         // A suspended run leaves promises that never settle, and module-level state would mix runs.
         let is_reusable = module.is_reusable && call.trigger != Trigger::Workflow;
         let outcome = if call.function.spec.options.reuse && is_reusable {
-            reuse::run(&self.inner.idle, module, start, call, left).await
+            reuse::run(&self.inner.idle, module, start, call, partial).await
         } else {
             self.inner.idle.make_room();
             let warm_memory = self.inner.warm_memory.for_call(&module.last_call);
-            run::run(start, call, left, warm_memory).await
+            run::run(start, call, partial, warm_memory).await
         };
-        if run::is_refusal(&outcome) {
-            self.inner.metrics.refused.inc();
+        if run::lacked_instance(&outcome) {
+            self.inner.metrics.rejected.inc();
         }
         outcome
     }
 
-    /// The snapshot that a call starts from. Orders one for a function that has none yet.
+    /// The snapshot that a call starts from. Requests a snapshot if the function has none yet.
     fn snapshot_for(
         &self,
         module: &Arc<PreparedModule>,
@@ -259,22 +259,22 @@ impl Runtime {
         }
         let (snapshot, wanted) = module.starts.call(function);
         if wanted {
-            self.order_snapshot(module, function);
+            self.request_snapshot(module, function);
         }
         snapshot
     }
 
-    /// Has a snapshot made after those that were ordered before.
-    fn order_snapshot(&self, module: &Arc<PreparedModule>, function: &Arc<FunctionVersion>) {
-        let order = Order {
+    /// Queues a request for a snapshot.
+    fn request_snapshot(&self, module: &Arc<PreparedModule>, function: &Arc<FunctionVersion>) {
+        let request = Order {
             module: module.clone(),
             function: function.clone(),
         };
-        // Before it is sent: what comes of it is noted in the same place.
+        // The state is set before the request is sent, so that it cannot overwrite the result.
         if module.starts.set(&function.name, Start::Ordered)
-            && self.inner.orders.try_send(order).is_err()
+            && self.inner.orders.try_send(request).is_err()
         {
-            let again = Start::postponed(CALLS_UNTIL_ROOM);
+            let again = Start::postponed(CALLS_UNTIL_REQUEUE);
             module.starts.set(&function.name, again);
         }
     }
@@ -284,14 +284,16 @@ impl Runtime {
         self.inner.modules.has_snapshot(program)
     }
 
-    /// The snapshots that functions order, for the task that makes them. Only the first call returns them.
+    /// The receiver of snapshot requests. Only the first call returns it.
+    // RENAME orders snapshot_requests
     pub fn orders(&self) -> Option<mpsc::Receiver<Order>> {
-        self.inner.ordered.lock().take()
+        self.inner.receiver.lock().take()
     }
 
-    /// Postpones a snapshot that was ordered until after many more calls.
-    pub fn forget_order(&self, order: &Order) {
-        let Order { module, function } = order;
+    /// Postpones a requested snapshot for many calls.
+    // RENAME forget_order postpone_snapshot
+    pub fn forget_order(&self, request: &Order) {
+        let Order { module, function } = request;
         module.starts.set(&function.name, Start::failed());
     }
 
@@ -314,7 +316,7 @@ impl Runtime {
         modules.take_snapshot(module, program, wasm).await
     }
 
-    /// Creates an instance for one client and tells it who connects. The instance is `None` when it refuses the
+    /// Creates an instance for one WebSocket client and calls `ws_open`. The session is `None` if the guest rejects the
     /// client or fails.
     pub async fn open_session(
         &self,
@@ -322,28 +324,28 @@ impl Runtime {
         call: Call,
     ) -> (Option<Session>, Outcome) {
         let _running = self.inner.ticker.enter();
-        let _counted = Counted::new(&self.inner.metrics.running);
+        let _counted = GaugeGuard::new(&self.inner.metrics.running);
         if let Some(memory) = &call.memory {
             memory.record_peak_in(&module.recent);
         }
         self.inner.idle.make_room();
         let (session, outcome) = Session::open(module, call).await;
-        if run::is_refusal(&outcome) {
-            self.inner.metrics.refused.inc();
+        if run::lacked_instance(&outcome) {
+            self.inner.metrics.rejected.inc();
         }
         (session, outcome)
     }
 
-    /// Tells an instance about its client. Returns the guest's answer.
+    /// Delivers a client event to a session. Returns the guest's return code and outcome.
     pub async fn send_to_session(
         &self,
         session: &mut Session,
-        word: ClientEvent,
+        event: ClientEvent,
         call: Call,
     ) -> (i32, Outcome) {
         let _running = self.inner.ticker.enter();
-        let _counted = Counted::new(&self.inner.metrics.running);
-        session.tell(word, call).await
+        let _counted = GaugeGuard::new(&self.inner.metrics.running);
+        session.deliver(event, call).await
     }
 
     /// Deletes compiled files of modules not in `keep`, and of scripts not in memory. Returns how many.
@@ -358,16 +360,16 @@ impl Runtime {
 }
 
 /// Raises a gauge while it exists, also when its future is dropped.
-struct Counted<'a>(&'a prometheus::IntGauge);
+struct GaugeGuard<'a>(&'a prometheus::IntGauge);
 
-impl<'a> Counted<'a> {
+impl<'a> GaugeGuard<'a> {
     fn new(gauge: &'a prometheus::IntGauge) -> Self {
         gauge.inc();
         Self(gauge)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
         self.0.dec();
     }

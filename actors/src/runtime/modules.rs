@@ -4,23 +4,21 @@
 //! cancelled.
 
 mod scripts;
+mod snapshots;
 
-use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
-use orama_proto::gather::Program;
-use orama_proto::{ContentId, FunctionName};
+use orama_proto::ContentId;
 use parking_lot::{Mutex, RwLock};
-use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wasmtime::{Engine, Linker};
 
-use super::cache::{self, Cache, Cached, CodeName, Facts};
-use super::compiler::{Compiler, MachineCode, Shares};
+use super::cache::{self, Cache, Cached, CodeMetadata, CodeName};
+use super::compiler::{Compiler, CpuShares, MachineCode};
 use super::error::{ModuleError, RuntimeError};
 use super::guest::Guest;
 use super::headroom;
@@ -28,8 +26,7 @@ use super::import::{ImportTable, Imports};
 use super::metrics::Metrics;
 use super::prepared::PreparedModule;
 use super::script::{Bundle, Engines};
-use super::snapshot::{self, StartUp};
-use super::starts::Start;
+use super::snapshot;
 use super::validate;
 use crate::budget::Holder;
 
@@ -41,11 +38,11 @@ struct Entry {
     used: AtomicU64,
 }
 
-/// What a module turns out to be when it is to be prepared.
-enum Found {
+/// The result of inspecting a module before it is prepared.
+enum Inspection {
     Compiled(Arc<PreparedModule>),
     Script(Bundle),
-    Valid((Bytes, Facts)),
+    Valid((Bytes, CodeMetadata)),
 }
 
 pub(crate) struct Modules {
@@ -95,7 +92,7 @@ impl Modules {
             capacity: capacity.max(1),
             loaded: RwLock::default(),
             flights: Mutex::default(),
-            compiling: Arc::new(Semaphore::new(Shares::of_this_machine().at_once)),
+            compiling: Arc::new(Semaphore::new(CpuShares::for_this_machine().at_once)),
             loading: Arc::new(Semaphore::new(LOAD_AT_ONCE)),
         })
     }
@@ -119,11 +116,6 @@ impl Modules {
 
     pub(crate) fn is_compiled(&self, cid: &ContentId) -> bool {
         self.loaded.read().contains_key(cid) || self.cache.contains(&CodeName::module(cid))
-    }
-
-    pub(crate) fn has_snapshot(&self, program: &Program) -> bool {
-        let name = CodeName::snapshot(&program.module, &program.function);
-        self.cache.contains(&name)
     }
 
     /// Loads a module from disk.
@@ -176,18 +168,18 @@ impl Modules {
         let (modules, bytes) = (self.clone(), wasm.clone());
         let found = blocking(move || {
             if let Some(module) = modules.read(&cid, now)? {
-                return Ok(Found::Compiled(module));
+                return Ok(Inspection::Compiled(module));
             }
-            if let Some(bundle) = Bundle::of(&bytes).map_err(ModuleError::Invalid)? {
-                return Ok(Found::Script(bundle));
+            if let Some(bundle) = Bundle::parse(&bytes).map_err(ModuleError::Invalid)? {
+                return Ok(Inspection::Script(bundle));
             }
             validate::check(&bytes, &modules.imports).map_err(ModuleError::Invalid)?;
-            Ok(Found::Valid(to_compile(bytes)))
+            Ok(Inspection::Valid(to_compile(bytes)))
         });
-        let (to_compile, facts) = match found.await? {
-            Found::Compiled(module) => return Ok(module),
-            Found::Script(bundle) => return self.prepare_script(cid, bundle, now).await,
-            Found::Valid(to_compile) => to_compile,
+        let (to_compile, metadata) = match found.await? {
+            Inspection::Compiled(module) => return Ok(module),
+            Inspection::Script(bundle) => return self.prepare_script(cid, bundle, now).await,
+            Inspection::Valid(to_compile) => to_compile,
         };
         let started = Instant::now();
         let wasm_bytes = wasm.len();
@@ -200,7 +192,7 @@ impl Modules {
         self.metrics.compile_seconds.observe(elapsed.as_secs_f64());
         let code_bytes = code.code.len();
         tracing::info!(%cid, wasm_bytes, code_bytes, ?elapsed, "compiled a module");
-        blocking(move || self.keep(&cid, &code, facts, now)).await
+        blocking(move || self.keep(&cid, &code, metadata, now)).await
     }
 
     /// Deletes compiled files that are not in `keep`, and those of scripts that are not in memory.
@@ -264,117 +256,11 @@ impl Modules {
                 }
             },
             Cached::Absent => return Ok(None),
-            Cached::Damaged(why) | Cached::Unfit(why) => why,
+            Cached::Damaged(why) | Cached::Incompatible(why) => why,
         };
         self.metrics.cache_damaged.inc();
         tracing::warn!(%name, why, "removed a compiled module that cannot be used");
         Ok(None)
-    }
-
-    /// Makes a snapshot, or finds it on disk, and records the result with the module. `wasm`
-    /// returns the module's bytes.
-    pub(crate) async fn take_snapshot(
-        self: &Arc<Self>,
-        module: &Arc<PreparedModule>,
-        program: &Program,
-        wasm: impl Future<Output = Result<Bytes, String>>,
-    ) -> Start {
-        let (start, result) = match self.snapshot(module, program, wasm).await {
-            Ok(start) => (start, "ready"),
-            Err(ModuleError::Invalid(why)) => (Start::Refused(why.into()), "refused"),
-            // The disk failed, or the node that has the module.
-            Err(error) => {
-                tracing::warn!(function = %program.function, %error, "a snapshot cannot be created yet");
-                (Start::failed(), "failed")
-            }
-        };
-        self.metrics.snapshots.with_label_values(&[result]).inc();
-        module.starts.set(&program.function, start.clone());
-        start
-    }
-
-    async fn snapshot(
-        self: &Arc<Self>,
-        module: &Arc<PreparedModule>,
-        program: &Program,
-        wasm: impl Future<Output = Result<Bytes, String>>,
-    ) -> Result<Start, ModuleError> {
-        if module.script.is_some() {
-            return Err(ModuleError::Invalid("a script needs no snapshot".into()));
-        }
-        let (module, function) = (module.clone(), program.function.clone());
-        let name = CodeName::snapshot(&program.module, &function);
-        let begin = {
-            let (modules, name) = (self.clone(), name.clone());
-            let (module, function) = (module.clone(), function.clone());
-            move || match modules.read_code(&name)? {
-                Some(snapshot) => {
-                    let start = modules.begin(&module, &function, snapshot);
-                    start.map(Some).map_err(ModuleError::Invalid)
-                }
-                None => Ok(None),
-            }
-        };
-        if let Some(start) = blocking(begin.clone()).await? {
-            return Ok(start);
-        }
-        let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
-        let _permit = permit(&self.compiling).await?;
-        let (modules, functions) = (self.clone(), CodeName::functions(&program.module));
-        let taken = blocking(move || {
-            let functions = modules.cache.take(&functions).map_err(unavailable)?;
-            let (wasm, _) = to_compile(wasm);
-            // A lack of memory passes, and does not depend on the function.
-            let short_of_memory = Cell::new(false);
-            let suspend = |up, seed| {
-                let frames =
-                    modules
-                        .compiler
-                        .suspend(wasm.clone(), &function, up, seed, &modules.memory);
-                let frames = Handle::current().block_on(frames);
-                frames.map_err(|error| {
-                    short_of_memory.set(matches!(error, ModuleError::NoMemory));
-                    error.to_string()
-                })
-            };
-            let (linker, name) = (&modules.linker, &function);
-            let taken = snapshot::take(&module, &wasm, linker, name, suspend);
-            let snapshot = taken.map_err(|why| match short_of_memory.get() {
-                true => ModuleError::NoMemory,
-                false => ModuleError::Invalid(why),
-            })?;
-            Ok((snapshot, functions.unwrap_or_default()))
-        });
-        let (snapshot, functions) = taken.await?;
-        let wasm = Bytes::from(snapshot.wasm);
-        let code = self
-            .compiler
-            .compile_again(&self.engine, wasm, &functions, &self.memory)
-            .await;
-        // The module itself could be compiled, so the node must lack time or memory.
-        let compiled = code.map_err(|error| ModuleError::Unavailable(error.to_string()))?;
-        let modules = self.clone();
-        let stored = blocking(move || {
-            // Moved as a whole, so that its memory stays reserved.
-            let compiled = compiled;
-            let stored = modules.cache.store(&name, &compiled.code, snapshot.facts);
-            stored.map_err(unavailable)
-        });
-        stored.await?;
-        let start = blocking(begin).await?;
-        start.ok_or_else(|| lost("it has vanished"))
-    }
-
-    /// Uses a snapshot if it behaves like its module.
-    fn begin(
-        &self,
-        module: &PreparedModule,
-        function: &FunctionName,
-        snapshot: PreparedModule,
-    ) -> Result<Start, String> {
-        snapshot::compare(module, &snapshot, &self.linker, function)?;
-        let took = snapshot::start_time(&snapshot, &self.linker, function, StartUp::PLAIN)?;
-        Ok(Start::Snapshot(Arc::new(snapshot), took))
     }
 
     /// Stores machine code and links it.
@@ -382,12 +268,12 @@ impl Modules {
         &self,
         cid: &ContentId,
         compiled: &MachineCode,
-        facts: Facts,
+        metadata: CodeMetadata,
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let name = CodeName::module(cid);
         self.cache
-            .store(&name, &compiled.code, facts)
+            .store(&name, &compiled.code, metadata)
             .map_err(unavailable)?;
         // Run from the file like after a restart: its pages are shared and can be dropped by the kernel.
         let module = match self.cache.load(&self.engine, &name).map_err(unavailable)? {
@@ -395,7 +281,7 @@ impl Modules {
             Cached::Absent => return Err(lost("it has vanished")),
             Cached::Damaged(why) => return Err(lost(&why)),
             // Limits of the pool that validation does not foresee, such as too many globals.
-            Cached::Unfit(why) => {
+            Cached::Incompatible(why) => {
                 return Err(ModuleError::Invalid(format!(
                     "the module exceeds the limits of an instance: {why}"
                 )));
@@ -406,9 +292,9 @@ impl Modules {
             .map_err(|e| ModuleError::Invalid(format!("failed to instantiate module: {e}")))?;
         if !compiled.functions.is_empty() {
             let name = CodeName::functions(cid);
-            if let Err(error) = self
-                .cache
-                .store(&name, &compiled.functions, Facts::default())
+            if let Err(error) =
+                self.cache
+                    .store(&name, &compiled.functions, CodeMetadata::default())
             {
                 tracing::debug!(%cid, %error, "the snapshot of a module will be compiled without cached functions");
             }
@@ -453,14 +339,14 @@ impl Modules {
 
 /// Changes a valid module before it is compiled: it gets more memory at its start, and its globals are exported
 /// so that a snapshot can be taken.
-fn to_compile(wasm: Bytes) -> (Bytes, Facts) {
-    let (roomy, headroom) = headroom::give(wasm);
-    let exposed = snapshot::expose_globals(&roomy).map(Bytes::from);
-    let facts = Facts {
+fn to_compile(wasm: Bytes) -> (Bytes, CodeMetadata) {
+    let (enlarged, headroom) = headroom::add(wasm);
+    let exposed = snapshot::expose_globals(&enlarged).map(Bytes::from);
+    let metadata = CodeMetadata {
         headroom,
         resumed: None,
     };
-    (exposed.unwrap_or(roomy), facts)
+    (exposed.unwrap_or(enlarged), metadata)
 }
 
 async fn permit(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, ModuleError> {

@@ -20,16 +20,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 use super::guest::Guest;
+pub(crate) use buffers::BufferReservation;
 use buffers::Buffers;
-pub(crate) use buffers::Held;
 use cpu_time::CpuTime;
 pub(crate) use cpu_time::take_unbilled;
-use metrics::Counted;
+use metrics::GaugeGuard;
 pub(super) use metrics::register as register_metrics;
 
-/// Most open descriptors of an invocation. With a timer, they fit into one call of `poll_oneoff`.
+/// The maximum number of open descriptors of an invocation. With a timer, they fit into one call of `poll_oneoff`.
 pub(crate) const OPEN_MAX: usize = 1000;
-/// Most operations of an invocation that hold a [`Frames::slot`].
+/// The maximum number of operations of an invocation that hold a [`Frames::slot`].
 pub(crate) const RUNNING_MAX: usize = 32;
 /// An operation waits while the guest has this much of it to read. A larger frame is sent alone.
 const UNREAD_MAX_BYTES: usize = 128 * KIB;
@@ -40,7 +40,7 @@ const FAILURE: u8 = 0;
 /// The descriptors before it are the standard streams.
 const FIRST_DESCRIPTOR: u32 = 3;
 
-/// Why an operation failed, in words for the function's author.
+/// Why an operation failed, as a message for the function's author.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Failed(pub(crate) String);
@@ -53,11 +53,11 @@ impl From<String> for Failed {
 
 struct Frame {
     unread: Chain<std::io::Cursor<[u8; 5]>, Bytes>,
-    _room: Option<(Held, OwnedSemaphorePermit)>,
+    _room: Option<(BufferReservation, OwnedSemaphorePermit)>,
 }
 
 impl Frame {
-    fn new(kind: u8, data: Bytes, room: Option<(Held, OwnedSemaphorePermit)>) -> Self {
+    fn new(kind: u8, data: Bytes, room: Option<(BufferReservation, OwnedSemaphorePermit)>) -> Self {
         // The data fits into the guest's memory.
         let [a, b, c, d] = u32::try_from(data.len()).unwrap_or(u32::MAX).to_le_bytes();
         Self {
@@ -95,12 +95,12 @@ impl Frames {
     /// Waits until fewer than [`RUNNING_MAX`] operations of the invocation hold a slot. Release the slot before
     /// waiting for the guest, which may itself be waiting for an operation in this queue.
     pub(crate) async fn slot(&self) -> Option<OwnedSemaphorePermit> {
-        let _queued = Counted::new(|metrics| &metrics.queued);
+        let _queued = GaugeGuard::new(|metrics| &metrics.queued);
         Arc::clone(&self.slots).acquire_owned().await.ok()
     }
 
     /// Counts memory that the task keeps, such as a request's body, in the invocation's memory.
-    pub(crate) fn hold(&self, bytes: usize) -> Result<Held, Failed> {
+    pub(crate) fn hold(&self, bytes: usize) -> Result<BufferReservation, Failed> {
         self.buffers.hold(bytes)
     }
 }
@@ -112,7 +112,7 @@ pub(super) struct Descriptor {
     frame: Option<Frame>,
     has_ended: bool,
     task: Option<AbortHandle>,
-    _open: Counted,
+    _open: GaugeGuard,
 }
 
 impl Descriptor {
@@ -230,8 +230,8 @@ pub(super) fn update_accounts(guest: &mut Guest) {
     state(guest).cpu_time.hand_over();
 }
 
-/// Counts memory in the invocation's, like [`Frames::hold`]. For an input, before it is copied from the guest.
-pub(crate) fn hold(guest: &mut Guest, bytes: usize) -> Result<Held, Failed> {
+/// Charges memory to the invocation, like [`Frames::hold`]. Call it before copying an input from the guest.
+pub(crate) fn hold(guest: &mut Guest, bytes: usize) -> Result<BufferReservation, Failed> {
     state(guest).buffers.hold(bytes)
 }
 
@@ -269,7 +269,7 @@ fn end(sender: &mpsc::UnboundedSender<Option<Frame>>, result: Result<(), Failed>
 fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) -> u32 {
     let number = FIRST_DESCRIPTOR + guest.operations.started;
     let open = state(guest);
-    // Guests take descriptors for signed numbers.
+    // Guests treat descriptors as signed numbers.
     if open.descriptors.len() >= OPEN_MAX || number > i32::MAX as u32 {
         metrics::rejected("descriptors");
         return 0;
@@ -286,7 +286,7 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         frame: None,
         has_ended: false,
         task,
-        _open: Counted::new(|metrics| &metrics.open),
+        _open: GaugeGuard::new(|metrics| &metrics.open),
     };
     open.descriptors.insert(number, descriptor);
     guest.operations.started += 1;

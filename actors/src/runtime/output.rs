@@ -10,22 +10,22 @@ use super::failure::Stop;
 
 /// Bytes of stderr or stdout that an error contains.
 pub(crate) const DETAIL_MAX_BYTES: usize = 2048;
-/// Further lines that a full log accepts from a language runtime that fails.
-const LAST_WORDS: usize = 4;
-/// How the last messages of the runtimes of Go and TinyGo begin.
-const GIVING_UP: [&str; 2] = [PANIC, "fatal error: "];
+/// Extra lines that a full log accepts for a panic message.
+const PANIC_EXTRA_LINES: usize = 4;
+/// The prefixes of Go's and TinyGo's fatal error messages.
+const FATAL_PREFIXES: [&str; 2] = [PANIC, "fatal error: "];
 const PANIC: &str = "panic: ";
 
 /// The stdout of a command, which is its result.
 #[derive(Default)]
 pub(crate) struct Output {
     pub(crate) bytes: Vec<u8>,
-    /// Bytes that the guest wrote, including refused ones.
+    /// Bytes that the guest wrote, including rejected ones.
     pub(crate) written: u64,
 }
 
 impl Output {
-    /// Makes room for a write of `len` bytes in all, which the caller then appends.
+    /// Counts a write of `len` bytes and checks the output limit. The caller then appends the bytes.
     pub(crate) fn reserve(&mut self, len: usize) -> Result<(), Stop> {
         self.written = self.written.saturating_add(len as u64);
         if len > OUTPUT_MAX_BYTES - self.bytes.len() {
@@ -59,7 +59,7 @@ impl Log {
         }
         let mut text = String::from_utf8_lossy(kept).into_owned();
         if text.len() > LOG_LINE_MAX_BYTES {
-            // Replacement characters are longer than what they replace.
+            // A replacement character can be longer than the invalid bytes.
             text.truncate(text.floor_char_boundary(LOG_LINE_MAX_BYTES));
         }
         if self.full(text.as_bytes()) {
@@ -84,11 +84,12 @@ impl Log {
         }
     }
 
-    /// The last message of a language's runtime, from its first line on, since a long stack trace may follow.
-    /// That line becomes an error, because a reactor's stdout is otherwise logged as information.
-    pub(crate) fn giving_up(&mut self) -> Option<String> {
-        let gives_up = |line: &LogLine| GIVING_UP.iter().any(|by| line.message.starts_with(by));
-        let first = self.lines.iter().rposition(gives_up)?;
+    /// The last panic message, from its first line, since a long stack trace may follow. That line's level is raised to
+    /// error, because a reactor's stdout is logged at the info level.
+    pub(crate) fn panic_message(&mut self) -> Option<String> {
+        let is_fatal =
+            |line: &LogLine| FATAL_PREFIXES.iter().any(|by| line.message.starts_with(by));
+        let first = self.lines.iter().rposition(is_fatal)?;
         self.lines[first].level = LogLevel::Error;
         let mut text = String::new();
         for line in &self.lines[first..] {
@@ -103,11 +104,12 @@ impl Log {
         Some(text.trim_end().to_owned())
     }
 
-    /// Whether there is no room for a line. The last message of a language's runtime comes at the end, so it
-    /// has some room of its own.
+    /// Whether the log is too full for a line. A panic message comes last, so it has a reserve.
     fn full(&self, text: &[u8]) -> bool {
-        let gives_up = GIVING_UP.iter().any(|by| text.starts_with(by.as_bytes()));
-        let more = if gives_up { LAST_WORDS } else { 0 };
+        let is_fatal = FATAL_PREFIXES
+            .iter()
+            .any(|by| text.starts_with(by.as_bytes()));
+        let more = if is_fatal { PANIC_EXTRA_LINES } else { 0 };
         self.lines.len() >= LOG_LINES_MAX + more
             || self.bytes + text.len() > LOG_TOTAL_MAX_BYTES + more * LOG_LINE_MAX_BYTES
     }
@@ -139,7 +141,7 @@ impl LineStream {
         }
     }
 
-    /// Adds a piece of the stream.
+    /// Adds a chunk of the stream.
     pub(crate) fn write(&mut self, bytes: &[u8], log: &mut Log) {
         self.remember(bytes);
         let mut rest = bytes;
@@ -192,7 +194,7 @@ impl LineStream {
 
 fn push_line(level: LogLevel, line: &[u8], log: &mut Log) {
     let line = line.strip_suffix(b"\r").unwrap_or(line);
-    // Blank lines tell nothing and use up the limit.
+    // Blank lines would only use up the limit.
     if !line.is_empty() {
         log.push_bytes(level, line);
     }
@@ -230,11 +232,11 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_put_together_from_pieces() {
+    fn lines_are_assembled_from_chunks() {
         let mut log = Log::default();
         let mut stream = LineStream::new(LogLevel::Error);
-        for piece in ["one\ntw", "o\r\n\n", "thr", "ee"] {
-            stream.write(piece.as_bytes(), &mut log);
+        for chunk in ["one\ntw", "o\r\n\n", "thr", "ee"] {
+            stream.write(chunk.as_bytes(), &mut log);
         }
         stream.flush(&mut log);
         assert_eq!(texts(&log), ["one", "two", "three"]);
@@ -264,7 +266,7 @@ mod tests {
         }
         assert_eq!((log.lines.len(), log.dropped), (LOG_LINES_MAX, 5));
         log.push_bytes(LogLevel::Error, b"panic: boom");
-        assert_eq!(log.giving_up().unwrap(), "panic: boom");
+        assert_eq!(log.panic_message().unwrap(), "panic: boom");
         let mut log = Log::default();
         for _ in 0..100 {
             log.push_bytes(LogLevel::Info, &[b'x'; LOG_LINE_MAX_BYTES]);
@@ -274,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_stay_within_the_limit() {
+    fn invalid_utf8_stays_within_the_line_limit() {
         let mut log = Log::default();
         log.push_bytes(LogLevel::Info, &[0xff; LOG_LINE_MAX_BYTES * 2]);
         assert!(log.lines[0].message.len() <= LOG_LINE_MAX_BYTES);
@@ -296,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_found_behind_the_output() {
+    fn panic_is_found_after_other_output() {
         for (output, found) in [
             ("panic: boom\n", Some("panic: boom\n")),
             ("{\"a\":1}panic: boom\n", Some("panic: boom\n")),
@@ -316,18 +318,18 @@ mod tests {
     }
 
     #[test]
-    fn why_a_runtime_gave_up_is_told_from_its_beginning() {
+    fn panic_message_is_reported_from_its_first_line() {
         let mut log = Log::default();
-        assert_eq!(log.giving_up(), None);
+        assert_eq!(log.panic_message(), None);
         log.push_bytes(LogLevel::Info, b"panic: recovered");
         log.push_bytes(LogLevel::Info, b"panic: boom");
-        assert_eq!(log.giving_up().unwrap(), "panic: boom");
+        assert_eq!(log.panic_message().unwrap(), "panic: boom");
         assert_eq!(log.lines[0].level, LogLevel::Info);
         assert_eq!(log.lines[1].level, LogLevel::Error);
         for _ in 0..100 {
             log.push_bytes(LogLevel::Error, "main.é(…)".repeat(3).as_bytes());
         }
-        let text = log.giving_up().unwrap();
+        let text = log.panic_message().unwrap();
         assert!(text.starts_with("panic: boom\nmain.é"), "{text}");
         assert!((DETAIL_MAX_BYTES - 4..=DETAIL_MAX_BYTES).contains(&text.len()));
     }

@@ -11,7 +11,7 @@ use super::guest::{Allocator, Guest};
 use super::headroom::{Headroom, PAGE};
 use super::limiter::GUEST_BYTES;
 use super::script::Script;
-use super::snapshot::Resumed;
+use super::snapshot::ResumeState;
 use super::starts::Starts;
 use super::warm_memory::LastCall;
 use crate::budget::RecentPeak;
@@ -52,8 +52,8 @@ pub struct PreparedModule {
     pub(crate) memory: ModuleExport,
     pub(crate) allocator: Option<ModuleExport>,
     pub(crate) headroom: Headroom,
-    /// Set for a snapshot, which begins where a guest had got to.
-    pub(crate) resumed: Option<Box<Resumed>>,
+    /// Set for a snapshot, which resumes a guest after its start-up.
+    pub(crate) resumed: Option<Box<ResumeState>>,
     /// How the functions that run this module start.
     pub(crate) starts: Starts,
     pub(crate) last_call: LastCall,
@@ -82,7 +82,7 @@ impl PreparedModule {
         Self::link_with(linker, compiled, None)
     }
 
-    /// The same for a module that may be the state of a script.
+    /// Like [`Self::link`], for a module that may be the state of a script.
     pub(crate) fn link_with(
         linker: &Linker<Guest>,
         compiled: &Compiled,
@@ -144,7 +144,7 @@ impl PreparedModule {
         let pages = module.resources_required().max_initial_memory_size;
         let pages = usize::try_from(pages.unwrap_or(0)).unwrap_or(usize::MAX);
         let initial = pages.saturating_mul(PAGE);
-        let headroom = compiled.facts.headroom;
+        let headroom = compiled.metadata.headroom;
         Ok(Self {
             pre: linker
                 .instantiate_pre(module)
@@ -158,7 +158,7 @@ impl PreparedModule {
             .ok_or_else(|| missing("memory"))?,
             allocator,
             headroom,
-            resumed: compiled.facts.resumed.clone(),
+            resumed: compiled.metadata.resumed.clone(),
             starts: Starts::default(),
             last_call: LastCall::default(),
             reads_request,
@@ -169,7 +169,7 @@ impl PreparedModule {
         })
     }
 
-    /// Creates the instance that has the guest's functions, and tells the guest its memory.
+    /// Creates the instance that has the guest's exports, and stores its memory in the `Guest`.
     pub(crate) async fn instantiate(&self, store: &mut Store<Guest>) -> wasmtime::Result<Instance> {
         let instance = self.pre.instantiate_async(&mut *store).await?;
         let memory = instance.get_module_export(&mut *store, &self.memory);
@@ -186,8 +186,8 @@ impl PreparedModule {
         Some(&self.script.as_ref()?.description.release)
     }
 
-    /// Checks what depends on a version's settings: the declared memory is within its limit, and a function
-    /// with an instance for each connection has the exports for that.
+    /// Checks the module against a version's settings: its declared memory must be within the limit, and it must
+    /// support `ws_persistent` and `reuse` if they are set.
     pub fn check(&self, spec: &FunctionSpec) -> Result<(), ModuleError> {
         let persistent = spec.options.ws_persistent;
         if persistent && self.sockets.is_none() && self.script.is_some() {

@@ -22,11 +22,11 @@ use super::{extensible, slices};
 pub(crate) const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a guest to its end. If the future is dropped before, the guest is stopped and its outcome so far goes
-/// into `left`. Without `warm_memory`, its memory is not kept for the next call.
+/// into `partial`. Without `warm_memory`, its memory is not kept for the next call.
 pub(super) async fn run(
     module: &PreparedModule,
     call: Call,
-    left: &PartialOutcome,
+    partial: &PartialOutcome,
     warm_memory: Option<&WarmMemory>,
 ) -> Outcome {
     if let Some(http) = call.http_request.as_ref().filter(|_| call.is_workers()) {
@@ -35,7 +35,7 @@ pub(super) async fn run(
     let limit = call.timeout();
     let mut running = Running {
         store: store(module, call),
-        left: Some(left),
+        partial: Some(partial),
         warm_memory,
     };
     if running.store.data().trigger == Trigger::Workflow {
@@ -45,19 +45,19 @@ pub(super) async fn run(
     let ended = timeout(limit, drive(module, &mut running.store))
         .await
         .unwrap_or(Err(Failure::Timeout));
-    running.left = None;
+    running.partial = None;
     finish(running.store.data_mut(), ended)
 }
 
 async fn run_extensible(module: &PreparedModule, running: &mut Running<'_>) -> Outcome {
     let deadline = running.store.data_mut().extend();
     let ended = extensible::until(&deadline, drive(module, &mut running.store)).await;
-    running.left = None;
+    running.partial = None;
     let guest = running.store.data_mut();
     guest.lane.release();
     let mut outcome = finish(guest, ended.unwrap_or(Err(Failure::Timeout)));
     if let Some(epilogue) = guest.extension.take().and_then(|it| it.epilogue) {
-        epilogue(&mut guest.notes, &mut outcome).await;
+        epilogue(&mut guest.host_state, &mut outcome).await;
     }
     outcome
 }
@@ -82,7 +82,7 @@ pub(super) fn store(module: &PreparedModule, call: Call) -> Store<Guest> {
 /// A guest that has not ended.
 struct Running<'a> {
     store: Store<Guest>,
-    left: Option<&'a PartialOutcome>,
+    partial: Option<&'a PartialOutcome>,
     warm_memory: Option<&'a WarmMemory>,
 }
 
@@ -91,12 +91,12 @@ impl Drop for Running<'_> {
         if let Some(http) = &self.store.data().http_request {
             http.set_survives(false);
         }
-        if let Some(left) = self.left {
-            *left.lock() = Some(finish(self.store.data_mut(), Ok(None)));
+        if let Some(partial) = self.partial {
+            *partial.lock() = Some(finish(self.store.data_mut(), Ok(None)));
         }
         match self.warm_memory {
             Some(warm) => warm.keep(&mut self.store),
-            None => warm_memory::give_back(&mut self.store),
+            None => warm_memory::release_pages(&mut self.store),
         }
     }
 }
@@ -145,7 +145,7 @@ async fn instantiate(
 ) -> Result<Instance, Failure> {
     let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
     if let (Some(resumed), Some(memory)) = (&module.resumed, store.data().memory) {
-        resumed.random.renew(memory.data_mut(&mut *store));
+        resumed.random.reseed(memory.data_mut(&mut *store));
     }
     Ok(instance)
 }
@@ -162,7 +162,7 @@ pub(super) async fn entry_point(
     function(&instance, store, start)
 }
 
-/// Calls `_initialize`, which has less time and no caller.
+/// Calls `_initialize`, which has a shorter timeout and no caller.
 async fn initialize(
     instance: &Instance,
     store: &mut Store<Guest>,
@@ -248,7 +248,7 @@ pub(super) async fn call<P: WasmParams + Sync, R: WasmResults + Sync>(
 }
 
 pub(super) fn len32(len: usize) -> u32 {
-    // Inputs are bounded far below by the gateway; a longer one would fail in malloc.
+    // The gateway's input limit is far below 4 GiB. A longer input would fail in `malloc`.
     u32::try_from(len).unwrap_or(u32::MAX)
 }
 
@@ -256,17 +256,17 @@ pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>)
     let duration = guest.started.elapsed();
     guest.operations.close_all();
     guest.stderr.flush(&mut guest.log);
-    let (returned, judged) = match ended {
+    let (returned, result) = match ended {
         Ok(returned) => (returned, Ok(())),
         Err(failure) => (None, classify(failure, guest)),
     };
-    let judged = match judged {
+    let result = match result {
         Err(error) if guest.has_responded => {
             let line = format!("the background work failed after the response: {error}");
             guest.log.push_bytes(LogLevel::Error, line.as_bytes());
             Ok(())
         }
-        judged => judged,
+        result => result,
     };
     let (output, output_size) = match &mut guest.stdout {
         Stdout::Result(output) => (std::mem::take(&mut output.bytes), output.written),
@@ -276,16 +276,16 @@ pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>)
         }
     };
     let (output, output_size, http) = match guest.http.take() {
-        Some(answer) => {
-            let size = answer.sent + answer.body.len() as u64;
-            (answer.body, size, Some(answer.head))
+        Some(response) => {
+            let size = response.sent + response.body.len() as u64;
+            (response.body, size, Some(response.head))
         }
         None => (output, output_size, None),
     };
     Outcome {
         http,
         logged_failure: None,
-        result: judged.map(|()| guest.account.hand_over(output)),
+        result: result.map(|()| guest.account.hand_over(output)),
         started_at: guest.started_at,
         duration,
         output_size,
@@ -297,6 +297,6 @@ pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>)
 }
 
 /// Whether the outcome is that of a guest that was never started.
-pub(crate) fn is_refusal(outcome: &Outcome) -> bool {
+pub(crate) fn lacked_instance(outcome: &Outcome) -> bool {
     matches!(outcome.result, Err(GuestError::Instance(_)))
 }

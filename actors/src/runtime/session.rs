@@ -17,7 +17,7 @@ use super::{slices, warm_memory};
 use crate::budget::Reservation;
 use orama_proto::invocation::LogLevel;
 
-/// An event of the client that an instance is told about.
+/// A client event that is delivered to an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientEvent {
     /// The client has sent a frame.
@@ -38,7 +38,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Creates the instance, initialises it, and tells it who connects. `None` when it refuses the client or
+    /// Creates and initialises the instance, and calls `ws_open`. Returns no session if the guest rejects the client or
     /// fails.
     pub(super) async fn open(module: &PreparedModule, mut call: Call) -> (Option<Self>, Outcome) {
         // The first message is passed to an export, so stdin is empty.
@@ -59,13 +59,13 @@ impl Session {
                 _memory: memory,
             },
             Err(failure) => {
-                warm_memory::give_back(&mut store);
+                warm_memory::release_pages(&mut store);
                 return (None, finish(store.data_mut(), Err(failure)));
             }
         };
-        let (answer, outcome) = session.enter(session.exports.open, &hello, true).await;
+        let (code, outcome) = session.enter(session.exports.open, &hello, true).await;
         (
-            session.is_alive.then_some(session).filter(|_| answer == 0),
+            session.is_alive.then_some(session).filter(|_| code == 0),
             outcome,
         )
     }
@@ -74,35 +74,40 @@ impl Session {
         self.is_alive
     }
 
-    /// Calls the guest for an event. Its answer is 0 to go on.
-    pub(super) async fn tell(&mut self, word: ClientEvent, mut call: Call) -> (i32, Outcome) {
+    /// Calls the guest's export for an event. The code 0 keeps the connection open.
+    pub(super) async fn deliver(&mut self, event: ClientEvent, mut call: Call) -> (i32, Outcome) {
         let input = std::mem::take(&mut call.input);
         self.store.data_mut().take(call);
-        match word {
+        match event {
             ClientEvent::Frame => self.enter(self.exports.frame, &input, true).await,
             ClientEvent::Close => self.enter(self.exports.close, &input, false).await,
         }
     }
 
     /// Calls an export with some bytes.
-    async fn enter(&mut self, export: ModuleExport, input: &[u8], answers: bool) -> (i32, Outcome) {
+    async fn enter(
+        &mut self,
+        export: ModuleExport,
+        input: &[u8],
+        returns_code: bool,
+    ) -> (i32, Outcome) {
         let limit = self.store.data().deadline.after;
         self.store.set_epoch_deadline(1);
-        let entered = timeout(limit, self.call(export, input, answers)).await;
+        let entered = timeout(limit, self.call(export, input, returns_code)).await;
         let entered = entered.unwrap_or(Err(Failure::Timeout));
         self.is_alive = entered.is_ok();
         // Other guests may use the slow lane until the next frame.
         self.store.data().lane.release();
-        let answer = entered.as_ref().copied().unwrap_or(0);
+        let code = entered.as_ref().copied().unwrap_or(0);
         let outcome = finish(self.store.data_mut(), entered.map(|_| None));
-        (answer, outcome)
+        (code, outcome)
     }
 
     async fn call(
         &mut self,
         export: ModuleExport,
         input: &[u8],
-        answers: bool,
+        returns_code: bool,
     ) -> Result<i32, Failure> {
         let (instance, store) = (&self.instance, &mut self.store);
         let len = len32(input.len());
@@ -119,7 +124,7 @@ impl Session {
                 ptr
             }
         };
-        if answers {
+        if returns_code {
             let export = function::<(u32, u32), i32>(instance, store, &export)?;
             return call(&export, store, (ptr, len)).await;
         }
@@ -131,7 +136,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        warm_memory::give_back(&mut self.store);
+        warm_memory::release_pages(&mut self.store);
     }
 }
 

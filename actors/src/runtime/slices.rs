@@ -41,7 +41,7 @@ impl Default for SlowLane {
     }
 }
 
-/// What a running guest tells the code that measures it.
+/// The state of a running guest that CPU accounting reads.
 #[derive(Debug, Default)]
 pub struct Activity {
     waiting: AtomicBool,
@@ -93,7 +93,7 @@ impl Lane {
         }
     }
 
-    /// What the guest waits for before its next slice.
+    /// Returns the future that the guest awaits before its next slice.
     fn next_turn(&mut self, namespace: &Namespace) -> BoxFuture<'static, ()> {
         self.release();
         self.slices = self.slices.saturating_add(1);
@@ -119,9 +119,8 @@ impl Lane {
             // The semaphore is closed only when the worker ends, and then the guest may run on.
             let own = gate.acquire_owned().await.ok();
             let permits = turn.acquire_owned().await.ok().zip(own);
-            // In this order: were the yield first, all long guests would be
-            // woken by one tick and run back to back. It is tokio's yield
-            // because that lets the I/O driver run before this task does.
+            // The yield must follow the permits. Otherwise one tick would wake all long guests, and they would run back
+            // to back. tokio's yield lets the I/O driver run before this task.
             yield_now().await;
             *held.lock() = permits;
         })
@@ -140,9 +139,9 @@ pub(crate) fn at_tick(
     Ok(UpdateDeadline::YieldCustom(1, turn))
 }
 
-/// Waits for a future on behalf of a guest. Meanwhile the guest leaves the slow lane, and the time does not
-/// count as slices. A long guest must enter the lane again before it goes on. Otherwise, many guests that sleep
-/// for a moment between short pieces of work would all run before others get their turn.
+/// Waits for a future on behalf of a guest. Meanwhile the guest leaves the slow lane, and is charged no slices. A long
+/// guest must re-enter the lane before it continues. Otherwise, many guests that alternate short sleeps and short
+/// bursts of work would starve the others.
 pub(crate) async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, future: F) -> F::Output {
     let held = caller.data().lane.held.clone();
     let activity = caller.data().activity.clone();
@@ -162,8 +161,8 @@ pub(crate) async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, future: F) -
         poll
     })
     .await;
-    // A call that was answered at once must not lengthen the slice, or a
-    // guest could keep the thread by calling it in a loop.
+    // A call that returned immediately must not extend the slice, or a guest could keep the thread by calling it in a
+    // loop.
     if waited {
         let guest = caller.data_mut();
         if guest.lane.is_long() {

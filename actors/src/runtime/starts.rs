@@ -1,7 +1,7 @@
 //! Decides how the functions of a module start: from the beginning, or from a snapshot.
 //!
-//! A snapshot is made while its version is prepared. A node that was not there then makes it when it loads the
-//! module ahead, or at the function's first call. Until it exists, calls start from the beginning.
+//! A snapshot is created during a deploy. A node that missed the deploy creates it when it prefetches the module, or at
+//! the function's first call. Until then, calls start from the beginning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -13,37 +13,38 @@ use parking_lot::RwLock;
 
 use super::prepared::PreparedModule;
 
-/// A snapshot that was postponed is ordered again after this many calls. On a full disk, each try costs seconds
-/// for nothing.
+/// A postponed snapshot is requested again after this many calls. On a full disk, each attempt wastes seconds.
 const CALLS_UNTIL_RETRY: u32 = 100_000;
-/// Most functions of one module that have snapshots. Others start from the beginning.
+/// The maximum number of functions of one module that have snapshots. Others start from the beginning.
 const FUNCTIONS_MAX: usize = 64;
 
 /// How one function starts.
 #[derive(Debug, Clone)]
 pub enum Start {
-    /// From the beginning, with the number of calls until a snapshot is ordered.
+    /// From the beginning, with the number of calls until a snapshot is requested.
     Plain(Arc<AtomicU32>),
     /// From the beginning, while the snapshot is being made.
+    // RENAME Ordered Requested
     Ordered,
     /// Always from the beginning, for this reason.
+    // RENAME Refused Unsupported
     Refused(Arc<str>),
     /// From a snapshot, with the time that this takes.
     Snapshot(Arc<PreparedModule>, Duration),
 }
 
 impl Start {
-    /// Starts from the beginning, and orders a snapshot at this call from now.
+    /// Starts from the beginning, and requests a snapshot after this many calls.
     pub(crate) fn postponed(calls: u32) -> Self {
         Self::Plain(Arc::new(calls.into()))
     }
 
-    /// Starts from the beginning until a snapshot is tried again after many calls.
+    /// Starts from the beginning until a snapshot is retried after many calls.
     pub(crate) fn failed() -> Self {
         Self::postponed(CALLS_UNTIL_RETRY)
     }
 
-    /// Whether it is known for good if the function has a snapshot.
+    /// Whether the state is final.
     pub fn is_settled(&self) -> bool {
         matches!(self, Self::Refused(_) | Self::Snapshot(..))
     }
@@ -55,8 +56,9 @@ pub fn wants_snapshot(spec: &FunctionSpec) -> bool {
     spec.options.snapshot != Some(false) && !spec.options.ws_persistent
 }
 
-/// An order for a snapshot that nobody waits for.
+/// A request to create a snapshot in the background.
 #[derive(Debug, Clone)]
+// RENAME Order SnapshotRequest
 pub struct Order {
     pub module: Arc<PreparedModule>,
     pub function: Arc<FunctionVersion>,
@@ -72,14 +74,14 @@ pub(crate) struct Starts {
 }
 
 impl Starts {
-    /// How a function starts; `None` before anybody has asked for its snapshot.
+    /// How a function starts, or `None` if its snapshot was never requested.
     pub(crate) fn get(&self, name: &FunctionName) -> Option<Start> {
         let starts = self.functions.read();
         let found = starts.iter().find(|(function, _)| function == name);
         found.map(|(_, start)| start.clone())
     }
 
-    /// Notes how a function starts, unless that is settled. Returns whether it was noted.
+    /// Records how a function starts, unless its state is final. Returns whether it was recorded.
     pub(crate) fn set(&self, name: &FunctionName, start: Start) -> bool {
         let mut starts = self.functions.write();
         match starts.iter().position(|(function, _)| function == name) {
@@ -91,7 +93,7 @@ impl Starts {
         true
     }
 
-    /// Counts a call. Returns the snapshot to start it from, and whether to order one.
+    /// Counts a call. Returns the snapshot to start from, and whether to request a snapshot.
     pub(crate) fn call(&self, function: &FunctionVersion) -> (Option<Arc<PreparedModule>>, bool) {
         let starts = self.functions.read();
         let found = starts.iter().find(|(name, _)| *name == function.name);

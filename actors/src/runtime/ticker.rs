@@ -1,7 +1,7 @@
 //! The engine's clock: one thread that advances the epoch every millisecond.
 //!
 //! Guests check the epoch in every loop and function. When it has advanced they return to the host, which
-//! decides whether they go on. The thread sleeps when no guest has run for a while, and the next guest wakes
+//! decides whether they continue. The thread sleeps when no guest has run for a while, and the next guest wakes
 //! it.
 
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl Drop for Ticker {
         self.state.stop.store(true, Ordering::SeqCst);
         self.thread.unpark();
         if let Some(handle) = self.handle.take() {
-            // Only fails when the thread panicked, which it has no way to.
+            // Fails only if the thread panicked, which cannot happen.
             let _ = handle.join();
         }
     }

@@ -19,15 +19,14 @@ use super::guest::Guest;
 /// A call keeps its memory when the call before it began at most this many seconds earlier.
 const RECENT_SECONDS: u64 = 10;
 const HOST_PAGE: usize = 4 * KIB;
-/// What a slot keeps at most, on a node with much memory and on one with little. Stock Go runs without page
-/// faults with 512 KiB, other guests with less.
+/// The maximum resident memory of a slot, on a large node and on a small node. Standard Go runs without page faults
+/// with 512 KiB, and other guests with less.
 const SLOT_MAX_BYTES: usize = 4 * MIB;
 const SLOT_USUAL_BYTES: usize = MIB;
-/// Slots keep more than usual only when the limit is enough for this many of them, and less when it is not
-/// enough for the second number.
+/// Slots keep more than usual if the limit covers `MANY_SLOTS`, and less if it does not cover `FEW_SLOTS`.
 const MANY_SLOTS: usize = 256;
 const FEW_SLOTS: usize = 16;
-/// Most resident memory of a table. Stock Go's takes 52 KiB.
+/// The maximum resident memory of a table. Standard Go's takes 52 KiB.
 const TABLE_MAX_BYTES: usize = 64 * KIB;
 
 /// How the limit of warm memory is divided.
@@ -37,13 +36,13 @@ pub(super) struct WarmShares {
     pub(super) table: usize,
     /// For all linear memories together.
     memories: usize,
-    /// The most for one linear memory.
+    /// The maximum for one linear memory.
     pub(super) memory: usize,
 }
 
 impl WarmShares {
     pub(super) fn new(slots: u32, limit: usize) -> Self {
-        // In whole pages, downwards: the pool rounds up.
+        // Rounds down to whole pages, because the pool would round up.
         let pages = |bytes: usize| bytes / HOST_PAGE * HOST_PAGE;
         let slots = slots.max(1) as usize;
         let table = pages((limit / 4 / slots).min(TABLE_MAX_BYTES));
@@ -56,8 +55,8 @@ impl WarmShares {
         }
     }
 
-    /// How many slots fit into the limit when they keep all that they may. Once as many are free, the pool gives
-    /// a function the slot that was unused for the longest time, so that idle functions do not keep busy ones out.
+    /// How many full slots fit into the limit. Once that many are free, the pool reuses the least recently used slot,
+    /// so that idle functions do not crowd out busy functions.
     pub(super) fn full_slots(&self) -> usize {
         self.memories / self.memory.max(1)
     }
@@ -87,9 +86,9 @@ impl WarmMemory {
         }
     }
 
-    /// Notes a call of a module. `None` when calls are so rare that this one should keep nothing.
+    /// Records a call of a module. Returns `None` if its calls are too rare to keep memory resident.
     pub(super) fn for_call(&self, last: &LastCall) -> Option<&Self> {
-        // The clock begins so late that 0 is long ago.
+        // The offset makes the initial value 0 count as not recent.
         let now = self.began.elapsed().as_secs() + RECENT_SECONDS + 1;
         let before = last.0.swap(now, Ordering::Relaxed);
         (now.saturating_sub(before) <= RECENT_SECONDS).then_some(self)
@@ -98,7 +97,7 @@ impl WarmMemory {
     /// Leaves the memory of a guest that has ended for the pool to keep, if there is room.
     pub(super) fn keep(&self, store: &mut Store<Guest>) {
         if !self.has_room() {
-            give_back(store);
+            release_pages(store);
         }
     }
 
@@ -131,7 +130,7 @@ impl WarmMemory {
 
 /// Gives the pages of a guest's memory back to the kernel. The guest must not run again.
 #[allow(unsafe_code)]
-pub(super) fn give_back(store: &mut Store<Guest>) {
+pub(super) fn release_pages(store: &mut Store<Guest>) {
     let Some(memory) = store.data().memory else {
         return;
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use orama_proto::journal::Used;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::topology::Release;
@@ -13,18 +13,20 @@ use zeroize::Zeroizing;
 
 use super::Secrets;
 use super::vault::VaultError;
-use crate::hostfn::bytes::{give, name, warn};
+use crate::hostfn::bytes::{name, return_bytes, warn};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
+#[async_trait]
 pub trait SecretStore: Send + Sync + 'static {
-    /// A secret in the clear; `None` when it does not exist. An `Err` text goes to the guest's log.
-    fn secret<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        name: &'a SecretName,
-    ) -> BoxFuture<'a, Result<Option<Zeroizing<Vec<u8>>>, String>>;
+    /// A secret's plaintext, or `None` if it does not exist. An `Err` text goes to the guest's log.
+    async fn secret(
+        &self,
+        namespace: &Namespace,
+        name: &SecretName,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, String>;
 
     /// The names of a namespace's secrets.
     fn names(&self, _: &Namespace) -> Vec<SecretName> {
@@ -37,11 +39,11 @@ pub trait SecretStore: Send + Sync + 'static {
 }
 
 pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] = &[
-    import!(bytes get_secret(name: u32, name_len: u32) = secret(secrets)),
-    Import::<Arc<dyn SecretStore>>::since(
-        import!(bytes find_env(names: u32, names_len: u32) = find(secrets)),
-        Release::ASYNC_IO,
-    ),
+    // The plaintext of a [secret](../guides/secrets.md) of the namespace.
+    import!(bytes get_secret(name: Slice) = secret(secrets)),
+    // A JSON object that maps each name that is set to `"variable"` or `"secret"`, or 0 if none is. `names` are
+    // separated by zero bytes, and an empty list means all names. Since 0.2.13.
+    import!(bytes find_env(names: Slice) = find(secrets)).since(Release::ASYNC_IO),
 ];
 
 /// Returns a JSON object that maps each of the names that is set to "variable" or "secret", or nothing if none is
@@ -49,10 +51,9 @@ pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] = &[
 async fn find(
     mut caller: Caller<'_, Guest>,
     secrets: Arc<dyn SecretStore>,
-    ptr: u32,
-    len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let Some(wanted) = name(&mut caller, "find_env", ptr, len) else {
+    names: Slice,
+) -> HostResult {
+    let Some(wanted) = name(&mut caller, "find_env", names) else {
         return Ok(0);
     };
     let function = &caller.data().function;
@@ -78,16 +79,15 @@ async fn find(
         return Ok(0);
     }
     let found = serde_json::to_vec(&found)?;
-    give(&mut caller, &found).await
+    return_bytes(&mut caller, &found).await
 }
 
 async fn secret(
     mut caller: Caller<'_, Guest>,
     secrets: Arc<dyn SecretStore>,
-    ptr: u32,
-    len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let Some(key) = name(&mut caller, "get_secret", ptr, len) else {
+    key: Slice,
+) -> HostResult {
+    let Some(key) = name(&mut caller, "get_secret", key) else {
         return Ok(0);
     };
     let key = match SecretName::parse(&key) {
@@ -100,7 +100,7 @@ async fn secret(
     let function = caller.data().function.clone();
     let found = secrets.secret(&function.namespace, &key);
     match slices::wait(&mut caller, found).await {
-        Ok(Some(value)) => give(&mut caller, &value).await,
+        Ok(Some(value)) => return_bytes(&mut caller, &value).await,
         Ok(None) => Ok(0),
         Err(e) => {
             warn(&mut caller, &format!("get_secret {key}: {e}"));
@@ -109,6 +109,7 @@ async fn secret(
     }
 }
 
+#[async_trait]
 impl SecretStore for Secrets {
     fn names(&self, namespace: &Namespace) -> Vec<SecretName> {
         self.meta.secrets(namespace)
@@ -118,46 +119,44 @@ impl SecretStore for Secrets {
         self.meta.secret(namespace, name).is_some()
     }
 
-    fn secret<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        name: &'a SecretName,
-    ) -> BoxFuture<'a, Result<Option<Zeroizing<Vec<u8>>>, String>> {
-        Box::pin(async move {
-            let (Some(entry), Some(sealed)) = (
-                self.meta.namespace(namespace),
-                self.meta.secret(namespace, name),
-            ) else {
-                return Ok(None);
-            };
-            // A guest may ask in a loop.
-            static LIMITER: LogLimiter = LogLimiter::new();
-            match self.vaults.open(&entry, name, &sealed).await {
-                Ok(value) => {
-                    self.uses.note(namespace, Used::Secret(name.clone()));
-                    Ok(Some(value))
-                }
-                Err(VaultError::Unavailable(cause)) => {
-                    if LIMITER.due() {
-                        tracing::warn!(%namespace, secret = %name, cause, "a secret cannot be opened now");
-                    }
-                    Err(format!("secret {name:?} is not available now"))
-                }
-                Err(error @ VaultError::MasterKey { .. }) => {
-                    if LIMITER.due() {
-                        tracing::error!(%namespace, secret = %name, %error, "a secret cannot be opened");
-                    }
-                    Err(format!(
-                        "secret {name:?} cannot be opened on this node, which lacks a master key"
-                    ))
-                }
-                Err(error) => {
-                    if LIMITER.due() {
-                        tracing::error!(%namespace, secret = %name, %error, "a secret cannot be opened");
-                    }
-                    Err(format!("secret {name:?} cannot be opened; set it again"))
-                }
+    async fn secret(
+        &self,
+        namespace: &Namespace,
+        name: &SecretName,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+        let (Some(entry), Some(sealed)) = (
+            self.meta.namespace(namespace),
+            self.meta.secret(namespace, name),
+        ) else {
+            return Ok(None);
+        };
+        // A guest may call this in a loop.
+        static LIMITER: LogLimiter = LogLimiter::new();
+        match self.vaults.open(&entry, name, &sealed).await {
+            Ok(value) => {
+                self.uses.note(namespace, Used::Secret(name.clone()));
+                Ok(Some(value))
             }
-        })
+            Err(VaultError::Unavailable(cause)) => {
+                if LIMITER.due() {
+                    tracing::warn!(%namespace, secret = %name, cause, "a secret cannot be opened now");
+                }
+                Err(format!("secret {name:?} is not available now"))
+            }
+            Err(error @ VaultError::MasterKey { .. }) => {
+                if LIMITER.due() {
+                    tracing::error!(%namespace, secret = %name, %error, "a secret cannot be opened");
+                }
+                Err(format!(
+                    "secret {name:?} cannot be opened on this node, which lacks a master key"
+                ))
+            }
+            Err(error) => {
+                if LIMITER.due() {
+                    tracing::error!(%namespace, secret = %name, %error, "a secret cannot be opened");
+                }
+                Err(format!("secret {name:?} cannot be opened; set it again"))
+            }
+        }
     }
 }

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_has_one_byte_to_64_kib() {
+    fn secret_value_must_be_1_byte_to_64_kib() {
         let status = |bytes| check_value(bytes).map_err(|e| e.code.status());
         assert_eq!(status(0), Err(400));
         assert_eq!(check_value(0).unwrap_err().message, "secret value required");

@@ -1,5 +1,4 @@
-//! The entries that a client has set for others to see. Its node keeps track of them, because only that node
-//! knows when the client is gone.
+//! The ephemeral state that a client has set. Its node tracks the entries, because only that node sees the disconnect.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
@@ -13,10 +12,10 @@ use orama_proto::{GroupId, Namespace, Topic};
 
 use super::{Client, Inner, LIVE_STATE_TIMEOUT};
 
-/// An entry counts for this long after its end, since the clocks of nodes differ and a change takes a moment.
+/// An entry counts for this long after it expires, to allow for clock skew and replication delay.
 const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
 
-/// The entries of a client, and the groups of live state that hold any of them or did.
+/// The entries of a client, and the live state groups that have held any of them.
 #[derive(Default)]
 pub(super) struct ClientEntries {
     /// The entries with the times at which they expire.
@@ -28,9 +27,9 @@ pub(super) struct ClientEntries {
 }
 
 impl ClientEntries {
-    /// Records a group before something is set there. Refuses when the client is gone, because nobody would
-    /// remove the entry.
-    pub(super) fn note(&mut self, group: GroupId) -> Result<(), String> {
+    /// Records a group before an entry is set in it. Fails after a disconnect, because the entry would never be
+    /// removed.
+    pub(super) fn record_group(&mut self, group: GroupId) -> Result<(), String> {
         if self.closed {
             return Err("the client is gone".into());
         }
@@ -46,12 +45,12 @@ impl ClientEntries {
         std::mem::take(&mut self.groups)
     }
 
-    /// Makes sure that there is room for an entry. One that exists already counts once.
-    fn room(&mut self, entry: &(Topic, String)) -> Result<(), String> {
+    /// Checks the limit on a client's keys. Replacing an existing entry is always allowed.
+    fn check_key_limit(&mut self, entry: &(Topic, String)) -> Result<(), String> {
         if self.entries.len() >= EPHEMERAL_KEYS_MAX && !self.entries.contains_key(entry) {
             let now = Instant::now();
             self.entries
-                .retain(|_, ends| *ends + CLOCK_DIFFERENCE_MAX > now);
+                .retain(|_, expires_at| *expires_at + CLOCK_DIFFERENCE_MAX > now);
             if self.entries.len() >= EPHEMERAL_KEYS_MAX {
                 return Err(format!("a client may have {EPHEMERAL_KEYS_MAX} keys"));
             }
@@ -80,12 +79,12 @@ impl Inner {
         deadline: Instant,
     ) -> Result<LiveMap, String> {
         check_map_name(topic)?;
-        let of = self.sql.database(namespace, deadline).await;
-        let of = of.map_err(|error| error.to_string())?;
-        Ok(LiveMap::new(&of, kind, topic.as_str()))
+        let database = self.sql.database(namespace, deadline).await;
+        let database = database.map_err(|error| error.to_string())?;
+        Ok(LiveMap::new(&database, kind, topic.as_str()))
     }
 
-    /// Sets an entry for a client, whoever had it before.
+    /// Sets an entry and makes the client its owner.
     pub(super) async fn set(
         &self,
         client: &Client,
@@ -106,7 +105,7 @@ impl Inner {
                 "the payload has {bytes} bytes, the limit is {EPHEMERAL_PAYLOAD_MAX_BYTES}"
             ));
         }
-        let lives = match u64::try_from(lives_ms) {
+        let ttl = match u64::try_from(lives_ms) {
             Ok(0) | Err(_) => Duration::from_secs(EPHEMERAL_TTL_SECS),
             Ok(ms) => Duration::from_millis(ms).min(Duration::from_secs(EPHEMERAL_TTL_MAX_SECS)),
         };
@@ -116,16 +115,16 @@ impl Inner {
         // Locked until the entry is set. A client that leaves meanwhile waits, and then removes it.
         let mut owned = client.owned.lock().await;
         let entry = (topic, key);
-        owned.room(&entry)?;
-        owned.note(self.cluster.live().group_with(&map))?;
+        owned.check_key_limit(&entry)?;
+        owned.record_group(self.cluster.live().group_with(&map))?;
         let own = Change::Own {
             key: map.key(&entry.1),
             value: LiveValue::bytes(payload),
-            lives: Some(lives),
+            lives: Some(ttl),
             client: client.id,
         };
         let set = self.cluster.live().change(own, deadline).await;
-        owned.entries.insert(entry, Instant::now() + lives);
+        owned.entries.insert(entry, Instant::now() + ttl);
         match set.map_err(|error| error.to_string())? {
             ChangeResult::NoRoom => Err("the namespace's memory for client state is full".into()),
             _ => Ok(()),
@@ -159,23 +158,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_has_so_many_keys_that_have_not_ended() {
+    fn key_limit_counts_only_unexpired_entries() {
         let topic = Topic::parse("room").unwrap();
         let entry = |n: usize| (topic.clone(), n.to_string());
         let mut owned = ClientEntries::default();
         let later = Instant::now() + Duration::from_secs(60);
         for n in 0..EPHEMERAL_KEYS_MAX {
-            owned.room(&entry(n)).unwrap();
+            owned.check_key_limit(&entry(n)).unwrap();
             owned.entries.insert(entry(n), later);
         }
-        assert!(owned.room(&entry(0)).is_ok());
-        let refused = owned.room(&entry(EPHEMERAL_KEYS_MAX));
-        assert_eq!(refused, Err("a client may have 256 keys".into()));
+        assert!(owned.check_key_limit(&entry(0)).is_ok());
+        let rejected = owned.check_key_limit(&entry(EPHEMERAL_KEYS_MAX));
+        assert_eq!(rejected, Err("a client may have 256 keys".into()));
         let Some(long_ago) = Instant::now().checked_sub(CLOCK_DIFFERENCE_MAX) else {
             return;
         };
         owned.entries.insert(entry(7), long_ago);
-        assert!(owned.room(&entry(EPHEMERAL_KEYS_MAX)).is_ok());
+        assert!(owned.check_key_limit(&entry(EPHEMERAL_KEYS_MAX)).is_ok());
         owned.close();
         assert!(owned.entries.is_empty() && owned.closed);
     }

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_have_the_form_that_clients_know() {
+    fn client_events_have_the_expected_json() {
         let notice = |kind, news| Notice {
             namespace: Namespace::parse("shop").unwrap(),
             kind,

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use orama_cluster::live::MapKind;
 use orama_cluster::pubsub::{Message, MessageKind};
 use orama_proto::client::{ClientCommand, ClientRequest};
@@ -17,70 +16,39 @@ use serde_json::json;
 use wasmtime::Caller;
 
 use super::{Clients, LIVE_STATE_TIMEOUT, client_entries, events};
-use crate::hostfn::bytes::{bytes, give, name, warn};
+use crate::hostfn::bytes::{bytes, name, or_warn, return_bytes};
 use crate::instrumentation::metering::Quantity;
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
-/// The WebSocket clients of the namespaces, on all nodes. The default methods refuse, for tests that need none.
-/// An `Err` text goes to the guest's log.
-pub trait SocketClients: Send + Sync + 'static {
-    /// Carries out an order for one client.
-    fn order<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        client: ClientId,
-        order: ClientCommand,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        let _ = (namespace, client, order);
-        Box::pin(async { none() })
-    }
-
-    /// Sends a frame to all clients that are subscribed to a topic.
-    fn broadcast<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        topic: Topic,
-        frame: Bytes,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        let _ = (namespace, topic, frame);
-        Box::pin(async { none() })
-    }
-
-    /// The ephemeral entries of a topic, as JSON.
-    fn ephemeral<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        topic: &'a Topic,
-    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        let _ = (namespace, topic);
-        Box::pin(async { none() })
-    }
-}
-
-fn none<T>() -> Result<T, String> {
-    Err("no clients here".into())
-}
-
-type Store = Arc<dyn SocketClients>;
-type HostResult = Result<u32, wasmtime::Error>;
+type Store = Arc<Clients>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
+    // The ID of the [WebSocket client](../guides/websockets.md) that sent the current frame.
     import!(bytes get_ws_client_id() = client_id),
-    import!(async ws_send(client: u32, client_len: u32, data: u32, data_len: u32) -> u32 = send(clients)),
-    import!(async ws_send_as(client: u32, client_len: u32, data: u32, data_len: u32, binary: u32) -> u32 = send_as(clients)),
-    import!(async ws_broadcast(topic: u32, topic_len: u32, data: u32, data_len: u32) -> u32 = broadcast(clients)),
-    import!(async ws_pubsub_bridge(client: u32, client_len: u32, topic: u32, topic_len: u32) -> u32 = bridge(clients)),
-    import!(async ws_pubsub_unbridge(client: u32, client_len: u32, topic: u32, topic_len: u32) -> u32 = unbridge(clients)),
-    import!(async ephemeral_state_set(topic: u32, topic_len: u32, key: u32, key_len: u32, payload: u32, payload_len: u32, ttl_ms: i64) -> u32 = set(clients)),
-    import!(async ephemeral_state_clear(topic: u32, topic_len: u32, key: u32, key_len: u32) -> u32 = clear(clients)),
-    import!(bytes ephemeral_state_list(topic: u32, topic_len: u32) = list(clients)),
+    // Sends a frame to a client. An empty ID means the current client. 1 on success.
+    import!(async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
+    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). 1 on success.
+    import!(async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
+    // Sends a frame to the clients that are subscribed to the topic. 1 on success.
+    import!(async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
+    // Subscribes a client to a topic. 1 on success.
+    import!(async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
+    // Unsubscribes a client from a topic. 1 on success.
+    import!(async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
+    // Sets presence state that other clients can see. A TTL of 0 means one minute. 1 on success.
+    import!(async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
+    // Removes an entry of the current client. 1 if the entry no longer exists.
+    import!(async ephemeral_state_clear(topic: Slice, key: Slice) -> u32 = clear(clients)),
+    // The topic's presence state: `{"entries":[{"key","client_id","payload","expires_in_ms"}]}`.
+    import!(bytes ephemeral_state_list(topic: Slice) = list(clients)),
 ];
 
-async fn client_id(mut caller: Caller<'_, Guest>) -> Result<u64, wasmtime::Error> {
+async fn client_id(mut caller: Caller<'_, Guest>) -> HostResult {
     match own_client(caller.data()) {
-        Some(client) => give(&mut caller, client.to_string().as_bytes()).await,
+        Some(client) => return_bytes(&mut caller, client.to_string().as_bytes()).await,
         None => Ok(0),
     }
 }
@@ -91,166 +59,139 @@ fn own_client(guest: &Guest) -> Option<ClientId> {
 }
 
 /// The client that a guest names. An empty id means the client whose frame it handles.
-fn parse_client(
-    caller: &mut Caller<'_, Guest>,
-    (ptr, len): (u32, u32),
-) -> Result<ClientId, String> {
-    if len == 0 {
+fn parse_client(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<ClientId, String> {
+    if slice.len == 0 {
         return own_client(caller.data()).ok_or_else(|| "this invocation has no client".into());
     }
-    let id = crate::hostfn::bytes::text(caller, "the client's id", (ptr, len), 128)?;
+    let id = crate::hostfn::bytes::text(caller, "the client's id", slice, 128)?;
     id.parse()
         .map_err(|_| format!("{id:?} is not a valid client ID"))
 }
 
-fn topic(caller: &mut Caller<'_, Guest>, (ptr, len): (u32, u32)) -> Result<Topic, String> {
-    let text = crate::hostfn::bytes::text(caller, "the topic", (ptr, len), usize::MAX)?;
+fn read_topic(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<Topic, String> {
+    let text = crate::hostfn::bytes::text(caller, "the topic", slice, usize::MAX)?;
     Topic::parse(&text).map_err(|error| error.to_string())
 }
 
-/// Returns 1 when the order was carried out.
-async fn ordered(
+/// Returns 1 if the command succeeded.
+async fn run_command(
     mut caller: Caller<'_, Guest>,
     clients: Store,
     function: &str,
-    asked: Result<(ClientId, ClientCommand), String>,
-) -> HostResult {
+    parsed: Result<(ClientId, ClientCommand), String>,
+) -> HostResult<u32> {
     if !caller.data().in_call {
         return Ok(0);
     }
     let namespace = caller.data().function.namespace.clone();
-    let done = match asked {
-        Ok((client, order)) => {
-            let order = clients.order(&namespace, client, order);
-            slices::wait(&mut caller, order).await
+    let done = match parsed {
+        Ok((client, command)) => {
+            let command = Box::pin(clients.command(&namespace, client, command));
+            slices::wait(&mut caller, command).await
         }
         Err(error) => Err(error),
     };
-    Ok(success_or_log(&mut caller, function, done))
-}
-
-fn success_or_log(caller: &mut Caller<'_, Guest>, function: &str, done: Result<(), String>) -> u32 {
-    match done {
-        Ok(()) => 1,
-        Err(error) => {
-            warn(caller, &format!("{function}: {error}"));
-            0
-        }
-    }
+    Ok(or_warn(&mut caller, function, done).map_or(0, |()| 1))
 }
 
 async fn send(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    client: u32,
-    client_len: u32,
-    data: u32,
-    data_len: u32,
-) -> HostResult {
-    let asked = parse_client(&mut caller, (client, client_len)).and_then(|client| {
-        let frame = bytes(&mut caller, data, data_len, SOCKET_FRAME_MAX_BYTES)?;
+    client: Slice,
+    data: Slice,
+) -> HostResult<u32> {
+    let parsed = parse_client(&mut caller, client).and_then(|client| {
+        let frame = bytes(&mut caller, data, SOCKET_FRAME_MAX_BYTES)?;
         Ok((client, ClientCommand::Send(ByteBuf::from(frame))))
     });
-    ordered(caller, clients, "ws_send", asked).await
+    run_command(caller, clients, "ws_send", parsed).await
 }
 
 /// Sends a binary frame, or a text one, which must be UTF-8.
 async fn send_as(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    client: u32,
-    client_len: u32,
-    data: u32,
-    data_len: u32,
+    client: Slice,
+    data: Slice,
     binary: u32,
-) -> HostResult {
+) -> HostResult<u32> {
     let binary = binary != 0;
-    let asked = parse_client(&mut caller, (client, client_len)).and_then(|client| {
-        let frame = bytes(&mut caller, data, data_len, SOCKET_FRAME_MAX_BYTES)?;
+    let parsed = parse_client(&mut caller, client).and_then(|client| {
+        let frame = bytes(&mut caller, data, SOCKET_FRAME_MAX_BYTES)?;
         if !binary && std::str::from_utf8(&frame).is_err() {
             return Err("a text frame must be UTF-8".into());
         }
         let frame = ByteBuf::from(frame);
         Ok((client, ClientCommand::SendAs { frame, binary }))
     });
-    ordered(caller, clients, "ws_send_as", asked).await
+    run_command(caller, clients, "ws_send_as", parsed).await
 }
 
 async fn broadcast(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    on: u32,
-    on_len: u32,
-    data: u32,
-    data_len: u32,
-) -> HostResult {
+    topic: Slice,
+    data: Slice,
+) -> HostResult<u32> {
     if !caller.data().in_call {
         return Ok(0);
     }
-    let asked = topic(&mut caller, (on, on_len)).and_then(|topic| {
-        let frame = bytes(&mut caller, data, data_len, MESSAGE_MAX_BYTES)?;
+    let parsed = read_topic(&mut caller, topic).and_then(|topic| {
+        let frame = bytes(&mut caller, data, MESSAGE_MAX_BYTES)?;
         Ok((topic, frame))
     });
     let namespace = caller.data().function.namespace.clone();
-    let done = match asked {
+    let done = match parsed {
         Ok((topic, frame)) => {
-            let sent = clients.broadcast(&namespace, topic, frame);
+            let sent = Box::pin(clients.broadcast(&namespace, topic, frame));
             slices::wait(&mut caller, sent).await
         }
         Err(error) => Err(error),
     };
-    Ok(success_or_log(&mut caller, "ws_broadcast", done))
+    Ok(or_warn(&mut caller, "ws_broadcast", done).map_or(0, |()| 1))
 }
 
 async fn bridge(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    client: u32,
-    client_len: u32,
-    on: u32,
-    on_len: u32,
-) -> HostResult {
-    let asked = parse_client(&mut caller, (client, client_len)).and_then(|client| {
-        let topic = topic(&mut caller, (on, on_len))?;
+    client: Slice,
+    topic: Slice,
+) -> HostResult<u32> {
+    let parsed = parse_client(&mut caller, client).and_then(|client| {
+        let topic = read_topic(&mut caller, topic)?;
         Ok((client, ClientCommand::Bridge(topic)))
     });
-    ordered(caller, clients, "ws_pubsub_bridge", asked).await
+    run_command(caller, clients, "ws_pubsub_bridge", parsed).await
 }
 
 async fn unbridge(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    client: u32,
-    client_len: u32,
-    on: u32,
-    on_len: u32,
-) -> HostResult {
-    let asked = parse_client(&mut caller, (client, client_len)).and_then(|client| {
-        let topic = topic(&mut caller, (on, on_len))?;
+    client: Slice,
+    topic: Slice,
+) -> HostResult<u32> {
+    let parsed = parse_client(&mut caller, client).and_then(|client| {
+        let topic = read_topic(&mut caller, topic)?;
         Ok((client, ClientCommand::Unbridge(topic)))
     });
-    ordered(caller, clients, "ws_pubsub_unbridge", asked).await
+    run_command(caller, clients, "ws_pubsub_unbridge", parsed).await
 }
 
-#[expect(clippy::too_many_arguments, reason = "the signature is the guest's")]
 async fn set(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    on: u32,
-    on_len: u32,
-    key: u32,
-    key_len: u32,
-    payload: u32,
-    payload_len: u32,
+    topic: Slice,
+    key: Slice,
+    payload: Slice,
     lives_ms: i64,
-) -> HostResult {
-    let Some(key) = name(&mut caller, "ephemeral_state_set", key, key_len) else {
+) -> HostResult<u32> {
+    let Some(key) = name(&mut caller, "ephemeral_state_set", key) else {
         return Ok(0);
     };
-    let asked = parse_client(&mut caller, (0, 0)).and_then(|client| {
-        let topic = topic(&mut caller, (on, on_len))?;
+    let parsed = parse_client(&mut caller, Slice::EMPTY).and_then(|client| {
+        let topic = read_topic(&mut caller, topic)?;
         let limit = EPHEMERAL_PAYLOAD_MAX_BYTES;
-        let payload = ByteBuf::from(bytes(&mut caller, payload, payload_len, limit)?);
+        let payload = ByteBuf::from(bytes(&mut caller, payload, limit)?);
         let set = ClientCommand::Set {
             topic,
             key,
@@ -259,119 +200,102 @@ async fn set(
         };
         Ok((client, set))
     });
-    ordered(caller, clients, "ephemeral_state_set", asked).await
+    run_command(caller, clients, "ephemeral_state_set", parsed).await
 }
 
 async fn clear(
     mut caller: Caller<'_, Guest>,
     clients: Store,
-    on: u32,
-    on_len: u32,
-    key: u32,
-    key_len: u32,
-) -> HostResult {
-    let Some(key) = name(&mut caller, "ephemeral_state_clear", key, key_len) else {
+    topic: Slice,
+    key: Slice,
+) -> HostResult<u32> {
+    let Some(key) = name(&mut caller, "ephemeral_state_clear", key) else {
         return Ok(0);
     };
-    // Without a client there is nothing to clear, which is what was wanted.
+    // Without a client there is nothing to clear, which counts as success.
     if own_client(caller.data()).is_none() {
         return Ok(caller.data().in_call.into());
     }
-    let asked = parse_client(&mut caller, (0, 0)).and_then(|client| {
-        let topic = topic(&mut caller, (on, on_len))?;
+    let parsed = parse_client(&mut caller, Slice::EMPTY).and_then(|client| {
+        let topic = read_topic(&mut caller, topic)?;
         Ok((client, ClientCommand::Clear { topic, key }))
     });
-    ordered(caller, clients, "ephemeral_state_clear", asked).await
+    run_command(caller, clients, "ephemeral_state_clear", parsed).await
 }
 
-async fn list(
-    mut caller: Caller<'_, Guest>,
-    clients: Store,
-    on: u32,
-    on_len: u32,
-) -> Result<u64, wasmtime::Error> {
+async fn list(mut caller: Caller<'_, Guest>, clients: Store, topic: Slice) -> HostResult {
     if !caller.data().in_call {
         return Ok(0);
     }
     let namespace = caller.data().function.namespace.clone();
-    let listed = match topic(&mut caller, (on, on_len)) {
+    let listed = match read_topic(&mut caller, topic) {
         Ok(topic) => {
-            let listed = clients.ephemeral(&namespace, &topic);
+            let listed = Box::pin(clients.ephemeral(&namespace, &topic));
             slices::wait(&mut caller, listed).await
         }
         Err(error) => Err(error),
     };
-    match listed {
-        Ok(json) => give(&mut caller, &json).await,
-        Err(error) => {
-            warn(&mut caller, &format!("ephemeral_state_list: {error}"));
-            Ok(0)
-        }
-    }
+    let json = or_warn(&mut caller, "ephemeral_state_list", listed);
+    return_bytes(&mut caller, &json.unwrap_or_default()).await
 }
 
-impl SocketClients for Clients {
-    fn order<'a>(
-        &'a self,
-        namespace: &'a Namespace,
+impl Clients {
+    /// Executes a command for one client.
+    async fn command(
+        &self,
+        namespace: &Namespace,
         client: ClientId,
-        order: ClientCommand,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        let ask = ClientRequest {
+        command: ClientCommand,
+    ) -> Result<(), String> {
+        let request = ClientRequest {
             namespace: namespace.clone(),
             client,
-            order,
+            order: command,
         };
-        Box::pin(async move { self.0.ask(ask).await })
+        self.0.request(request).await
     }
 
-    fn broadcast<'a>(
-        &'a self,
-        namespace: &'a Namespace,
+    /// Sends a frame to all clients that are subscribed to a topic.
+    async fn broadcast(
+        &self,
+        namespace: &Namespace,
         topic: Topic,
         frame: Bytes,
-    ) -> BoxFuture<'a, Result<(), String>> {
+    ) -> Result<(), String> {
         let message = Message {
             topic,
             data: frame,
             kind: MessageKind::Broadcast,
         };
-        Box::pin(async move {
-            if message.topic.is_reserved() {
-                return Err(client_entries::RESERVED.into());
-            }
-            let admitted = self.0.quotas.await_broadcast(namespace.as_str()).await;
-            admitted.map_err(|error| error.message)?;
-            let published = self.0.cluster.pubsub().publish(namespace, vec![message]);
-            published.await.map_err(|error| error.to_string())?;
-            self.0.metering.add(namespace, Quantity::Messages, 1);
-            Ok(())
-        })
+        if message.topic.is_reserved() {
+            return Err(client_entries::RESERVED.into());
+        }
+        let admitted = self.0.quotas.await_broadcast(namespace.as_str()).await;
+        admitted.map_err(|error| error.message)?;
+        let published = self.0.cluster.pubsub().publish(namespace, vec![message]);
+        published.await.map_err(|error| error.to_string())?;
+        self.0.metering.add(namespace, Quantity::Messages, 1);
+        Ok(())
     }
 
-    fn ephemeral<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        topic: &'a Topic,
-    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        Box::pin(async move {
-            let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
-            let map = self.0.map(namespace, MapKind::Ephemeral, topic, deadline);
-            let map = map.await?;
-            let listed = self.0.cluster.live().list(&map, LISTED_MAX, deadline).await;
-            let listed = listed.map_err(|error| error.to_string())?;
-            let now = Timestamp::now();
-            let entries = listed.into_iter().map(|entry| {
-                let ends = entry.ends.unwrap_or(now);
-                json!({
-                    "key": entry.name,
-                    "client_id": entry.client.map(|client| client.to_string()),
-                    "payload": events::payload(entry.value),
-                    "expires_in_ms": ends.0.saturating_sub(now.0) / 1_000,
-                })
-            });
-            let entries: Vec<_> = entries.collect();
-            Ok(json!({ "entries": entries }).to_string().into_bytes())
-        })
+    /// The ephemeral entries of a topic, as JSON.
+    async fn ephemeral(&self, namespace: &Namespace, topic: &Topic) -> Result<Vec<u8>, String> {
+        let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
+        let map = self.0.map(namespace, MapKind::Ephemeral, topic, deadline);
+        let map = map.await?;
+        let listed = self.0.cluster.live().list(&map, LISTED_MAX, deadline).await;
+        let listed = listed.map_err(|error| error.to_string())?;
+        let now = Timestamp::now();
+        let entries = listed.into_iter().map(|entry| {
+            let ends = entry.ends.unwrap_or(now);
+            json!({
+                "key": entry.name,
+                "client_id": entry.client.map(|client| client.to_string()),
+                "payload": events::payload(entry.value),
+                "expires_in_ms": ends.0.saturating_sub(now.0) / 1_000,
+            })
+        });
+        let entries: Vec<_> = entries.collect();
+        Ok(json!({ "entries": entries }).to_string().into_bytes())
     }
 }

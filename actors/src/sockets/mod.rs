@@ -29,7 +29,6 @@ use serde_bytes::ByteBuf;
 use tokio::task::AbortHandle;
 
 use client_entries::ClientEntries;
-pub use host::SocketClients;
 
 use crate::admission::quotas::Quotas;
 use crate::database::Sql;
@@ -39,17 +38,17 @@ use outbox::{Outbox, OutboxReceiver};
 
 /// The timeout of one call to live state.
 const LIVE_STATE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often the presence of clients is renewed. After a network partition, the other nodes have taken this
-/// node's clients for gone.
+/// How often the presence of clients is renewed. This restores it after a network partition, in which the other nodes
+/// considered this node's clients disconnected.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Clients whose presence is renewed at the same time.
 const RENEWED_AT_ONCE: usize = 64;
-/// The pause before removing a client's data is tried again.
+/// The pause before removing a client's data is retried.
 const CLEANUP_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest such pause, after many tries.
 const CLEANUP_RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// The clients of this node, and the way to clients of other nodes. Cheap to clone.
+/// Holds this node's clients, and routes requests to the clients of other nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct Clients(Arc<Inner>);
 
@@ -70,12 +69,12 @@ struct Client {
     namespace: Namespace,
     outbox: Outbox,
     /// Whether the frame that the function handles was binary. If so, its responses are too.
-    speaks_binary: AtomicBool,
+    last_frame_binary: AtomicBool,
     topics: Topics,
     owned: tokio::sync::Mutex<ClientEntries>,
 }
 
-/// The next thing that is sent to a client.
+/// An item to send to a client.
 #[derive(Debug)]
 pub enum Outgoing {
     Frame {
@@ -85,14 +84,14 @@ pub enum Outgoing {
     },
     /// A message on one of its topics.
     Message(Arc<Delivery>),
-    /// So many messages on its topics were lost before they reached this node.
+    /// The number of messages on its topics that were lost before they reached this node.
     Dropped(u64),
     /// Close the connection with this code and reason.
     Close(u16, &'static str),
 }
 
-/// The connection of a client, as its socket holds it. The client is gone when this is dropped; its data is
-/// removed by [`Self::leave`].
+/// A socket's handle to its client. Dropping it disconnects the client. [`Self::leave`] removes the client's data.
+// RENAME Connected ClientConnection
 pub struct Connected {
     clients: Clients,
     client: Arc<Client>,
@@ -123,11 +122,11 @@ impl Clients {
         Ok(clients)
     }
 
-    /// Starts publishing notices and renewing presence, and removes what this node's clients left before a
+    /// Starts publishing notices and renewing presence, and removes the state of this node's clients from before a
     /// restart.
     pub(crate) fn start(&self) -> [AbortHandle; 3] {
         let notices = self.0.cluster.live().notices();
-        let told = events::publish_notices(self.0.cluster.pubsub().clone(), notices);
+        let publisher = events::publish_notices(self.0.cluster.pubsub().clone(), notices);
         let (cluster, start) = (self.0.cluster.clone(), self.0.start);
         let before = async move {
             let node = cluster.node_id();
@@ -135,7 +134,7 @@ impl Clients {
         };
         let renewed = presence::renew(Arc::downgrade(&self.0));
         [
-            tokio::spawn(told).abort_handle(),
+            tokio::spawn(publisher).abort_handle(),
             tokio::spawn(before).abort_handle(),
             tokio::spawn(renewed).abort_handle(),
         ]
@@ -153,7 +152,7 @@ impl Clients {
             id,
             namespace: namespace.clone(),
             outbox,
-            speaks_binary: AtomicBool::new(false),
+            last_frame_binary: AtomicBool::new(false),
             topics: self.0.cluster.pubsub().topics_of(namespace),
             owned: tokio::sync::Mutex::default(),
         });
@@ -168,7 +167,7 @@ impl Clients {
     }
 }
 
-/// Removes the data of clients that are gone, and tries again until it is done.
+/// Removes the data of disconnected clients, and retries until it succeeds.
 async fn leave(cluster: &Cluster, gone: DisconnectedClients, groups: Option<BTreeSet<GroupId>>) {
     let mut pause = CLEANUP_RETRY_DELAY;
     loop {
@@ -196,11 +195,11 @@ impl Inner {
         if client.topics.len() >= SOCKET_TOPICS_MAX && !client.topics.contains(topic) {
             return Err(format!("a client may have {SOCKET_TOPICS_MAX} topics"));
         }
-        let (is_new, heard) = client.topics.begin(topic);
+        let (is_new, subscribed) = client.topics.begin(topic);
         if is_new {
             self.metrics.bridged.inc();
         }
-        heard.await;
+        subscribed.await;
         Ok(())
     }
 }
@@ -211,7 +210,7 @@ impl Connected {
         self.client.id
     }
 
-    /// Waits for the next thing to send. The one before is then taken to be on its way.
+    /// Waits for the next item to send. Call it once the previous item is being written.
     pub async fn next(&self) -> Outgoing {
         // Only the socket calls this, and never twice at once.
         let mut waiting = self.waiting.lock().await;
@@ -231,9 +230,12 @@ impl Connected {
         self.client.outbox.send(text, false).await;
     }
 
-    /// Says of which kind the client's frame is that the function gets next.
+    /// Records whether the frame that the function handles next is binary.
+    // RENAME speaks set_binary
     pub fn speaks(&self, binary: bool) {
-        self.client.speaks_binary.store(binary, Ordering::Relaxed);
+        self.client
+            .last_frame_binary
+            .store(binary, Ordering::Relaxed);
     }
 
     /// Closes the connection after all queued frames.
@@ -263,7 +265,7 @@ impl Connected {
 impl Client {
     /// Whether a frame is sent as a binary one, unless the function has chosen.
     fn is_binary(&self, chosen: Option<bool>) -> bool {
-        chosen.unwrap_or_else(|| self.speaks_binary.load(Ordering::Relaxed))
+        chosen.unwrap_or_else(|| self.last_frame_binary.load(Ordering::Relaxed))
     }
 
     /// Queues a frame without waiting. Returns false when the queue is full.

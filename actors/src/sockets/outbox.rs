@@ -9,12 +9,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc};
 use super::Outgoing;
 
 /// The size of the queue in KiB. Every frame counts as at least one.
-const ROOM_KIB: usize = 2 * SOCKET_FRAME_MAX_BYTES / KIB;
+const CAPACITY_KIB: usize = 2 * SOCKET_FRAME_MAX_BYTES / KIB;
 
-/// A queued frame with its share of the room, which is given back once the frame is written.
+/// A queued frame. It holds its share of the queue's capacity until it is written.
 struct QueuedFrame {
     frame: Bytes,
-    _room: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl AsRef<[u8]> for QueuedFrame {
@@ -25,7 +25,7 @@ impl AsRef<[u8]> for QueuedFrame {
 
 pub(super) struct Outbox {
     frames: mpsc::UnboundedSender<Outgoing>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
 }
 
 /// The receiving end of the queue, for the socket.
@@ -33,29 +33,29 @@ pub(super) type OutboxReceiver = mpsc::UnboundedReceiver<Outgoing>;
 
 pub(super) fn new() -> (Outbox, OutboxReceiver) {
     let (frames, waiting) = mpsc::unbounded_channel();
-    let room = Arc::new(Semaphore::new(ROOM_KIB));
-    (Outbox { frames, room }, waiting)
+    let capacity = Arc::new(Semaphore::new(CAPACITY_KIB));
+    (Outbox { frames, capacity }, waiting)
 }
 
 fn kib(frame: &Bytes) -> u32 {
-    let kib = frame.len().div_ceil(KIB).clamp(1, ROOM_KIB);
+    let kib = frame.len().div_ceil(KIB).clamp(1, CAPACITY_KIB);
     u32::try_from(kib).unwrap_or(u32::MAX)
 }
 
 impl Outbox {
-    /// Queues a frame when there is room for it. Frames for a client that has gone are dropped.
+    /// Queues a frame, and waits while the queue is full. Frames for a disconnected client are dropped.
     pub(super) async fn send(&self, frame: Bytes, binary: bool) {
-        let room = Arc::clone(&self.room).acquire_many_owned(kib(&frame));
-        if let Ok(room) = room.await {
-            self.put(frame, binary, room);
+        let capacity = Arc::clone(&self.capacity).acquire_many_owned(kib(&frame));
+        if let Ok(capacity) = capacity.await {
+            self.put(frame, binary, capacity);
         }
     }
 
     /// Queues a frame without waiting. Returns false when the queue is full.
     pub(super) fn try_send(&self, frame: Bytes, binary: bool) -> bool {
-        match Arc::clone(&self.room).try_acquire_many_owned(kib(&frame)) {
-            Ok(room) => {
-                self.put(frame, binary, room);
+        match Arc::clone(&self.capacity).try_acquire_many_owned(kib(&frame)) {
+            Ok(capacity) => {
+                self.put(frame, binary, capacity);
                 true
             }
             Err(TryAcquireError::Closed) => true,
@@ -63,9 +63,12 @@ impl Outbox {
         }
     }
 
-    fn put(&self, frame: Bytes, binary: bool, room: OwnedSemaphorePermit) {
-        let held = QueuedFrame { frame, _room: room };
-        // Frames for a client that has gone are dropped.
+    fn put(&self, frame: Bytes, binary: bool, capacity: OwnedSemaphorePermit) {
+        let held = QueuedFrame {
+            frame,
+            _permit: capacity,
+        };
+        // Frames for a disconnected client are dropped.
         let frame = Bytes::from_owner(held);
         let _ = self.frames.send(Outgoing::Frame { frame, binary });
     }
@@ -74,9 +77,9 @@ impl Outbox {
         let _ = self.frames.send(Outgoing::Close(code, reason));
     }
 
-    /// Ends the queue of a client that has gone, so that no sender waits any more.
+    /// Closes the queue after a disconnect, which wakes all waiting senders.
     pub(super) fn abandon(&self) {
-        self.room.close();
+        self.capacity.close();
     }
 }
 
@@ -85,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_sends_more_than_the_client_takes_waits() {
+    async fn sender_waits_while_the_outbox_is_full() {
         let (outbox, mut waiting) = new();
         for _ in 0..2 {
             let frame = Bytes::from(vec![0; SOCKET_FRAME_MAX_BYTES]);
@@ -95,7 +98,7 @@ mod tests {
         let mut more = std::pin::pin!(outbox.send(Bytes::from_static(b"more"), true));
         assert!(futures::poll!(&mut more).is_pending());
         let first = waiting.recv().await;
-        // It takes its room until it is written.
+        // A frame holds its capacity until it is written.
         assert!(futures::poll!(&mut more).is_pending());
         drop(first);
         more.await;
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_waits_for_a_client_that_is_gone() {
+    async fn disconnect_wakes_waiting_senders() {
         let (outbox, _waiting) = new();
         let large = || Bytes::from(vec![0; 2 * SOCKET_FRAME_MAX_BYTES]);
         outbox.send(large(), false).await;

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::errors;
 
-/// A member whose presence is not renewed within this time is gone.
+/// A member's presence expires unless it is renewed within this time.
 const PRESENCE_TIMEOUT: Duration = Duration::from_secs(3 * RENEWAL_INTERVAL.as_secs());
 
 /// The value that live state keeps for a member's connection.
@@ -40,6 +40,7 @@ impl PresenceEntry {
 
 impl Connected {
     /// Shows the client to others on a topic, until it leaves.
+    // RENAME present announce_presence
     pub async fn present(
         &self,
         topic: &Topic,
@@ -70,9 +71,9 @@ impl Connected {
         };
         let mut owned = client.owned.lock().await;
         let group = inner.cluster.live().group_with(&map);
-        owned.note(group).map_err(ApiError::validation)?;
+        owned.record_group(group).map_err(ApiError::validation)?;
         owned.present = Some(own.clone());
-        // The client still gets its messages when others cannot see it yet. This is tried again later.
+        // The client still gets its messages when others cannot see it yet. This is retried later.
         match inner.cluster.live().change(own, deadline).await {
             Ok(ChangeResult::NoRoom) => {
                 static LIMITER: LogLimiter = LogLimiter::new();

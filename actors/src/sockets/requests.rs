@@ -14,26 +14,29 @@ use tokio::time::timeout;
 use super::Inner;
 
 /// How long a function waits while the client's queue is full.
-const ROOM_TIMEOUT: Duration = Duration::from_secs(10);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of one request to another node, which may set an entry for the client.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The first and the longest pause before another node is asked again whether there is room.
-const ROOM_RETRY_DELAY: Duration = Duration::from_millis(5);
-const ROOM_RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+/// The first and the longest backoff while a remote client's queue is full.
+const QUEUE_RETRY_DELAY: Duration = Duration::from_millis(5);
+const QUEUE_RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 
 impl Inner {
-    /// Has the client's node carry out a request. An error is for the function's log.
-    pub(super) async fn ask(&self, ask: ClientRequest) -> Result<(), String> {
-        let done = timeout(ROOM_TIMEOUT + REQUEST_TIMEOUT, self.ask_until_done(ask));
+    /// Executes a request on the client's node. An error is a message for the function's log.
+    pub(super) async fn request(&self, request: ClientRequest) -> Result<(), String> {
+        let done = timeout(
+            QUEUE_TIMEOUT + REQUEST_TIMEOUT,
+            self.send_with_retries(request),
+        );
         match done.await {
             Ok(done) => done,
             Err(_) => Err("the client's node does not respond".into()),
         }
     }
 
-    async fn ask_until_done(&self, mut ask: ClientRequest) -> Result<(), String> {
-        let here = ask.client.node == self.cluster.node_id();
-        let frame = match &mut ask.order {
+    async fn send_with_retries(&self, mut request: ClientRequest) -> Result<(), String> {
+        let here = request.client.node == self.cluster.node_id();
+        let frame = match &mut request.order {
             ClientCommand::Send(frame) if here => Some((std::mem::take(frame), None)),
             ClientCommand::SendAs { frame, binary } if here => {
                 Some((std::mem::take(frame), Some(*binary)))
@@ -41,42 +44,42 @@ impl Inner {
             _ => None,
         };
         if let Some((frame, kind)) = frame {
-            let Some(client) = self.client(&ask.namespace, ask.client) else {
-                return Err(GONE.into());
+            let Some(client) = self.client(&request.namespace, request.client) else {
+                return Err(NO_SUCH_CLIENT.into());
             };
             let send = client
                 .outbox
                 .send(frame.into_vec().into(), client.is_binary(kind));
-            let sent = timeout(ROOM_TIMEOUT, send).await;
-            return sent.map_err(|_| self.slow());
+            let sent = timeout(QUEUE_TIMEOUT, send).await;
+            return sent.map_err(|_| self.slow_client_error());
         }
-        let (since, mut pause) = (Instant::now(), ROOM_RETRY_DELAY);
+        let (since, mut pause) = (Instant::now(), QUEUE_RETRY_DELAY);
         loop {
-            let answer = match here {
-                true => self.carry_out(ask.clone()).await,
-                false => self.ask_node(&ask).await?,
+            let response = match here {
+                true => self.execute(request.clone()).await,
+                false => self.call_node(&request).await?,
             };
-            match answer {
+            match response {
                 ClientResponse::Done => return Ok(()),
                 ClientResponse::Refused(why) => return Err(why),
-                // This node waits and not the client's, so that the connection between the two stays free.
-                ClientResponse::Full if since.elapsed() < ROOM_TIMEOUT => {
+                // The wait happens on the sending node, so that it does not occupy the connection between the nodes.
+                ClientResponse::Full if since.elapsed() < QUEUE_TIMEOUT => {
                     tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(ROOM_RETRY_DELAY_MAX);
+                    pause = (pause * 2).min(QUEUE_RETRY_DELAY_MAX);
                 }
-                ClientResponse::Full => return Err(self.slow()),
+                ClientResponse::Full => return Err(self.slow_client_error()),
             }
         }
     }
 
-    fn slow(&self) -> String {
-        self.metrics.refused.inc();
+    fn slow_client_error(&self) -> String {
+        self.metrics.rejected.inc();
         "the client does not read what it is sent".into()
     }
 
-    async fn ask_node(&self, ask: &ClientRequest) -> Result<ClientResponse, String> {
-        let node = ask.client.node;
-        if matches!(ask.order, ClientCommand::SendAs { .. })
+    async fn call_node(&self, request: &ClientRequest) -> Result<ClientResponse, String> {
+        let node = request.client.node;
+        if matches!(request.order, ClientCommand::SendAs { .. })
             && !self.cluster.topology().all_know(Release::SOCKET_KINDS)
         {
             return Err(
@@ -85,22 +88,22 @@ impl Inner {
         }
         let member = self.cluster.topology().knows(node);
         let Some(mesh) = self.cluster.mesh().filter(|_| member) else {
-            return Ok(response_when_gone(&ask.order));
+            return Ok(disconnected_response(&request.order));
         };
         let unknown = |error: String| format!("the client's node was not reached: {error}");
-        let body = record::encode(CLIENT_VERSION, ask).map_err(|e| unknown(e.to_string()))?;
+        let body = record::encode(CLIENT_VERSION, request).map_err(|e| unknown(e.to_string()))?;
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let call = mesh.call(node, Lane::Calls, Service::Clients, body.into(), deadline);
-        let answer = call.await.map_err(|error| unknown(error.to_string()))?;
-        record::decode(CLIENT_VERSION, &answer).map_err(|e| unknown(e.to_string()))
+        let response = call.await.map_err(|error| unknown(error.to_string()))?;
+        record::decode(CLIENT_VERSION, &response).map_err(|e| unknown(e.to_string()))
     }
 
-    /// Carries out a request for a client of this node, without waiting for the client.
-    async fn carry_out(&self, ask: ClientRequest) -> ClientResponse {
-        let Some(client) = self.client(&ask.namespace, ask.client) else {
-            return response_when_gone(&ask.order);
+    /// Executes a request for a local client, without waiting for the client.
+    async fn execute(&self, request: ClientRequest) -> ClientResponse {
+        let Some(client) = self.client(&request.namespace, request.client) else {
+            return disconnected_response(&request.order);
         };
-        let done = match ask.order {
+        let done = match request.order {
             ClientCommand::Send(frame) => match client.try_send(frame, None) {
                 true => Ok(()),
                 false => return ClientResponse::Full,
@@ -134,13 +137,13 @@ impl Inner {
     }
 }
 
-const GONE: &str = "there is no such client any more";
+const NO_SUCH_CLIENT: &str = "there is no such client any more";
 
-/// The response when the client is gone. Removing its data succeeds, since that happens anyway.
-fn response_when_gone(order: &ClientCommand) -> ClientResponse {
+/// The response for a disconnected client. Removing its data succeeds, since that happens anyway.
+fn disconnected_response(order: &ClientCommand) -> ClientResponse {
     match order {
         ClientCommand::Unbridge(_) | ClientCommand::Clear { .. } => ClientResponse::Done,
-        _ => ClientResponse::Refused(GONE.into()),
+        _ => ClientResponse::Refused(NO_SUCH_CLIENT.into()),
     }
 }
 
@@ -165,10 +168,11 @@ impl Handler for RequestHandler {
             if !inner.cluster.topology().knows(incoming.from) {
                 return Err(declined(&"the caller is not a member of this cluster"));
             }
-            let ask = record::decode(CLIENT_VERSION, &incoming.body).map_err(|e| declined(&e))?;
-            let answer = inner.carry_out(ask).await;
-            let answer = record::encode(CLIENT_VERSION, &answer).map_err(|e| declined(&e))?;
-            Ok(answer.into())
+            let request =
+                record::decode(CLIENT_VERSION, &incoming.body).map_err(|e| declined(&e))?;
+            let response = inner.execute(request).await;
+            let response = record::encode(CLIENT_VERSION, &response).map_err(|e| declined(&e))?;
+            Ok(response.into())
         })
     }
 }

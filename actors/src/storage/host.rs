@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use futures::future::BoxFuture;
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
 use wasmtime::Caller;
@@ -11,301 +10,236 @@ use wasmtime::Caller;
 use super::{Storage, StorageError};
 use crate::database::SqlCaller;
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, give, name, warn};
+use crate::hostfn::bytes::{bytes, name, or_warn, return_bytes};
+use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
-/// The files of the namespaces. The default methods refuse, for tests that need no files. An `Err` text goes to
-/// the guest's log.
-pub trait FileStore: Send + Sync + 'static {
-    /// Stores a file and returns its content id.
-    fn put<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        name: &'a str,
-        content: Bytes,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        let _ = (context, name, content);
-        Box::pin(async { none() })
-    }
-
-    /// Reads a part of a file, if it exists; with length 0 the rest of it.
-    fn get<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        cid: &'a str,
-        from: u64,
-        length: u64,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, String>> {
-        let _ = (context, cid, from, length);
-        Box::pin(async { none() })
-    }
-
-    /// The length of a file, if it exists.
-    fn size<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        cid: &'a str,
-    ) -> BoxFuture<'a, Result<Option<u64>, String>> {
-        let _ = (context, cid);
-        Box::pin(async { none() })
-    }
-
-    /// An address at which everybody can read a file.
-    fn url<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        asked: FileUrlRequest,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        let _ = (context, asked);
-        Box::pin(async { none() })
-    }
-
-    /// Removes a file, if it exists.
-    fn delete<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        cid: &'a str,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        let _ = (context, cid);
-        Box::pin(async { none() })
-    }
-}
-
-fn none<T>() -> Result<T, String> {
-    Err("no storage here".into())
-}
-
-type Store = Arc<dyn FileStore>;
+type Store = Arc<Storage>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
-    import!(bytes storage_put(name: u32, name_len: u32, content: u32, content_len: u32) = put(files)),
-    import!(bytes storage_get(cid: u32, cid_len: u32, from: i64, length: i64) = get(files)),
-    import!(async storage_size(cid: u32, cid_len: u32) -> i64 = size(files)),
-    import!(bytes storage_url(cid: u32, cid_len: u32, kind: u32, kind_len: u32, seconds: i64) = url(files)),
-    import!(async storage_delete(cid: u32, cid_len: u32) -> u32 = delete(files)),
+    // Stores a [file](../guides/file-storage.md) and returns its content ID.
+    import!(bytes storage_put(name: Slice, content: Slice) = put(files)),
+    // A byte range of a file. Length 0 reads to the end.
+    import!(bytes storage_get(cid: Slice, from: i64, length: i64) = get(files)),
+    // The size of a file, or -1 if it does not exist.
+    import!(async storage_size(cid: Slice) -> i64 = size(files)),
+    // A [public URL](../guides/file-storage.md) for a file, without the host. `kind` is its content type; if empty, it
+    // is inferred from the file name. 0 seconds means no expiry.
+    import!(bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
+    // Deletes a file. 1 if the file no longer exists.
+    import!(async storage_delete(cid: Slice) -> u32 = delete(files)),
 ];
 
 async fn put(
     mut caller: Caller<'_, Guest>,
     files: Store,
-    title: u32,
-    title_len: u32,
-    content: u32,
-    content_len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let title = name(&mut caller, "storage_put", title, title_len);
-    let (Some(title), Some(context)) = (title, CallerContext::of(caller.data())) else {
+    file_name: Slice,
+    content: Slice,
+) -> HostResult {
+    let file_name = name(&mut caller, "storage_put", file_name);
+    let (Some(file_name), Some(context)) = (file_name, CallerContext::from_guest(caller.data()))
+    else {
         return Ok(0);
     };
-    let stored = match bytes(&mut caller, content, content_len, FILE_CALL_MAX_BYTES) {
+    let stored = match bytes(&mut caller, content, FILE_CALL_MAX_BYTES) {
         Ok(content) => {
-            let put = files.put(&context, &title, content);
+            let put = Box::pin(files.put_bytes(&context, &file_name, content));
             slices::wait(&mut caller, put).await
         }
         Err(error) => Err(error),
     };
-    match stored {
-        Ok(cid) => give(&mut caller, cid.as_bytes()).await,
-        Err(error) => {
-            warn(&mut caller, &format!("storage_put: {error}"));
-            Ok(0)
-        }
-    }
+    let cid = or_warn(&mut caller, "storage_put", stored);
+    return_bytes(&mut caller, cid.unwrap_or_default().as_bytes()).await
 }
 
 async fn get(
     mut caller: Caller<'_, Guest>,
     files: Store,
-    cid: u32,
-    cid_len: u32,
+    cid: Slice,
     from: i64,
     length: i64,
-) -> Result<u64, wasmtime::Error> {
-    let cid = name(&mut caller, "storage_get", cid, cid_len);
-    let (Some(cid), Some(context)) = (cid, CallerContext::of(caller.data())) else {
+) -> HostResult {
+    let cid = name(&mut caller, "storage_get", cid);
+    let (Some(cid), Some(context)) = (cid, CallerContext::from_guest(caller.data())) else {
         return Ok(0);
     };
     let found = match (u64::try_from(from), u64::try_from(length)) {
         (Ok(from), Ok(length)) => {
-            let get = files.get(&context, &cid, from, length);
+            let get = Box::pin(files.read_range(&context, &cid, from, length));
             slices::wait(&mut caller, get).await
         }
         _ => Err("the offset and the length must not be negative".into()),
     };
-    match found {
-        Ok(Some(content)) => give(&mut caller, &content).await,
-        Ok(None) => Ok(0),
-        Err(error) => {
-            warn(&mut caller, &format!("storage_get: {error}"));
-            Ok(0)
-        }
-    }
+    let content = or_warn(&mut caller, "storage_get", found).flatten();
+    return_bytes(&mut caller, &content.unwrap_or_default()).await
 }
 
-async fn size(
-    mut caller: Caller<'_, Guest>,
-    files: Store,
-    cid: u32,
-    cid_len: u32,
-) -> Result<i64, wasmtime::Error> {
+async fn size(mut caller: Caller<'_, Guest>, files: Store, cid: Slice) -> HostResult<i64> {
     const NONE: i64 = -1;
-    let cid = name(&mut caller, "storage_size", cid, cid_len);
-    let (Some(cid), Some(context)) = (cid, CallerContext::of(caller.data())) else {
+    let cid = name(&mut caller, "storage_size", cid);
+    let (Some(cid), Some(context)) = (cid, CallerContext::from_guest(caller.data())) else {
         return Ok(NONE);
     };
-    match slices::wait(&mut caller, files.size(&context, &cid)).await {
-        Ok(bytes) => Ok(bytes.map_or(NONE, u64::cast_signed)),
-        Err(error) => {
-            warn(&mut caller, &format!("storage_size: {error}"));
-            Ok(NONE)
-        }
-    }
+    let size = slices::wait(&mut caller, Box::pin(files.file_size(&context, &cid))).await;
+    let size = or_warn(&mut caller, "storage_size", size).flatten();
+    Ok(size.map_or(NONE, u64::cast_signed))
 }
 
 async fn url(
     mut caller: Caller<'_, Guest>,
     files: Store,
-    cid: u32,
-    cid_len: u32,
-    kind: u32,
-    kind_len: u32,
+    cid: Slice,
+    kind: Slice,
     seconds: i64,
-) -> Result<u64, wasmtime::Error> {
-    let cid = name(&mut caller, "storage_url", cid, cid_len);
-    let kind = name(&mut caller, "storage_url", kind, kind_len);
-    let (Some(cid), Some(kind), Some(context)) = (cid, kind, CallerContext::of(caller.data()))
+) -> HostResult {
+    let cid = name(&mut caller, "storage_url", cid);
+    let kind = name(&mut caller, "storage_url", kind);
+    let (Some(cid), Some(kind), Some(context)) =
+        (cid, kind, CallerContext::from_guest(caller.data()))
     else {
         return Ok(0);
     };
-    let made = match u64::try_from(seconds) {
+    let result = match u64::try_from(seconds) {
         Ok(seconds) => {
-            let asked = FileUrlRequest {
+            let request = FileUrlRequest {
                 cid,
                 content_type: Some(kind),
                 expires_in: Some(seconds),
             };
-            slices::wait(&mut caller, files.url(&context, asked)).await
+            slices::wait(&mut caller, Box::pin(files.url_path(&context, request))).await
         }
         Err(_) => Err("the expiry must not be negative".into()),
     };
-    match made {
-        Ok(path) => give(&mut caller, path.as_bytes()).await,
-        Err(error) => {
-            warn(&mut caller, &format!("storage_url: {error}"));
-            Ok(0)
-        }
-    }
+    let path = or_warn(&mut caller, "storage_url", result);
+    return_bytes(&mut caller, path.unwrap_or_default().as_bytes()).await
 }
 
-async fn delete(
-    mut caller: Caller<'_, Guest>,
-    files: Store,
-    cid: u32,
-    cid_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let cid = name(&mut caller, "storage_delete", cid, cid_len);
-    let (Some(cid), Some(context)) = (cid, CallerContext::of(caller.data())) else {
+async fn delete(mut caller: Caller<'_, Guest>, files: Store, cid: Slice) -> HostResult<u32> {
+    let cid = name(&mut caller, "storage_delete", cid);
+    let (Some(cid), Some(context)) = (cid, CallerContext::from_guest(caller.data())) else {
         return Ok(0);
     };
-    match slices::wait(&mut caller, files.delete(&context, &cid)).await {
-        Ok(()) => Ok(1),
-        Err(error) => {
-            warn(&mut caller, &format!("storage_delete: {error}"));
-            Ok(0)
-        }
-    }
+    let result = slices::wait(&mut caller, Box::pin(files.delete_file(&context, &cid))).await;
+    Ok(or_warn(&mut caller, "storage_delete", result).map_or(0, |()| 1))
 }
 
 fn caller(context: &CallerContext) -> SqlCaller<'_> {
     SqlCaller::new(context.namespace(), &context.request_id)
 }
 
-impl FileStore for Storage {
-    fn put<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        name: &'a str,
+impl Storage {
+    /// Stores a file and returns its content id.
+    async fn put_bytes(
+        &self,
+        context: &CallerContext,
+        name: &str,
         content: Bytes,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(async move {
-            let store = async {
-                let length = content.len() as u64;
-                let mut upload = self.begin(caller(context), Some(length)).await?;
-                upload.write(content).await?;
-                upload.finish(caller(context), name, true).await
-            };
-            let stored = store
-                .await
-                .map_err(|error: StorageError| error.to_string())?;
-            Ok(stored.cid)
-        })
+    ) -> Result<String, String> {
+        let store = async {
+            let length = content.len() as u64;
+            let mut upload = self.begin(caller(context), Some(length)).await?;
+            upload.write(content).await?;
+            upload.finish(caller(context), name, true).await
+        };
+        let stored = store
+            .await
+            .map_err(|error: StorageError| error.to_string())?;
+        Ok(stored.cid)
     }
 
-    fn get<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        cid: &'a str,
+    /// Reads a part of a file, if it exists; with length 0 the rest of it.
+    async fn read_range(
+        &self,
+        context: &CallerContext,
+        cid: &str,
         from: u64,
         length: u64,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, String>> {
-        Box::pin(async move {
-            let opened = self.open(caller(context), cid).await;
-            let (record, file) = match opened {
-                Err(StorageError::NotFound(_)) => return Ok(None),
-                opened => opened.map_err(|error| error.to_string())?,
+    ) -> Result<Option<Bytes>, String> {
+        let opened = self.open(caller(context), cid).await;
+        let (record, file) = match opened {
+            Err(StorageError::NotFound(_)) => return Ok(None),
+            opened => opened.map_err(|error| error.to_string())?,
+        };
+        self.note_read(caller(context).namespace, &record);
+        let rest = file.bytes().saturating_sub(from);
+        let length = if length == 0 { rest } else { length.min(rest) };
+        if length > FILE_CALL_MAX_BYTES as u64 {
+            return Err(format!(
+                "{length} bytes were requested, one call returns at most {FILE_CALL_MAX_BYTES}: read the file in parts"
+            ));
+        }
+        let mut content = BytesMut::new();
+        for (chunk, begin, end) in file.range(from, from + length) {
+            let chunk = file.piece(chunk).await.map_err(|error| error.to_string())?;
+            content.extend_from_slice(chunk.get(begin..end).unwrap_or_default());
+        }
+        Ok(Some(content.freeze()))
+    }
+
+    /// The length of a file, if it exists.
+    async fn file_size(&self, context: &CallerContext, cid: &str) -> Result<Option<u64>, String> {
+        match self.status(caller(context), cid).await {
+            Ok(record) => Ok(Some(record.bytes)),
+            Err(StorageError::NotFound(_)) => Ok(None),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// The path of a file's public URL.
+    async fn url_path(
+        &self,
+        context: &CallerContext,
+        request: FileUrlRequest,
+    ) -> Result<String, String> {
+        let result = self.public_url(caller(context), request).await;
+        result
+            .map(|url| url.path)
+            .map_err(|error| error.to_string())
+    }
+
+    /// Removes a file, if it exists.
+    async fn delete_file(&self, context: &CallerContext, cid: &str) -> Result<(), String> {
+        let removed = self.remove(caller(context), cid).await;
+        removed.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+/// Serves the calls that the SDKs forward from native tests.
+pub(crate) async fn call_natively(files: &Storage, call: NativeCall<'_>) -> NativeResult {
+    let context = call.context;
+    match (call.function, call.bytes, call.numbers) {
+        ("storage_put", [name, content], []) => files
+            .put_bytes(context, native::text(name)?, content.clone())
+            .await
+            .map(native::bytes),
+        ("storage_get", [cid], [from, length]) if *from >= 0 && *length >= 0 => files
+            .read_range(
+                context,
+                native::text(cid)?,
+                from.cast_unsigned(),
+                length.cast_unsigned(),
+            )
+            .await
+            .map(native::optional),
+        ("storage_size", [cid], []) => {
+            let size = files.file_size(context, native::text(cid)?).await?;
+            Ok(native::number(size.map_or(-1, u64::cast_signed)))
+        }
+        ("storage_url", [cid, kind], [seconds]) if *seconds >= 0 => {
+            let request = FileUrlRequest {
+                cid: native::text(cid)?.to_owned(),
+                content_type: Some(native::text(kind)?.to_owned()),
+                expires_in: Some(seconds.cast_unsigned()),
             };
-            self.note_read(caller(context).namespace, &record);
-            let rest = file.bytes().saturating_sub(from);
-            let length = if length == 0 { rest } else { length.min(rest) };
-            if length > FILE_CALL_MAX_BYTES as u64 {
-                return Err(format!(
-                    "{length} bytes were requested, one call returns at most {FILE_CALL_MAX_BYTES}: read the file in parts"
-                ));
-            }
-            let mut content = BytesMut::new();
-            for (piece, begin, end) in file.range(from, from + length) {
-                let piece = file.piece(piece).await.map_err(|error| error.to_string())?;
-                content.extend_from_slice(piece.get(begin..end).unwrap_or_default());
-            }
-            Ok(Some(content.freeze()))
-        })
-    }
-
-    fn size<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        cid: &'a str,
-    ) -> BoxFuture<'a, Result<Option<u64>, String>> {
-        Box::pin(async move {
-            match self.status(caller(context), cid).await {
-                Ok(record) => Ok(Some(record.bytes)),
-                Err(StorageError::NotFound(_)) => Ok(None),
-                Err(error) => Err(error.to_string()),
-            }
-        })
-    }
-
-    fn url<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        asked: FileUrlRequest,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(async move {
-            let made = self.public_url(caller(context), asked).await;
-            made.map(|url| url.path).map_err(|error| error.to_string())
-        })
-    }
-
-    fn delete<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        cid: &'a str,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async move {
-            let removed = self.remove(caller(context), cid).await;
-            removed.map(drop).map_err(|error| error.to_string())
-        })
+            files.url_path(context, request).await.map(native::bytes)
+        }
+        ("storage_delete", [cid], []) => files
+            .delete_file(context, native::text(cid)?)
+            .await
+            .map(native::success),
+        _ => Err(native::not_offered()),
     }
 }

@@ -33,7 +33,6 @@ use prometheus::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use errors::api_error;
-pub use host::FileStore;
 
 use crate::database::{Sql, SqlCaller};
 use crate::last_uses::Uses;
@@ -44,10 +43,10 @@ pub use public::PublicUrl;
 pub(crate) use public::Signer;
 pub use record::FileRecord;
 
-/// Uploads that a node takes at once.
+/// The maximum number of concurrent uploads on a node.
 const UPLOADS: usize = 64;
-/// How long further uploads wait.
-const PLACE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an upload waits for a slot.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -61,10 +60,10 @@ pub enum StorageError {
         "the files of the namespace may have {limit} bytes together, and this one does not fit"
     )]
     Quota { limit: u64 },
-    /// The name of the file, or what was asked of its address, is not valid.
+    /// The file's name, or an option of its public URL, is invalid.
     #[error("{0}")]
     Name(String),
-    /// A public address was not made here, or has ended.
+    /// A public URL has an invalid signature, or has expired.
     #[error("{0}")]
     Address(&'static str),
     /// Too many uploads are in progress.
@@ -76,7 +75,7 @@ pub enum StorageError {
     /// No second node, or none in a second zone, took a copy.
     #[error("no other node or zone could take a copy of the file: it was not stored")]
     NoCopy,
-    /// The disk failed, or the nodes that have the file.
+    /// The local disk or the file's replicas failed.
     #[error(transparent)]
     File(#[from] FileError),
     /// The file's record could not be read or written.
@@ -151,8 +150,8 @@ impl Storage {
         if !topology.all_know(Release::LIVE) {
             return Err(StorageError::OlderRelease);
         }
-        let place = Arc::clone(&inner.uploads).acquire_owned();
-        let Ok(Ok(place)) = tokio::time::timeout(PLACE_TIMEOUT, place).await else {
+        let slot = Arc::clone(&inner.uploads).acquire_owned();
+        let Ok(Ok(slot)) = tokio::time::timeout(SLOT_TIMEOUT, slot).await else {
             return Err(StorageError::Busy);
         };
         let used = inner.used(caller).await?;
@@ -162,7 +161,7 @@ impl Storage {
             writer: inner.files.write()?,
             limit,
             left: limit.saturating_sub(used),
-            _place: place,
+            _slot: slot,
         };
         upload.check(announced.unwrap_or(0))?;
         Ok(upload)
@@ -175,12 +174,13 @@ impl Storage {
         cid: &str,
     ) -> Result<(FileRecord, OpenFile), StorageError> {
         let (record, id) = self.0.find(caller, cid).await?;
-        let of = self.0.database(caller).await?;
-        let opened = self.0.files.read(&of, id, record.nodes()).await?;
+        let database = self.0.database(caller).await?;
+        let opened = self.0.files.read(&database, id, record.nodes()).await?;
         Ok((record, opened))
     }
 
-    /// Notes that somebody read a file, which a backup is not.
+    /// Records a read as the file's last use. Backups do not call this.
+    // RENAME note_read record_read
     pub fn note_read(&self, namespace: &Namespace, record: &FileRecord) {
         self.0.uses.note(namespace, Used::File(record.cid.clone()));
     }
@@ -221,7 +221,7 @@ impl Storage {
         cid: &str,
         name: Option<&str>,
     ) -> Result<FileRecord, StorageError> {
-        name.map_or(Ok(()), checked_name)?;
+        name.map_or(Ok(()), check_name)?;
         self.0.find(caller, cid).await?;
         self.0.pin(caller, cid, name).await?;
         self.status(caller, cid).await
@@ -257,7 +257,7 @@ impl Storage {
     }
 }
 
-fn checked_name(name: &str) -> Result<(), StorageError> {
+fn check_name(name: &str) -> Result<(), StorageError> {
     match name.len() > FILE_NAME_MAX_BYTES || name.contains(char::is_control) {
         true => Err(StorageError::Name(format!(
             "a file's name has at most {FILE_NAME_MAX_BYTES} bytes and no control characters"
@@ -273,7 +273,7 @@ pub struct Upload {
     limit: u64,
     /// Bytes that the namespace may still store.
     left: u64,
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
 }
 
 impl Upload {
@@ -301,13 +301,13 @@ impl Upload {
         name: &str,
         pin: bool,
     ) -> Result<FileRecord, StorageError> {
-        checked_name(name)?;
+        check_name(name)?;
         let inner = &self.storage.0;
         let marked = NamespaceFlag::FILES.set(inner.cluster.meta(), caller.namespace);
         marked.await.map_err(StorageError::Unmarked)?;
-        let of = inner.database(caller).await?;
-        let (id, bytes) = self.writer.finish(&of).await?;
-        let nodes = inner.spread(&of, id).await?;
+        let database = inner.database(caller).await?;
+        let (id, bytes) = self.writer.finish(&database).await?;
+        let nodes = inner.replicate(&database, id).await?;
         let record = FileRecord::new(id, name, bytes, pin, nodes);
         inner.record(caller, &record).await?;
         inner.metrics.uploaded.inc_by(bytes);
@@ -321,7 +321,7 @@ impl Inner {
         meta.size_limit(namespace, Limit::FileBytes, self.max_bytes)
     }
 
-    /// Members that are not lost and do not leave.
+    /// The members that are neither lost nor leaving.
     fn staying(&self) -> BTreeSet<NodeId> {
         let (topology, lost) = (self.cluster.topology(), self.cluster.lost());
         let members = topology.nodes.values();
@@ -348,11 +348,16 @@ impl Inner {
         staying.map(|member| (member.id, member.state)).collect()
     }
 
-    /// Copies a new file from this node, and returns its holders. Unless it is one, the sweep deletes its copy.
-    async fn spread(&self, of: &DatabaseId, id: FileId) -> Result<Vec<NodeId>, StorageError> {
+    /// Replicates a new file from this node, and returns its holders. If this node is not a holder, the sweep deletes
+    /// its copy.
+    async fn replicate(
+        &self,
+        database: &DatabaseId,
+        id: FileId,
+    ) -> Result<Vec<NodeId>, StorageError> {
         let (here, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
         let copy =
-            async |node| node == here || self.files.copy_to(node, of, id, here).await.is_ok();
+            async |node| node == here || self.files.copy_to(node, database, id, here).await.is_ok();
         let members = self.reachable();
         let is_draining = |node| members.get(&node) != Some(&NodeState::Active);
         let healthy = members

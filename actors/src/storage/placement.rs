@@ -8,8 +8,8 @@ use orama_proto::NodeId;
 use orama_proto::file::FileId;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Yields the candidates that are not in `held`. Each is the one furthest from `held` and from those before it. Of
-/// equally distant ones, those that `is_avoided` come last.
+/// Yields the candidates that are not in `held`, always choosing the node furthest from the holders so far. Among
+/// equally distant nodes, `is_avoided` nodes come last.
 pub(super) fn by_preference<'a>(
     id: FileId,
     candidates: impl IntoIterator<Item = NodeId>,

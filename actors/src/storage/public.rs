@@ -14,45 +14,45 @@ use super::{Storage, StorageError};
 use crate::database::SqlCaller;
 use crate::media_type;
 
-/// The longest life of an address that ends: ten years.
-const LIFE_MAX_SECS: u64 = 10 * 365 * 86_400;
-/// So much of the keyed hash is the signature.
+/// The longest TTL of an expiring URL: ten years.
+const TTL_MAX_SECS: u64 = 10 * 365 * 86_400;
+/// The length to which the keyed hash is truncated.
 const SIGNATURE_BYTES: usize = 16;
 
 /// Hashes a text under the cluster's keys.
 pub(crate) type Signer = Box<dyn Fn(&str) -> [u8; 32] + Send + Sync>;
 
-/// What an address says.
+/// The signed fields of a public URL.
 #[derive(Debug, Clone, Copy)]
 pub struct PublicUrl<'a> {
     pub namespace: &'a Namespace,
     pub cid: &'a str,
     pub content_type: &'a str,
-    /// When it ends, in seconds since the epoch.
+    /// The expiry, in seconds since the epoch.
     pub until: Option<u64>,
 }
 
 impl Storage {
-    /// Makes an address for a file of the caller's namespace.
+    /// Creates a public URL for a file of the caller's namespace.
     pub async fn public_url(
         &self,
         caller: SqlCaller<'_>,
-        asked: FileUrlRequest,
+        request: FileUrlRequest,
     ) -> Result<FileUrl, StorageError> {
         if !self.0.cluster.topology().all_know(Release::STATIC_ASSETS) {
             return Err(StorageError::OlderRelease);
         }
-        let until = match asked.expires_in.unwrap_or(0) {
+        let until = match request.expires_in.unwrap_or(0) {
             0 => None,
-            // The second that has begun does not count.
-            seconds @ ..=LIFE_MAX_SECS => Some(Timestamp::now().secs() + seconds + 1),
+            // Rounds up to the next whole second.
+            seconds @ ..=TTL_MAX_SECS => Some(Timestamp::now().secs() + seconds + 1),
             _ => {
-                let rule = format!("a public URL expires within {LIFE_MAX_SECS} seconds, or never");
+                let rule = format!("a public URL expires within {TTL_MAX_SECS} seconds, or never");
                 return Err(StorageError::Name(rule));
             }
         };
-        let record = self.status(caller, &asked.cid).await?;
-        let content_type = match asked.content_type.as_deref() {
+        let record = self.status(caller, &request.cid).await?;
+        let content_type = match request.content_type.as_deref() {
             None | Some("") => media_type::of_name(&record.name).to_owned(),
             Some(given) => media_type::parse(given).ok_or_else(|| {
                 let rule = "a file's type is written like image/png, without parameters";
@@ -75,19 +75,19 @@ impl Storage {
         })
     }
 
-    /// Checks that an address was made by this cluster and has not ended.
+    /// Checks a URL's signature and expiry.
     pub fn check_public_url(
         &self,
-        address: PublicUrl<'_>,
+        url: PublicUrl<'_>,
         signature: &str,
     ) -> Result<(), StorageError> {
-        let right = self.signature(address);
-        if !bool::from(right.as_bytes().ct_eq(signature.as_bytes())) {
+        let expected = self.signature(url);
+        if !bool::from(expected.as_bytes().ct_eq(signature.as_bytes())) {
             let text =
                 "the signature does not match this URL: use the URL exactly as it was issued";
             return Err(StorageError::Address(text));
         }
-        match address.until {
+        match url.until {
             Some(until) if until <= Timestamp::now().secs() => {
                 Err(StorageError::Address("this URL has expired"))
             }
@@ -95,15 +95,15 @@ impl Storage {
         }
     }
 
-    fn signature(&self, address: PublicUrl<'_>) -> String {
+    fn signature(&self, url: PublicUrl<'_>) -> String {
         let PublicUrl {
             namespace,
             cid,
             content_type,
             until,
-        } = address;
-        // No part of an address that is made here has a line end, so no other address has the same text. Nor has
-        // any credential, which is hashed under the same key.
+        } = url;
+        // No field of an issued URL contains a newline, so the signed text is unambiguous. It also differs from every
+        // credential, which is hashed under the same key.
         let until = until.map_or(String::new(), |until| until.to_string());
         let text = format!("file\n{namespace}\n{cid}\n{content_type}\n{until}");
         URL_SAFE_NO_PAD.encode(&(self.0.signer)(&text)[..SIGNATURE_BYTES])

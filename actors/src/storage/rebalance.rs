@@ -32,7 +32,7 @@ impl Inner {
     /// Moves the files whose ids follow `after`. Returns where to continue, or `None` at the end.
     pub(super) async fn rebalance(
         &self,
-        of: &DatabaseId,
+        database: &DatabaseId,
         mut after: String,
         nodes: &Nodes,
     ) -> Result<Option<String>, StorageError> {
@@ -41,7 +41,7 @@ impl Inner {
             return Ok(None);
         }
         let request_id = RequestId::random();
-        let caller = SqlCaller::new(&of.namespace, &request_id);
+        let caller = SqlCaller::new(&database.namespace, &request_id);
         let until = Instant::now() + TURN;
         loop {
             let args = vec![SqlValue::Text(after.clone())];
@@ -53,11 +53,12 @@ impl Inner {
                 if Instant::now() >= until {
                     return Ok(Some(after));
                 }
-                let moves =
-                    futures::future::join_all(rows.iter().map(|row| self.relocate(of, row, nodes)));
+                let moves = futures::future::join_all(
+                    rows.iter().map(|row| self.relocate(database, row, nodes)),
+                );
                 let ops = Vec::from_iter(moves.await.into_iter().flatten());
                 if let count @ 1.. = ops.len() {
-                    self.note(of, ops).await?;
+                    self.record_holders(database, ops).await?;
                     self.metrics.moved.inc_by(count as u64);
                 }
                 after = rows.last().map_or(after, |row| row.cid.clone());
@@ -66,18 +67,18 @@ impl Inner {
     }
 
     /// Copies a misplaced file, and returns the statement that records its new holders.
-    async fn relocate(&self, of: &DatabaseId, row: &Row, nodes: &Nodes) -> Option<SqlOp> {
-        let (id, have) = (FileId::parse(&row.cid).ok()?, record::nodes(&row.holders));
+    async fn relocate(&self, database: &DatabaseId, row: &Row, nodes: &Nodes) -> Option<SqlOp> {
+        let (id, current) = (FileId::parse(&row.cid).ok()?, record::nodes(&row.holders));
         let members = nodes.count.iter().copied();
         let wanted = by_preference(id, members, &[], &nodes.locations, |_| false);
         let wanted = Vec::from_iter(wanted.take(FILE_COPIES));
-        if BTreeSet::from_iter(&have) == BTreeSet::from_iter(&wanted)
+        if BTreeSet::from_iter(&current) == BTreeSet::from_iter(&wanted)
             || !wanted.iter().all(|node| nodes.take.contains(node))
         {
             return None;
         }
         for to in &wanted {
-            self.copy_from_any(of, id, &have, *to, nodes)
+            self.copy_from_any(database, id, &current, *to, nodes)
                 .await
                 .then_some(())?;
         }

@@ -15,7 +15,7 @@ use crate::database::{Headroom, SqlCaller, platform_op, platform_query};
 /// The timeout of each request to the database.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The quota is checked where the file is recorded, so that two uploads at once cannot both get the last room.
+/// The insert itself checks the quota, so that concurrent uploads cannot exceed it together.
 const PUT: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \
     SELECT ?1, ?2, ?3, ?4, ?5, ?6 \
     WHERE EXISTS (SELECT 1 FROM _orama_files WHERE cid = ?1) \
@@ -87,7 +87,8 @@ impl FileRecord {
         Timestamp(self.at)
     }
 
-    /// When the file is deleted; `None` for one that is pinned.
+    /// When the file expires, or `None` if it is pinned.
+    // RENAME ends_at expires_at
     pub fn ends_at(&self) -> Option<Timestamp> {
         self.ends.map(Timestamp)
     }
@@ -130,11 +131,15 @@ impl Inner {
     }
 
     /// Records which nodes have files, also when the database is full: a copy that is not recorded is deleted.
-    pub(super) async fn note(&self, of: &DatabaseId, ops: Vec<SqlOp>) -> Result<(), StorageError> {
+    pub(super) async fn record_holders(
+        &self,
+        database: &DatabaseId,
+        ops: Vec<SqlOp>,
+    ) -> Result<(), StorageError> {
         let (request_id, until) = (RequestId::random(), Instant::now() + DATABASE_TIMEOUT);
         let noted = self
             .sql
-            .execute_in(of, &request_id, ops, Headroom::Platform, until);
+            .execute_in(database, &request_id, ops, Headroom::Platform, until);
         match noted.await.map_err(StorageError::Record)?.outcome {
             SqlOutcome::Committed(_) => Ok(()),
             SqlOutcome::RolledBack { error, .. } => Err(StorageError::Record(error)),
@@ -237,7 +242,7 @@ impl Inner {
 }
 
 /// Whether the error means that the database cannot be reached at the moment.
-pub(super) fn is_passing(error: &StorageError) -> bool {
+pub(super) fn is_transient(error: &StorageError) -> bool {
     matches!(error, StorageError::Record(error)
         if matches!(error.code, SqlCode::Unavailable | SqlCode::Stale | SqlCode::OutcomeUnknown))
 }

@@ -15,14 +15,14 @@ use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
 use serde::Deserialize;
 
 use super::placement::by_preference;
-use super::record::{format_holders, is_passing, nodes};
+use super::record::{format_holders, is_transient, nodes};
 use super::{Inner, StorageError};
 use crate::database::{SqlCaller, platform_op};
 use crate::metadata::NamespaceFlag;
 
 /// How often the cluster's members and files are checked.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a database is checked whose files have all their copies, while the nodes stay the same.
+/// How often a fully replicated database is checked while the nodes stay the same.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the placement of all files is checked while the nodes stay the same, because a move may have failed.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(3600);
@@ -30,7 +30,7 @@ const REBALANCE_INTERVAL: Duration = Duration::from_secs(3600);
 const PAGE: u64 = 64;
 /// Files that are copied at the same time.
 pub(super) const AT_ONCE: usize = 8;
-/// How long copies are made for one database before it is the next one's turn.
+/// The time limit for copying one database's files in a round.
 const DATABASE_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many nodes are tried as the target and as the source of a copy.
 const TRIED: usize = 3;
@@ -38,13 +38,13 @@ const TRIED: usize = 3;
 const NEEDED_FOR_INTERVAL: Duration = Duration::from_secs(5);
 
 const SETS: &str = "SELECT holders, count(*) AS files FROM _orama_files GROUP BY holders";
-const OF_SET: &str =
+const FILES_IN_SET: &str =
     "SELECT cid FROM _orama_files WHERE holders = ?1 AND cid > ?2 ORDER BY cid LIMIT ?3";
 pub(super) const MOVE: &str =
     "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
-const ENDED: &str = "SELECT cid FROM _orama_files WHERE ends <= ?1 LIMIT 1";
-const END: &str = "DELETE FROM _orama_files WHERE ends <= ?1";
-const NAMED: &str = "SELECT cid FROM _orama_files WHERE instr(holders, ?1) > 0 LIMIT 1";
+const EXPIRED: &str = "SELECT cid FROM _orama_files WHERE ends <= ?1 LIMIT 1";
+const DELETE_EXPIRED: &str = "DELETE FROM _orama_files WHERE ends <= ?1";
+const HELD_BY_NODE: &str = "SELECT cid FROM _orama_files WHERE instr(holders, ?1) > 0 LIMIT 1";
 
 /// Files that are on the same nodes.
 #[derive(Deserialize)]
@@ -58,7 +58,7 @@ struct Row {
     cid: String,
 }
 
-/// The nodes, as far as they matter for copies.
+/// The members, by their roles in replication.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(super) struct Nodes {
     /// Nodes whose copies count: members that stay and were not lost.
@@ -66,7 +66,7 @@ pub(super) struct Nodes {
     /// Nodes that can take copies now.
     pub(super) take: BTreeSet<NodeId>,
     /// Nodes that can be read from, also while they leave.
-    give: BTreeSet<NodeId>,
+    readable: BTreeSet<NodeId>,
     pub(super) locations: Locations,
 }
 
@@ -110,7 +110,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
             if !due {
                 continue;
             }
-            match storage.tend(&database, &nodes).await {
+            match storage.repair(&database, &nodes).await {
                 Ok((missing, bytes)) => {
                     let (at, nodes) = (Instant::now(), nodes.clone());
                     let found = LastCheck {
@@ -121,7 +121,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
                     };
                     seen.insert(database, found);
                 }
-                Err(error) if is_passing(&error) => {
+                Err(error) if is_transient(&error) => {
                     tracing::debug!(%database, %error, "the file replication check is postponed");
                 }
                 Err(error) => {
@@ -129,7 +129,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
                 }
             }
         }
-        let sum = |of: fn(&LastCheck) -> u64| seen.values().map(of).sum::<u64>();
+        let sum = |field: fn(&LastCheck) -> u64| seen.values().map(field).sum::<u64>();
         let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
         storage
             .metrics
@@ -167,9 +167,9 @@ impl Inner {
     async fn nodes(&self) -> Nodes {
         let locations = self.cluster.locations(true).await;
         let topology = self.cluster.topology();
-        let mut give: BTreeSet<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
-        give.insert(self.cluster.node_id());
-        let mut take = give.clone();
+        let mut readable: BTreeSet<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
+        readable.insert(self.cluster.node_id());
+        let mut take = readable.clone();
         take.retain(|node| {
             let member = topology.nodes.get(node);
             member.is_some_and(|member| member.state == NodeState::Active)
@@ -177,45 +177,50 @@ impl Inner {
         Nodes {
             count: self.staying(),
             take,
-            give,
+            readable,
             locations,
         }
     }
 
     /// Makes missing copies. Returns how many are still missing, and the bytes of all files.
-    async fn tend(&self, of: &DatabaseId, nodes: &Nodes) -> Result<(u64, u64), StorageError> {
+    async fn repair(
+        &self,
+        database: &DatabaseId,
+        nodes: &Nodes,
+    ) -> Result<(u64, u64), StorageError> {
         let request_id = RequestId::random();
-        let caller = SqlCaller::new(&of.namespace, &request_id);
+        let caller = SqlCaller::new(&database.namespace, &request_id);
         let sets: Vec<FileSet> = self.rows(caller, SETS, Vec::new()).await?;
         if sets.is_empty() {
             return Ok((0, 0));
         }
         let now = i64::try_from(Timestamp::now().0).unwrap_or(i64::MAX);
         let now = || vec![SqlValue::Integer(now)];
-        let ended: Vec<Row> = self.rows(caller, ENDED, now()).await?;
+        let ended: Vec<Row> = self.rows(caller, EXPIRED, now()).await?;
         if !ended.is_empty() {
-            self.note(of, vec![platform_op(END, now())]).await?;
+            self.record_holders(database, vec![platform_op(DELETE_EXPIRED, now())])
+                .await?;
         }
         let wanted = nodes.count.len().min(self.copies());
         let until = Instant::now() + DATABASE_COPY_TIMEOUT;
         let mut missing = 0;
         for set in sets {
-            let have = self::nodes(&set.holders);
-            let sound: Vec<NodeId> = have
+            let current = self::nodes(&set.holders);
+            let healthy: Vec<NodeId> = current
                 .iter()
                 .copied()
                 .filter(|n| nodes.count.contains(n))
                 .collect();
-            let lacks = wanted.saturating_sub(sound.len());
-            let leaves = have.iter().any(|node| self.leaves(*node));
+            let lacks = wanted.saturating_sub(healthy.len());
+            let leaves = current.iter().any(|node| self.leaves(*node));
             if lacks == 0 && !leaves {
                 continue;
             }
             missing += (lacks as u64) * set.files;
             let copying = CopyJob {
-                of,
-                have: &have,
-                sound: &sound,
+                database,
+                current: &current,
+                healthy: &healthy,
                 lacks: lacks > 0,
                 nodes,
             };
@@ -241,7 +246,7 @@ impl Inner {
                 SqlValue::Text(after),
                 SqlValue::Integer(PAGE.cast_signed()),
             ];
-            let rows: Vec<Row> = self.rows(caller, OF_SET, args).await?;
+            let rows: Vec<Row> = self.rows(caller, FILES_IN_SET, args).await?;
             let Some(last) = rows.last() else {
                 break;
             };
@@ -259,7 +264,8 @@ impl Inner {
                     let args = [id.to_string(), holders.to_owned(), format_holders(now)];
                     platform_op(MOVE, args.map(SqlValue::Text).to_vec())
                 });
-                self.note(copying.of, moved.collect()).await?;
+                self.record_holders(copying.database, moved.collect())
+                    .await?;
             }
         }
         if copying.lacks {
@@ -271,25 +277,25 @@ impl Inner {
     /// Returns the nodes that have the file now and stay; `None` when no copy could be made.
     async fn copy_one(&self, id: FileId, copying: &CopyJob<'_>) -> Option<(FileId, Vec<NodeId>)> {
         let CopyJob {
-            of,
-            have,
-            sound,
+            database,
+            current,
+            healthy,
             lacks,
             nodes,
         } = copying;
         if !lacks {
-            return Some((id, sound.to_vec()));
+            return Some((id, healthy.to_vec()));
         }
         let free = nodes
             .take
             .iter()
             .copied()
-            .filter(|node| !have.contains(node));
+            .filter(|node| !current.contains(node));
         let is_slow = |node| !self.cluster.is_healthy(node);
-        let free = by_preference(id, free, sound, &nodes.locations, is_slow);
+        let free = by_preference(id, free, healthy, &nodes.locations, is_slow);
         for to in Vec::from_iter(free.take(TRIED)) {
-            if self.copy_from_any(of, id, have, to, nodes).await {
-                return Some((id, sound.iter().copied().chain([to]).collect()));
+            if self.copy_from_any(database, id, current, to, nodes).await {
+                return Some((id, healthy.iter().copied().chain([to]).collect()));
             }
         }
         tracing::info!(file = %id, "replicating a file is postponed");
@@ -299,7 +305,7 @@ impl Inner {
     /// Whether `to` has a verified copy afterwards.
     pub(super) async fn copy_from_any(
         &self,
-        of: &DatabaseId,
+        database: &DatabaseId,
         id: FileId,
         holders: &[NodeId],
         to: NodeId,
@@ -308,15 +314,15 @@ impl Inner {
         let from = holders
             .iter()
             .copied()
-            .filter(|node| nodes.give.contains(node));
+            .filter(|node| nodes.readable.contains(node));
         let mut from: Vec<NodeId> = from.take(TRIED).collect();
         from.sort_by_key(|node| !self.cluster.is_healthy(*node));
         if from.is_empty() {
-            // After a recovery this node may have a copy of one that is gone.
+            // After a recovery, this node may have a copy although the recorded holders are lost.
             from.push(self.cluster.node_id());
         }
         for from in from {
-            match self.files.copy_to(to, of, id, from).await {
+            match self.files.copy_to(to, database, id, from).await {
                 Ok(()) => return true,
                 Err(error) => {
                     tracing::debug!(file = %id, %from, %to, %error, "copying a file failed; trying another replica");
@@ -332,7 +338,7 @@ impl Inner {
         member.is_none_or(|member| member.state == NodeState::Leaving)
     }
 
-    /// Fails while a file is recorded to be on this node, which must not leave then.
+    /// Fails while this node is a recorded holder of any file.
     ///
     /// # Errors
     /// The reason why it must not leave.
@@ -352,26 +358,26 @@ impl Inner {
         let groups = (1..=self.cluster.topology().data_groups)
             .map(GroupId)
             .collect();
-        for of in NamespaceFlag::FILES.databases(self.cluster.meta(), &groups) {
+        for database in NamespaceFlag::FILES.databases(self.cluster.meta(), &groups) {
             let request_id = RequestId::random();
-            let caller = SqlCaller::new(&of.namespace, &request_id);
+            let caller = SqlCaller::new(&database.namespace, &request_id);
             let here = SqlValue::Text(self.cluster.node_id().to_string());
-            let named: Result<Vec<Row>, _> = self.rows(caller, NAMED, vec![here]).await;
+            let named: Result<Vec<Row>, _> = self.rows(caller, HELD_BY_NODE, vec![here]).await;
             match named.map_err(|error| error.to_string())?.is_empty() {
                 true => {}
-                false => return Err(format!("files of {} are being copied", of.namespace)),
+                false => return Err(format!("files of {} are being copied", database.namespace)),
             }
         }
         Ok(())
     }
 }
 
-/// What the files of a set have in common.
+/// The replication state that the files of a set share.
 struct CopyJob<'a> {
-    of: &'a DatabaseId,
-    have: &'a [NodeId],
+    database: &'a DatabaseId,
+    current: &'a [NodeId],
     /// The source nodes whose copies count.
-    sound: &'a [NodeId],
+    healthy: &'a [NodeId],
     lacks: bool,
     nodes: &'a Nodes,
 }

@@ -18,7 +18,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 /// A younger file may be about to be recorded, since making its copies may take ten minutes.
 const SWEEP_MIN_AGE: Duration = Duration::from_secs(900);
 /// Files that are looked up in one query.
-const ASKED: usize = 500;
+const LOOKUP_BATCH: usize = 500;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 const RECORDED: &str =
@@ -90,22 +90,25 @@ impl Inner {
     }
 
     async fn sweep_one(&self, directory: &str, ids: HashSet<FileId>) -> Result<(), String> {
-        let Some(of) = namespace(directory) else {
-            // This is no directory of files: a disk may have others.
+        let Some(database) = namespace(directory) else {
+            // The disk may have unrelated directories.
             return Ok(());
         };
-        let entry = self.cluster.meta().namespace(&of.namespace);
+        let entry = self.cluster.meta().namespace(&database.namespace);
         let files = self.files.clone();
-        if entry.is_none_or(|entry| entry.created_at != of.born) {
+        if entry.is_none_or(|entry| entry.created_at != database.born) {
             let directory = directory.to_owned();
             let deleted = tokio::task::spawn_blocking(move || files.delete_all(&directory));
             let deleted = deleted.await.map_err(|e| e.to_string())?;
             return deleted.map_err(|e| e.to_string());
         }
-        let unused = self.unused(&of, ids).await.map_err(|e| e.to_string())?;
+        let unused = self
+            .unused(&database, ids)
+            .await
+            .map_err(|e| e.to_string())?;
         let delete = move || -> std::io::Result<()> {
             for id in unused {
-                files.delete(&of, id, SWEEP_MIN_AGE)?;
+                files.delete(&database, id, SWEEP_MIN_AGE)?;
             }
             Ok(())
         };
@@ -118,15 +121,15 @@ impl Inner {
     /// The files that are not recorded to be here.
     async fn unused(
         &self,
-        of: &DatabaseId,
+        database: &DatabaseId,
         ids: HashSet<FileId>,
     ) -> Result<HashSet<FileId>, StorageError> {
         let request_id = RequestId::random();
-        let caller = SqlCaller::new(&of.namespace, &request_id);
+        let caller = SqlCaller::new(&database.namespace, &request_id);
         let here = self.cluster.node_id();
         let names: Vec<String> = ids.iter().map(FileId::to_string).collect();
         let mut unused = ids;
-        for names in names.chunks(ASKED) {
+        for names in names.chunks(LOOKUP_BATCH) {
             let list = serde_json::json!(names).to_string();
             let rows: Vec<Row> = self
                 .rows(caller, RECORDED, vec![SqlValue::Text(list)])

@@ -126,8 +126,8 @@ func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlL
 	return 0
 }
 
-func issueToken(asked unsafe.Pointer, askedLen uint32) uint64 {
-	return onNode("issue_token", at(asked, askedLen)).kept()
+func issueToken(request unsafe.Pointer, requestLen uint32) uint64 {
+	return onNode("issue_token", at(request, requestLen)).kept()
 }
 
 func nextInvocation(exitCode uint32) uint32 {

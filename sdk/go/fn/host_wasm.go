@@ -95,7 +95,7 @@ func hashPassword(password unsafe.Pointer, passwordLen uint32) uint64
 func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlLen uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint64
 
 //go:wasmimport env issue_token
-func issueToken(asked unsafe.Pointer, askedLen uint32) uint64
+func issueToken(request unsafe.Pointer, requestLen uint32) uint64
 
 //go:wasmimport env log_error
 func logError(message unsafe.Pointer, messageLen uint32)

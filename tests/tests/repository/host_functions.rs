@@ -1,7 +1,6 @@
 //! Generates the host function bindings of the Go, Rust and JavaScript SDKs from the `import!` entries in
-//! `actors/src`, and checks that the reference page lists the same functions.
+//! `actors/src`, and the table of the reference from the comments above them.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 const GO_IMPORTS: &str = "sdk/go/fn/host_wasm.go";
@@ -9,8 +8,9 @@ const GO_STUBS: &str = "sdk/go/fn/host_other.go";
 const RUST_IMPORTS: &str = "sdk/rust/orama-fn/src/imports.rs";
 const JS_IMPORTS: &str = "sdk/js/engine/host_functions.h";
 const REFERENCE: &str = "docs/reference/host-functions.md";
-/// In native tests, the SDKs forward a host function to a node if this file has its name as a string literal.
-const TEST_HOST: &str = "actors/src/platform/test_host.rs";
+const TABLE_HEADER: &str = "| Function | Result | Description |\n|---|---|---|\n";
+/// In native tests, the SDKs forward a host function to a node if this function of its file has the name as a literal.
+const NATIVE_HANDLER: &str = "async fn call_natively(";
 /// A stub that is written by hand in this file is not generated.
 const GO_HAND_WRITTEN_STUBS: &str = "sdk/go/fn/host_node.go";
 /// The `import!` entries that no SDK binds: WASI, and the stubs for modules built for Orama Network.
@@ -78,6 +78,8 @@ struct HostFunction {
     name: String,
     params: Vec<(String, Type)>,
     result: Option<Type>,
+    description: String,
+    is_forwarded: bool,
 }
 
 fn root() -> &'static Path {
@@ -97,7 +99,7 @@ fn number_type(name: &str) -> Result<Type, String> {
     }
 }
 
-/// Parses the text that follows `import!(`, such as `bytes cache_get(key: u32, key_len: u32) = get(caches))`.
+/// Parses the text that follows `import!(`, such as `bytes cache_get(key: Slice) = get(caches))`.
 fn parse(entry: &str) -> Result<HostFunction, String> {
     let (head, rest) = entry.split_once('(').ok_or("expected `(`")?;
     let (list, rest) = rest.split_once(')').ok_or("expected `)`")?;
@@ -110,29 +112,49 @@ fn parse(entry: &str) -> Result<HostFunction, String> {
     };
     let mut params: Vec<(String, Type)> = Vec::new();
     for (param, ty) in list.split(',').filter_map(|param| param.split_once(':')) {
-        let (param, ty) = (param.trim(), number_type(ty)?);
-        if !["ptr", "len"].contains(&param.rsplit('_').next().unwrap_or(param)) {
-            params.push((param.to_owned(), ty));
-            continue;
+        let param = param.trim();
+        if ["ptr", "len"].contains(&param.rsplit('_').next().unwrap_or(param)) {
+            return Err(format!(
+                "`{param}`: declare a pointer and its length as `NAME: Slice`"
+            ));
         }
-        match params.last_mut() {
-            Some((pointer, pair @ Type::U32))
-                if ty == Type::U32 && param == format!("{pointer}_len") =>
-            {
-                *pair = Type::Bytes;
-            }
-            _ => {
-                return Err(format!(
-                    "`{param}`: declare a pointer and its length as `NAME: u32, NAME_len: u32`"
-                ));
-            }
-        }
+        let ty = match ty.trim() {
+            "Slice" => Type::Bytes,
+            number => number_type(number)?,
+        };
+        params.push((param.to_owned(), ty));
     }
     Ok(HostFunction {
         name,
         params,
         result,
+        description: String::new(),
+        is_forwarded: false,
     })
+}
+
+/// Parses the entries of a file, each with the comment above it.
+fn parse_file(text: &str) -> Result<Vec<HostFunction>, String> {
+    let native = text.split(NATIVE_HANDLER).nth(1).unwrap_or_default();
+    let native = native.split("\n}\n").next().unwrap_or_default();
+    let (mut functions, mut comment) = (Vec::new(), Vec::new());
+    for line in text.lines().map(str::trim) {
+        if let Some(words) = line.strip_prefix("//") {
+            comment.push(words.trim());
+            continue;
+        }
+        if let Some((_, entry)) = line.split_once("import!(") {
+            let mut function = parse(entry).map_err(|problem| format!("{line}\n{problem}"))?;
+            if comment.is_empty() {
+                return Err(format!("{line}\ndescribe it in a comment above the entry"));
+            }
+            function.description = comment.join(" ");
+            function.is_forwarded = native.contains(&format!("{:?}", function.name));
+            functions.push(function);
+        }
+        comment.clear();
+    }
+    Ok(functions)
 }
 
 /// All host functions, sorted by name.
@@ -146,15 +168,8 @@ fn host_functions() -> Vec<HostFunction> {
         if path.is_dir() {
             paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = read(&path);
-            let is_code = |line: &&str| !line.trim_start().starts_with("//");
-            let code: Vec<&str> = text.lines().filter(is_code).collect();
-            for entry in code.join("\n").split("import!(").skip(1) {
-                functions.push(parse(entry).unwrap_or_else(|problem| {
-                    let line = entry.lines().next().unwrap_or_default();
-                    panic!("{}: import!({line}\n{problem}", path.display())
-                }));
-            }
+            let parsed = parse_file(&read(&path));
+            functions.extend(parsed.unwrap_or_else(|error| panic!("{}: {error}", path.display())));
         }
     }
     assert!(functions.len() > 30, "too few `import!` entries were found");
@@ -178,8 +193,19 @@ impl HostFunction {
         !left_out.any(|(name, sdks, _)| *name == self.name && sdks.contains(&sdk))
     }
 
-    fn is_forwarded(&self, test_host: &str) -> bool {
-        test_host.contains(&format!("\"{}\"", self.name))
+    fn reference_row(&self) -> String {
+        let type_name = |ty| match ty {
+            Type::Bytes => "bytes",
+            Type::U32 => "i32",
+            Type::I64 => "i64",
+        };
+        let params = self.map_params(|name, ty| match ty {
+            Type::Bytes => name.to_owned(),
+            _ => format!("{name}: {}", type_name(ty)),
+        });
+        let (name, params) = (&self.name, params.join(", "));
+        let result = self.result.map_or("none", type_name);
+        format!("| `{name}({params})` | {result} | {} |\n", self.description)
     }
 
     fn map_params(&self, format: impl Fn(&str, Type) -> String) -> Vec<String> {
@@ -208,7 +234,7 @@ impl HostFunction {
         format!("\n//go:wasmimport env {}\n{signature}\n", self.name)
     }
 
-    fn go_stub(&self, is_forwarded: bool) -> String {
+    fn go_stub(&self) -> String {
         let mut arguments = self.map_params(|name, ty| match (go_name(name), ty) {
             (name, Type::Bytes) => format!("at({name}, {name}Len)"),
             (name, Type::U32) => format!("int64({name})"),
@@ -216,7 +242,7 @@ impl HostFunction {
         });
         arguments.insert(0, format!("{:?}", self.name));
         let call = format!("onNode({})", arguments.join(", "));
-        let body = match (is_forwarded, self.result) {
+        let body = match (self.is_forwarded, self.result) {
             (false, None) => "return".to_owned(),
             (false, Some(_)) => "return 0".to_owned(),
             (true, None) => call,
@@ -260,18 +286,27 @@ impl HostFunction {
     }
 }
 
+/// The reference page, with a row for each function in its table.
+fn reference(functions: &[HostFunction]) -> String {
+    let page = read(REFERENCE);
+    let (before, rest) = page.split_once(TABLE_HEADER).unwrap();
+    let (_, after) = rest.split_once("\n\n").unwrap();
+    let rows: String = functions.iter().map(HostFunction::reference_row).collect();
+    format!("{before}{TABLE_HEADER}{rows}\n{after}")
+}
+
 /// The path and the content of each generated file.
-fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 4] {
-    let (test_host, hand_written) = (read(TEST_HOST), read(GO_HAND_WRITTEN_STUBS));
+fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 5] {
+    let hand_written = read(GO_HAND_WRITTEN_STUBS);
     let of = |sdk| functions.iter().filter(move |f| f.is_in(sdk));
     let go: String = of(Sdk::Go).map(HostFunction::go_import).collect();
     let stubs: String = of(Sdk::Go)
         .filter(|f| !hand_written.contains(&format!("\nfunc {}(", go_name(&f.name))))
-        .map(|f| f.go_stub(f.is_forwarded(&test_host)))
+        .map(HostFunction::go_stub)
         .collect();
     let rust: String = of(Sdk::Rust).map(HostFunction::rust_import).collect();
     let forwarded: Vec<String> = of(Sdk::Rust)
-        .filter(|f| f.is_forwarded(&test_host))
+        .filter(|f| f.is_forwarded)
         .map(|f| format!("    {:?},\n", f.name))
         .collect();
     let forwarded = forwarded.concat();
@@ -289,13 +324,14 @@ fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 4] {
     [
         (GO_IMPORTS, format!("{HEADER}\n\n{package}{go}")),
         (GO_STUBS, stubs),
+        (REFERENCE, reference(functions)),
         (RUST_IMPORTS, rust),
         (JS_IMPORTS, format!("{HEADER}\n{js}")),
     ]
 }
 
 #[test]
-fn sdk_bindings_are_up_to_date() {
+fn sdk_bindings_and_reference_are_up_to_date() {
     let mut stale = Vec::new();
     for (path, content) in bindings(&host_functions()) {
         let file = root().join(path);
@@ -320,27 +356,19 @@ fn left_out_names_only_existing_functions() {
 }
 
 #[test]
-fn the_reference_lists_exactly_the_host_functions() {
-    let page = read(REFERENCE);
-    let section = page.split("\n## Host functions\n").nth(1).unwrap();
-    let section = section.split("\n#").next().unwrap();
-    let rows = section.lines().filter(|line| line.starts_with("| `"));
-    let documented: BTreeSet<String> = rows
-        .filter_map(|row| row.split('|').nth(1))
-        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
-        .map(|code| code.split('(').next().unwrap_or(code).to_owned())
-        .collect();
-    let offered: BTreeSet<String> = host_functions().into_iter().map(|f| f.name).collect();
-    let (missing, unknown) = (&offered - &documented, &documented - &offered);
-    assert!(
-        missing.is_empty() && unknown.is_empty(),
-        "{REFERENCE} lacks {missing:?}, and lists {unknown:?}, which the platform lacks"
+fn comment_above_an_entry_becomes_its_reference_row() {
+    let entry = "import!(bytes f(key: Slice, n: u32) = f),";
+    let functions = parse_file(&format!("// Reads\n// a key.\n{entry}")).unwrap();
+    assert_eq!(
+        functions[0].reference_row(),
+        "| `f(key, n: i32)` | bytes | Reads a key. |\n"
     );
+    assert!(parse_file(entry).is_err());
 }
 
 #[test]
-fn a_pointer_and_its_length_must_follow_the_naming_convention() {
-    let function = parse("async f(key: u32, key_len: u32, ttl: i64) -> u32 = f)").unwrap();
+fn pointer_and_length_must_be_declared_as_a_slice() {
+    let function = parse("async f(key: Slice, ttl: i64) -> u32 = f)").unwrap();
     assert_eq!(function.js_import(), "HOST2(I32, f, DATA, I64)\n");
     for params in [
         "ptr: u32, len: u32",
@@ -349,6 +377,6 @@ fn a_pointer_and_its_length_must_follow_the_naming_convention() {
         "key_len: u32",
     ] {
         let problem = parse(&format!("f({params}) = f)")).err().unwrap();
-        assert!(problem.contains("NAME_len"), "{problem}");
+        assert!(problem.contains("NAME: Slice"), "{problem}");
     }
 }

@@ -14,43 +14,44 @@ use orama_proto::sql::{OpKind, ReadOptions, Rows, SqlCode, SqlError, SqlOp, SqlO
 use orama_proto::topology::Release;
 use wasmtime::Caller;
 
-use super::{SqlCaller, execute_envelope, parse_args, query_envelope, told_to_guests};
+use super::{SqlCaller, execute_envelope, guest_message, parse_args, query_envelope};
 use crate::database;
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{give, give_sized, warn};
+use crate::hostfn::bytes::{return_bytes, try_return_bytes, warn};
+use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::hostfn::sql_session::SqlSession;
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
 use request::{finish, query_batch, start, statements, transaction};
 pub use store::SqlStore;
 
-pub(crate) type HostResult = Result<u64, wasmtime::Error>;
-
 /// Database failures that are logged per invocation, so that a function that retries keeps room for its own
 /// lines.
-const TOLD_MAX: u32 = 100;
+const LOGGED_ERRORS_MAX: u32 = 100;
 
 /// Bytes of a statement in the log of a function whose time ended meanwhile.
 const SQL_SHOWN_BYTES: usize = 500;
 
-/// What is remembered of an invocation's use of its database.
+/// The database state of one invocation.
 #[derive(Default)]
 pub(crate) struct DatabaseUse {
     /// The log index of its last write. Its reads see at least that.
     pub(crate) written: u64,
     /// How many failures were logged.
-    pub(crate) told: u32,
+    pub(crate) logged_errors: u32,
     pub(crate) session: Arc<SqlSession>,
 }
 
 impl CallerContext {
-    /// Like [`Self::of`], for a call that runs the function's SQL.
+    /// Like [`Self::from_guest`], for a call that runs the function's SQL.
     pub(crate) fn for_sql(guest: &mut Guest) -> Option<Self> {
-        let sql_session = Some(Arc::clone(&guest.notes.of::<DatabaseUse>().session));
-        Self::of(guest).map(|context| Self {
+        let sql_session = Some(Arc::clone(
+            &guest.host_state.get_or_default::<DatabaseUse>().session,
+        ));
+        Self::from_guest(guest).map(|context| Self {
             sql_session,
             ..context
         })
@@ -70,44 +71,36 @@ impl CallerContext {
 type Store = Arc<dyn SqlStore>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
-    import!(bytes db_query(sql: u32, sql_len: u32, args: u32, args_len: u32) = query(store)),
-    import!(async db_execute(sql: u32, sql_len: u32, args: u32, args_len: u32) -> u32 = execute(store)),
-    import!(bytes db_query_v2(sql: u32, sql_len: u32, args: u32, args_len: u32) = query_v2(store)),
-    import!(bytes db_execute_v2(sql: u32, sql_len: u32, args: u32, args_len: u32) = execute_v2(store)),
-    import!(bytes db_transaction(ops: u32, ops_len: u32) = transaction(store)),
-    import!(bytes db_query_batch(ops: u32, ops_len: u32) = query_batch(store)),
-    import!(bytes db_statements(ops: u32, ops_len: u32) = statements(store))
-        .since(Release::ASYNC_IO),
-    import!(async db_start(kind: u32, ops: u32, ops_len: u32) -> u32 = start(store))
-        .since(Release::ASYNC_IO),
+    // Runs one [SQL statement](../guides/database.md).
+    import!(bytes db_query(sql: Slice, args: Slice) = query(store)),
+    // Runs one SQL statement.
+    import!(async db_execute(sql: Slice, args: Slice) -> u32 = execute(store)),
+    // Runs one [SQL statement](../guides/database.md).
+    import!(bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
+    // Runs one [SQL statement](../guides/database.md).
+    import!(bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
+    // Runs [several SQL statements](../guides/database.md).
+    import!(bytes db_transaction(ops: Slice) = transaction(store)),
+    // Runs [several SQL statements](../guides/database.md).
+    import!(bytes db_query_batch(ops: Slice) = query_batch(store)),
+    // Runs [statements of any kind](database-api.md#db_statements), and returns rows as arrays. Since 0.2.13.
+    import!(bytes db_statements(ops: Slice) = statements(store)).since(Release::ASYNC_IO),
+    // Starts [SQL as an operation](database-api.md#db_start-and-db_finish). Since 0.2.13.
+    import!(async db_start(kind: u32, ops: Slice) -> u32 = start(store)).since(Release::ASYNC_IO),
+    // The result of the operation of `db_start`. Since 0.2.13.
     import!(bytes db_finish() = finish).since(Release::ASYNC_IO),
 ];
 
-/// Where a string lies in the guest's memory.
-#[derive(Clone, Copy)]
-pub(crate) struct Text {
-    pub(crate) ptr: u32,
-    pub(crate) len: u32,
-}
-
-async fn query(
-    mut caller: Caller<'_, Guest>,
-    store: Store,
-    sql: u32,
-    sql_len: u32,
-    args: u32,
-    args_len: u32,
-) -> HostResult {
-    let (sql, args) = texts(sql, sql_len, args, args_len);
+async fn query(mut caller: Caller<'_, Guest>, store: Store, sql: Slice, args: Slice) -> HostResult {
     let result = read_one(&mut caller, &*store, sql, args).await;
-    let rows = database::only(&result).and_then(|rows| match rows.cut {
+    let rows = database::single_result(&result).and_then(|rows| match rows.cut {
         // The guest would take half of the rows for all of them.
         true => Err(database::cut(rows)),
         false => Ok(rows),
     });
     match rows {
-        Ok(rows) if rows.json.is_empty() => give(&mut caller, b"[]").await,
-        Ok(rows) => give(&mut caller, &rows.json).await,
+        Ok(rows) if rows.json.is_empty() => return_bytes(&mut caller, b"[]").await,
+        Ok(rows) => return_bytes(&mut caller, &rows.json).await,
         Err(error) => {
             log_error(&mut caller, "db_query", None, &error);
             Ok(0)
@@ -118,14 +111,11 @@ async fn query(
 async fn execute(
     mut caller: Caller<'_, Guest>,
     store: Store,
-    sql: u32,
-    sql_len: u32,
-    args: u32,
-    args_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let (sql, args) = texts(sql, sql_len, args, args_len);
+    sql: Slice,
+    args: Slice,
+) -> HostResult<u32> {
     let result = write_one(&mut caller, &*store, sql, args).await;
-    tell_write(&mut caller, "db_execute", &result);
+    log_write_error(&mut caller, "db_execute", &result);
     let done = match &result {
         Ok(written) => match &written.outcome {
             SqlOutcome::Committed(done) => done.first(),
@@ -141,48 +131,30 @@ async fn execute(
 async fn query_v2(
     mut caller: Caller<'_, Guest>,
     store: Store,
-    sql: u32,
-    sql_len: u32,
-    args: u32,
-    args_len: u32,
+    sql: Slice,
+    args: Slice,
 ) -> HostResult {
-    let (sql, args) = texts(sql, sql_len, args, args_len);
     let result = read_one(&mut caller, &*store, sql, args).await;
-    tell_read(&mut caller, "db_query_v2", &result);
+    log_read_errors(&mut caller, "db_query_v2", &result);
     return_envelope(&mut caller, result, query_envelope).await
 }
 
 async fn execute_v2(
     mut caller: Caller<'_, Guest>,
     store: Store,
-    sql: u32,
-    sql_len: u32,
-    args: u32,
-    args_len: u32,
+    sql: Slice,
+    args: Slice,
 ) -> HostResult {
-    let (sql, args) = texts(sql, sql_len, args, args_len);
     let result = write_one(&mut caller, &*store, sql, args).await;
-    tell_write(&mut caller, "db_execute_v2", &result);
-    give_written(&mut caller, result, execute_envelope).await
-}
-
-fn texts(sql: u32, sql_len: u32, args: u32, args_len: u32) -> (Text, Text) {
-    let sql = Text {
-        ptr: sql,
-        len: sql_len,
-    };
-    let args = Text {
-        ptr: args,
-        len: args_len,
-    };
-    (sql, args)
+    log_write_error(&mut caller, "db_execute_v2", &result);
+    return_write_result(&mut caller, result, execute_envelope).await
 }
 
 async fn read_one(
     caller: &mut Caller<'_, Guest>,
     store: &dyn SqlStore,
-    sql: Text,
-    args: Text,
+    sql: Slice,
+    args: Slice,
 ) -> Result<QueryResponse, SqlError> {
     let SqlOp { sql, args, .. } = statement(caller, OpKind::Query, sql, args)?;
     let queries = vec![SqlQuery { sql, args }];
@@ -192,14 +164,14 @@ async fn read_one(
 async fn write_one(
     caller: &mut Caller<'_, Guest>,
     store: &dyn SqlStore,
-    sql: Text,
-    args: Text,
+    sql: Slice,
+    args: Slice,
 ) -> Result<Written, SqlError> {
     let op = statement(caller, OpKind::Exec, sql, args)?;
     write(caller, store, vec![op]).await
 }
 
-/// Runs queries. They see what this invocation has written, at every level of consistency.
+/// Runs queries. They see this invocation's writes at every consistency level.
 async fn read(
     caller: &mut Caller<'_, Guest>,
     store: &dyn SqlStore,
@@ -209,42 +181,42 @@ async fn read(
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let deadline = guest.deadline.at;
     let options = ReadOptions {
-        at_least: guest.notes.of::<DatabaseUse>().written,
+        at_least: guest.host_state.get_or_default::<DatabaseUse>().written,
         ..ReadOptions::default()
     };
-    let session = Arc::clone(&guest.notes.of::<DatabaseUse>().session);
-    let who = SqlCaller {
+    let session = Arc::clone(&guest.host_state.get_or_default::<DatabaseUse>().session);
+    let sql_caller = SqlCaller {
         session: Some(&session),
         ..SqlCaller::new(&function.namespace, &request_id)
     };
-    let sql = shown(queries.iter().map(|query| &query.sql));
-    let answer = store.query(who, queries, options, deadline);
-    wait(caller, sql, answer).await
+    let sql = sql_summary(queries.iter().map(|query| &query.sql));
+    let response = store.query(sql_caller, queries, options, deadline);
+    wait(caller, sql, response).await
 }
 
-/// Waits for the database. Meanwhile the guest has the text of what runs, without its arguments.
+/// Waits for the database. `sql` has no arguments, and is logged if the guest times out meanwhile.
 pub(crate) async fn wait<F: Future>(
     caller: &mut Caller<'_, Guest>,
     sql: String,
-    answer: F,
+    response: F,
 ) -> F::Output {
     begin_wait(caller.data_mut(), sql);
-    let answer = slices::wait(caller, answer).await;
+    let response = slices::wait(caller, response).await;
     caller.data_mut().sql_wait.stop();
-    caller.data_mut().waits_for = None;
-    answer
+    caller.data_mut().pending_sql = None;
+    response
 }
 
 fn begin_wait(guest: &mut Guest, sql: String) {
     if let Some(activity) = &guest.activity {
         activity.count_sql_call();
     }
-    guest.waits_for = Some(sql);
+    guest.pending_sql = Some(sql);
     guest.sql_wait.start();
 }
 
 /// The first statement, shortened, and how many follow.
-pub(crate) fn shown<'a>(mut statements: impl ExactSizeIterator<Item = &'a String>) -> String {
+pub(crate) fn sql_summary<'a>(mut statements: impl ExactSizeIterator<Item = &'a String>) -> String {
     let first = statements.next().map_or("", String::as_str);
     let end = first.floor_char_boundary(SQL_SHOWN_BYTES);
     let mut text = first.get(..end).unwrap_or_default().to_owned();
@@ -263,19 +235,19 @@ async fn write(
     ops: Vec<SqlOp>,
 ) -> Result<Written, SqlError> {
     let guest = caller.data_mut();
-    let session = Arc::clone(&guest.notes.of::<DatabaseUse>().session);
+    let session = Arc::clone(&guest.host_state.get_or_default::<DatabaseUse>().session);
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let (deadline, fence) = (guest.deadline.at, guest.lineage.fence);
-    let who = SqlCaller {
+    let sql_caller = SqlCaller {
         namespace: &function.namespace,
         request_id: &request_id,
         fence,
         session: Some(&session),
     };
-    let sql = shown(ops.iter().map(|op| &op.sql));
-    let written = store.execute(who, ops, deadline);
+    let sql = sql_summary(ops.iter().map(|op| &op.sql));
+    let written = store.execute(sql_caller, ops, deadline);
     let written = wait(caller, sql, written).await?;
-    let database = caller.data_mut().notes.of::<DatabaseUse>();
+    let database = caller.data_mut().host_state.get_or_default::<DatabaseUse>();
     database.written = database.written.max(written.index);
     Ok(written)
 }
@@ -284,8 +256,8 @@ async fn write(
 fn statement(
     caller: &mut Caller<'_, Guest>,
     kind: OpKind,
-    sql: Text,
-    args: Text,
+    sql: Slice,
+    args: Slice,
 ) -> Result<SqlOp, SqlError> {
     if sql.len as usize > SQL_STATEMENT_MAX_BYTES {
         return Err(database::sql_too_large("sql", sql.len as usize));
@@ -309,7 +281,7 @@ fn statement(
 /// Parses a string in the guest's memory without copying it.
 pub(crate) fn json<T>(
     caller: &mut Caller<'_, Guest>,
-    at: Text,
+    at: Slice,
     what: &str,
     parse: impl FnOnce(&[u8]) -> Result<T, SqlError>,
 ) -> Result<T, SqlError> {
@@ -326,7 +298,7 @@ pub(crate) fn json<T>(
         ));
     }
     let (memory, _) = split(caller);
-    match memory.read(at.ptr, at.len) {
+    match memory.get(at) {
         Ok(bytes) => parse(bytes),
         Err(_) => Err(SqlError::invalid(format!(
             "{what}: not within the function's memory"
@@ -339,42 +311,42 @@ async fn return_envelope(
     result: Result<QueryResponse, SqlError>,
     envelope: impl Fn(&Result<QueryResponse, SqlError>) -> Vec<u8>,
 ) -> HostResult {
-    give_envelope(caller, result, envelope, |answer| {
-        answer.results.iter_mut().flatten().for_each(leave_out);
+    return_or_omit_rows(caller, result, envelope, |response| {
+        response.results.iter_mut().flatten().for_each(omit_rows);
     })
     .await
 }
 
-pub(crate) async fn give_written(
+pub(crate) async fn return_write_result(
     caller: &mut Caller<'_, Guest>,
     result: Result<Written, SqlError>,
     envelope: impl Fn(&Result<Written, SqlError>) -> Vec<u8>,
 ) -> HostResult {
-    give_envelope(caller, result, envelope, |written| {
+    return_or_omit_rows(caller, result, envelope, |written| {
         let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) =
             &mut written.outcome;
         let rows = done.iter_mut().filter_map(|done| done.rows.as_mut());
-        rows.for_each(leave_out);
+        rows.for_each(omit_rows);
     })
     .await
 }
 
 /// Returns an envelope to the guest, without its rows if they do not fit.
-async fn give_envelope<T>(
+async fn return_or_omit_rows<T>(
     caller: &mut Caller<'_, Guest>,
     mut result: Result<T, SqlError>,
     envelope: impl Fn(&Result<T, SqlError>) -> Vec<u8>,
     leave_rows_out: impl Fn(&mut T),
 ) -> HostResult {
-    let packed = give_sized(caller, &envelope(&result)).await?;
-    let (None, Ok(answer)) = (packed, &mut result) else {
+    let packed = try_return_bytes(caller, &envelope(&result)).await?;
+    let (None, Ok(response)) = (packed, &mut result) else {
         return Ok(packed.unwrap_or_default());
     };
-    leave_rows_out(answer);
-    give(caller, &envelope(&result)).await
+    leave_rows_out(response);
+    return_bytes(caller, &envelope(&result)).await
 }
 
-fn leave_out(rows: &mut Rows) {
+fn omit_rows(rows: &mut Rows) {
     if rows.count > 0 {
         rows.json = b"[]".to_vec();
         rows.count = 0;
@@ -382,15 +354,15 @@ fn leave_out(rows: &mut Rows) {
     }
 }
 
-fn tell_read(
+fn log_read_errors(
     caller: &mut Caller<'_, Guest>,
     function: &str,
     result: &Result<QueryResponse, SqlError>,
 ) {
     match result {
-        Ok(answer) => {
-            let single = answer.results.len() == 1;
-            for (index, result) in answer.results.iter().enumerate() {
+        Ok(response) => {
+            let single = response.results.len() == 1;
+            for (index, result) in response.results.iter().enumerate() {
                 if let Err(error) = result {
                     log_error(caller, function, (!single).then_some(index), error);
                 }
@@ -400,7 +372,7 @@ fn tell_read(
     }
 }
 
-pub(crate) fn tell_write(
+pub(crate) fn log_write_error(
     caller: &mut Caller<'_, Guest>,
     function: &str,
     result: &Result<Written, SqlError>,
@@ -427,20 +399,77 @@ pub(crate) fn tell_write(
 
 /// Logs an error for the function's author. The text never holds a value.
 fn log_error(caller: &mut Caller<'_, Guest>, function: &str, op: Option<usize>, error: &SqlError) {
-    let told = &mut caller.data_mut().notes.of::<DatabaseUse>().told;
-    *told = told.saturating_add(1);
-    let told = *told;
-    if told > TOLD_MAX {
+    let logged_errors = &mut caller
+        .data_mut()
+        .host_state
+        .get_or_default::<DatabaseUse>()
+        .logged_errors;
+    *logged_errors = logged_errors.saturating_add(1);
+    let logged_errors = *logged_errors;
+    if logged_errors > LOGGED_ERRORS_MAX {
         return;
     }
     let code = error.code.as_str();
-    let error = told_to_guests(error);
+    let error = guest_message(error);
     let text = match op {
         Some(index) => format!("{function}: ops[{index}]: {code}: {error}"),
         None => format!("{function}: {code}: {error}"),
     };
     warn(caller, &text);
-    if told == TOLD_MAX {
+    if logged_errors == LOGGED_ERRORS_MAX {
         warn(caller, "further failures of the database are not shown");
     }
+}
+
+/// Serves the calls that the SDKs forward from native tests.
+pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> NativeResult {
+    let deadline = call.context.deadline;
+    let caller = SqlCaller::new(call.context.namespace(), &call.context.request_id);
+    let args = |json: &[u8]| match json.is_empty() {
+        true => Ok(Vec::new()),
+        false => parse_args(json),
+    };
+    let envelope = match (call.function, call.bytes) {
+        ("db_query_v2", [statement, json]) => {
+            let statement = native::text(statement)?.to_owned();
+            let read = async {
+                let query = SqlQuery {
+                    sql: statement,
+                    args: args(json)?,
+                };
+                sql.query(caller, vec![query], ReadOptions::default(), deadline)
+                    .await
+            };
+            query_envelope(&read.await)
+        }
+        ("db_execute_v2", [statement, json]) => {
+            let statement = native::text(statement)?.to_owned();
+            let written = async {
+                let op = SqlOp {
+                    kind: OpKind::Exec,
+                    sql: statement,
+                    args: args(json)?,
+                };
+                sql.execute(caller, vec![op], deadline).await
+            };
+            execute_envelope(&written.await)
+        }
+        ("db_transaction", [request]) => {
+            let request = database::TransactionRequest::parse(request);
+            let ops = request.iter().flat_map(|request| &request.ops);
+            let kinds: Vec<_> = ops.map(|op| op.kind).collect();
+            let written = async { sql.execute(caller, request?.ops, deadline).await };
+            database::transaction_envelope(&written.await, &kinds)
+        }
+        ("db_query_batch", [request]) => {
+            let read = async {
+                let request = database::BatchRequest::parse(request)?;
+                sql.query(caller, request.queries, request.read, deadline)
+                    .await
+            };
+            database::batch_envelope(&read.await)
+        }
+        _ => return Err(native::not_offered()),
+    };
+    Ok(native::bytes(envelope))
 }

@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use wasmtime::Caller;
 
 use super::{
-    DatabaseUse, HostResult, SqlStore, Store, Text, begin_wait, give_written, json,
-    return_envelope, shown, tell_read, tell_write, wait,
+    DatabaseUse, SqlStore, Store, begin_wait, json, log_read_errors, log_write_error,
+    return_envelope, return_write_result, sql_summary, wait,
 };
 use crate::database::{
     BatchRequest, ReadOrWrite, TransactionRequest, array_read_envelope, array_write_envelope,
@@ -22,6 +22,8 @@ use crate::database::{
 };
 use crate::hostfn::CallerContext;
 use crate::runtime::guest::Guest;
+use crate::runtime::import::HostResult;
+use crate::runtime::memory::Slice;
 use crate::runtime::{operations, slices};
 
 /// The result of `db_start` for a request that has already ended. No operation has this descriptor.
@@ -53,11 +55,11 @@ enum Response {
 
 /// The request that was started and not finished. Its task sends the response and when it arrived.
 #[derive(Default)]
-struct Started(Option<(Kind, oneshot::Receiver<(Response, Instant)>)>);
+struct PendingRequest(Option<(Kind, oneshot::Receiver<(Response, Instant)>)>);
 
 /// How many requests `db_start` has accepted.
 #[derive(Default)]
-struct Starts(u32);
+struct StartCount(u32);
 
 impl Kind {
     fn failed(self, error: SqlError) -> Response {
@@ -73,43 +75,47 @@ impl Request {
     fn read(
         caller: &mut Caller<'_, Guest>,
         kind: Kind,
-        (ptr, len): (u32, u32),
+        ops: Slice,
     ) -> Result<(Self, CallerContext), SqlError> {
         let parse = |bytes: &[u8]| match kind {
             Kind::Queries => BatchRequest::parse(bytes).map(Self::Queries),
             Kind::Transaction => TransactionRequest::parse(bytes).map(Self::Transaction),
             Kind::Statements => BatchRequest::parse(bytes).map(Self::Statements),
         };
-        let request = json(caller, Text { ptr, len }, "the request", parse)?;
+        let request = json(caller, ops, "the request", parse)?;
         let context = CallerContext::for_sql(caller.data_mut());
         let context = context.ok_or_else(|| SqlError::invalid("the function has no caller yet"))?;
         Ok((request, context))
     }
 
-    fn shown(&self) -> String {
+    fn sql_summary(&self) -> String {
         match self {
             Self::Queries(request) | Self::Statements(request) => {
-                shown(request.queries.iter().map(|query| &query.sql))
+                sql_summary(request.queries.iter().map(|query| &query.sql))
             }
-            Self::Transaction(request) => shown(request.ops.iter().map(|op| &op.sql)),
+            Self::Transaction(request) => sql_summary(request.ops.iter().map(|op| &op.sql)),
         }
     }
 
     /// Reads see the log entry `at_least`, at every level of consistency.
     async fn run(self, store: &dyn SqlStore, context: &CallerContext, at_least: u64) -> Response {
-        let (who, deadline) = (context.sql_caller(), context.deadline);
+        let (sql_caller, deadline) = (context.sql_caller(), context.deadline);
         match self {
             Self::Queries(BatchRequest { queries, read }) => {
                 let read = ReadOptions { at_least, ..read };
-                Response::Queries(store.query(who, queries, read, deadline).await)
+                Response::Queries(store.query(sql_caller, queries, read, deadline).await)
             }
             Self::Transaction(TransactionRequest { ops }) => {
                 let kinds = ops.iter().map(|op| op.kind).collect();
-                Response::Transaction(store.execute(who, ops, deadline).await, kinds)
+                Response::Transaction(store.execute(sql_caller, ops, deadline).await, kinds)
             }
             Self::Statements(BatchRequest { queries, read }) => {
                 let read = ReadOptions { at_least, ..read };
-                Response::Statements(store.run_statements(who, queries, read, deadline).await)
+                Response::Statements(
+                    store
+                        .run_statements(sql_caller, queries, read, deadline)
+                        .await,
+                )
             }
         }
     }
@@ -117,30 +123,30 @@ impl Request {
 
 impl Response {
     /// Remembers a write, logs failures, and returns the envelope to the guest.
-    async fn give(self, caller: &mut Caller<'_, Guest>) -> HostResult {
+    async fn return_bytes(self, caller: &mut Caller<'_, Guest>) -> HostResult {
         if let Self::Transaction(Ok(written), _)
         | Self::Statements(ReadOrWrite::Write(Ok(written))) = &self
         {
-            let database = caller.data_mut().notes.of::<DatabaseUse>();
+            let database = caller.data_mut().host_state.get_or_default::<DatabaseUse>();
             database.written = database.written.max(written.index);
         }
         match self {
             Self::Queries(result) => {
-                tell_read(caller, "db_query_batch", &result);
+                log_read_errors(caller, "db_query_batch", &result);
                 return_envelope(caller, result, batch_envelope).await
             }
             Self::Transaction(result, kinds) => {
-                tell_write(caller, "db_transaction", &result);
+                log_write_error(caller, "db_transaction", &result);
                 let envelope = |result: &_| transaction_envelope(result, &kinds);
-                give_written(caller, result, envelope).await
+                return_write_result(caller, result, envelope).await
             }
             Self::Statements(ReadOrWrite::Read(result)) => {
-                tell_read(caller, "db_statements", &result);
+                log_read_errors(caller, "db_statements", &result);
                 return_envelope(caller, result, array_read_envelope).await
             }
             Self::Statements(ReadOrWrite::Write(result)) => {
-                tell_write(caller, "db_statements", &result);
-                give_written(caller, result, array_write_envelope).await
+                log_write_error(caller, "db_statements", &result);
+                return_write_result(caller, result, array_write_envelope).await
             }
         }
     }
@@ -150,74 +156,69 @@ async fn run_blocking(
     mut caller: Caller<'_, Guest>,
     store: Store,
     kind: Kind,
-    ops: (u32, u32),
+    ops: Slice,
 ) -> HostResult {
     let response = match Request::read(&mut caller, kind, ops) {
         Ok((request, context)) => {
-            let at_least = caller.data_mut().notes.of::<DatabaseUse>().written;
-            let sql = request.shown();
+            let at_least = caller
+                .data_mut()
+                .host_state
+                .get_or_default::<DatabaseUse>()
+                .written;
+            let sql = request.sql_summary();
             wait(&mut caller, sql, request.run(&*store, &context, at_least)).await
         }
         Err(error) => kind.failed(error),
     };
-    response.give(&mut caller).await
+    response.return_bytes(&mut caller).await
 }
 
-pub(super) async fn query_batch(
-    caller: Caller<'_, Guest>,
-    store: Store,
-    ops: u32,
-    ops_len: u32,
-) -> HostResult {
-    run_blocking(caller, store, Kind::Queries, (ops, ops_len)).await
+pub(super) async fn query_batch(caller: Caller<'_, Guest>, store: Store, ops: Slice) -> HostResult {
+    run_blocking(caller, store, Kind::Queries, ops).await
 }
 
-pub(super) async fn transaction(
-    caller: Caller<'_, Guest>,
-    store: Store,
-    ops: u32,
-    ops_len: u32,
-) -> HostResult {
-    run_blocking(caller, store, Kind::Transaction, (ops, ops_len)).await
+pub(super) async fn transaction(caller: Caller<'_, Guest>, store: Store, ops: Slice) -> HostResult {
+    run_blocking(caller, store, Kind::Transaction, ops).await
 }
 
-pub(super) async fn statements(
-    caller: Caller<'_, Guest>,
-    store: Store,
-    ops: u32,
-    ops_len: u32,
-) -> HostResult {
-    run_blocking(caller, store, Kind::Statements, (ops, ops_len)).await
+pub(super) async fn statements(caller: Caller<'_, Guest>, store: Store, ops: Slice) -> HostResult {
+    run_blocking(caller, store, Kind::Statements, ops).await
 }
 
-/// Returns 0 if nothing was started. The blocking function of the kind then runs the request, or says what is wrong.
+/// Returns 0 if nothing was started. The guest then calls the blocking function, which runs it or reports the error.
 pub(super) async fn start(
     mut caller: Caller<'_, Guest>,
     store: Store,
     kind: u32,
-    ops: u32,
-    ops_len: u32,
-) -> Result<u32, wasmtime::Error> {
+    ops: Slice,
+) -> HostResult<u32> {
     let kinds = [Kind::Queries, Kind::Transaction, Kind::Statements];
     let kind = kinds.into_iter().find(|known| *known as u32 == kind);
-    let (Some(kind), None) = (kind, &caller.data_mut().notes.of::<Started>().0) else {
+    let (Some(kind), None) = (
+        kind,
+        &caller
+            .data_mut()
+            .host_state
+            .get_or_default::<PendingRequest>()
+            .0,
+    ) else {
         return Ok(0);
     };
-    let Ok((request, context)) = Request::read(&mut caller, kind, (ops, ops_len)) else {
+    let Ok((request, context)) = Request::read(&mut caller, kind, ops) else {
         return Ok(0);
     };
     let guest = caller.data_mut();
-    let at_least = guest.notes.of::<DatabaseUse>().written;
-    let sql = request.shown();
+    let at_least = guest.host_state.get_or_default::<DatabaseUse>().written;
+    let sql = request.sql_summary();
     let (sender, receiver) = oneshot::channel();
     let mut task = Box::pin(async move {
         let response = request.run(&*store, &context, at_least).await;
         // The invocation may have ended.
         let _ = sender.send((response, Instant::now()));
     });
-    guest.notes.of::<Started>().0 = Some((kind, receiver));
+    guest.host_state.get_or_default::<PendingRequest>().0 = Some((kind, receiver));
     begin_wait(guest, sql);
-    let starts = &mut guest.notes.of::<Starts>().0;
+    let starts = &mut guest.host_state.get_or_default::<StartCount>().0;
     *starts = (*starts + 1) % OPERATION_EVERY;
     // A cheap read on a single node waits for nothing, and an operation would cost more than the read.
     if *starts != 0 && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
@@ -237,7 +238,13 @@ pub(super) async fn start(
 
 /// Waits for the request if its operation has not ended. Returns 0 if none was started.
 pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
-    let Some((kind, receiver)) = caller.data_mut().notes.of::<Started>().0.take() else {
+    let Some((kind, receiver)) = caller
+        .data_mut()
+        .host_state
+        .get_or_default::<PendingRequest>()
+        .0
+        .take()
+    else {
         return Ok(0);
     };
     let (response, ended) = slices::wait(&mut caller, receiver)
@@ -249,6 +256,6 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
         });
     let guest = caller.data_mut();
     guest.sql_wait.stop_at(ended);
-    guest.waits_for = None;
-    response.give(&mut caller).await
+    guest.pending_sql = None;
+    response.return_bytes(&mut caller).await
 }

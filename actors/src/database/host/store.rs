@@ -2,81 +2,70 @@
 
 use std::time::Instant;
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use orama_cluster::{QueryResponse, SqlQuery, Written};
-use orama_proto::sql::{ReadOptions, SqlCode, SqlError, SqlOp};
+use orama_proto::sql::{ReadOptions, SqlError, SqlOp};
 
 use crate::database::{ReadOrWrite, Sql, SqlCaller};
 
-/// The databases of the namespaces. The default methods refuse, for tests that need no database.
+/// The SQL operations that host functions use. Unit tests fake them.
+#[async_trait]
 pub trait SqlStore: Send + Sync + 'static {
     /// Commits a transaction in the caller's database. See [`Sql::execute`].
-    fn execute<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
+    async fn execute(
+        &self,
+        caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
         deadline: Instant,
-    ) -> BoxFuture<'a, Result<Written, SqlError>> {
-        let _ = (caller, ops, deadline);
-        Box::pin(async { Err(no_databases()) })
-    }
+    ) -> Result<Written, SqlError>;
 
     /// Runs queries on the caller's database. Dropping the future cancels them. See [`Sql::query`].
-    fn query<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
+    async fn query(
+        &self,
+        caller: SqlCaller<'_>,
         queries: Vec<SqlQuery>,
         read: ReadOptions,
         deadline: Instant,
-    ) -> BoxFuture<'a, Result<QueryResponse, SqlError>> {
-        let _ = (caller, queries, read, deadline);
-        Box::pin(async { Err(no_databases()) })
-    }
+    ) -> Result<QueryResponse, SqlError>;
 
     /// Runs statements as queries if none of them writes, and otherwise as a transaction. Rows are arrays.
-    fn run_statements<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
+    async fn run_statements(
+        &self,
+        caller: SqlCaller<'_>,
         texts: Vec<SqlQuery>,
         read: ReadOptions,
         deadline: Instant,
-    ) -> BoxFuture<'a, ReadOrWrite> {
-        let _ = (caller, texts, read, deadline);
-        Box::pin(async { ReadOrWrite::Read(Err(no_databases())) })
-    }
+    ) -> ReadOrWrite;
 }
 
+#[async_trait]
 impl SqlStore for Sql {
-    fn execute<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
+    async fn execute(
+        &self,
+        caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
         deadline: Instant,
-    ) -> BoxFuture<'a, Result<Written, SqlError>> {
-        Box::pin(Sql::execute(self, caller, ops, deadline))
+    ) -> Result<Written, SqlError> {
+        Sql::execute(self, caller, ops, deadline).await
     }
 
-    fn query<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
+    async fn query(
+        &self,
+        caller: SqlCaller<'_>,
         queries: Vec<SqlQuery>,
         read: ReadOptions,
         deadline: Instant,
-    ) -> BoxFuture<'a, Result<QueryResponse, SqlError>> {
-        Box::pin(Sql::query(self, caller, queries, read, deadline))
+    ) -> Result<QueryResponse, SqlError> {
+        Sql::query(self, caller, queries, read, deadline).await
     }
 
-    fn run_statements<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
+    async fn run_statements(
+        &self,
+        caller: SqlCaller<'_>,
         texts: Vec<SqlQuery>,
         read: ReadOptions,
         deadline: Instant,
-    ) -> BoxFuture<'a, ReadOrWrite> {
-        Box::pin(Sql::run_statements(self, caller, texts, read, deadline))
+    ) -> ReadOrWrite {
+        Sql::run_statements(self, caller, texts, read, deadline).await
     }
-}
-
-fn no_databases() -> SqlError {
-    SqlError::new(SqlCode::Unavailable, "no databases here")
 }

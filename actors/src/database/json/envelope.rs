@@ -1,8 +1,7 @@
 //! Writes results as JSON directly into bytes. Rows are JSON already and are copied.
 //!
-//! Besides the fields that every Orama server returns: `rows` of an exec that returned some (`RETURNING`),
-//! `rows_cut` when those are not all, and `outcome_unknown` when a write may have happened although it was not
-//! acknowledged.
+//! We add three fields to Orama Network's format: `rows` for an exec with `RETURNING`, `rows_cut` if these rows are
+//! truncated, and `outcome_unknown` for an unacknowledged write that may have happened.
 
 use std::io::Write;
 
@@ -10,14 +9,14 @@ use orama_cluster::{QueryResponse, Written};
 use orama_proto::limits::{SQL_ROWS_ALONE_MAX, SQL_ROWS_MAX};
 use orama_proto::sql::{OpDone, OpKind, Rows, SqlCode, SqlError, SqlOutcome};
 
-use crate::database::told_to_guests;
+use crate::database::guest_message;
 
 /// Roughly the bytes of an envelope without its rows.
 const FRAME_BYTES: usize = 256;
 
 /// The result of `db_query_v2`.
 pub fn query_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
-    match only(result) {
+    match single_result(result) {
         Ok(rows) => {
             let mut out = Object::with_capacity(rows.json.len());
             out.rows(rows);
@@ -130,10 +129,15 @@ pub(crate) fn published_envelope(
 /// The result of `db_query_batch`.
 pub fn batch_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
     match result {
-        Ok(answer) => {
-            let bytes = answer.results.iter().flatten().map(|r| r.json.len()).sum();
+        Ok(response) => {
+            let bytes = response
+                .results
+                .iter()
+                .flatten()
+                .map(|r| r.json.len())
+                .sum();
             let mut out = Object::with_capacity(bytes);
-            out.array("results", &answer.results, |out, result| {
+            out.array("results", &response.results, |out, result| {
                 out.raw("kind", b"\"query\"");
                 match result {
                     Ok(rows) => out.rows(rows),
@@ -160,12 +164,17 @@ pub fn batch_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
 
 /// The result of `db_statements` when no statement writes.
 pub(crate) fn array_read_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
-    let Ok(answer) = result else {
+    let Ok(response) = result else {
         return batch_envelope(result);
     };
-    let bytes = answer.results.iter().flatten().map(|r| r.json.len()).sum();
+    let bytes = response
+        .results
+        .iter()
+        .flatten()
+        .map(|r| r.json.len())
+        .sum();
     let mut out = Object::with_capacity(bytes);
-    out.array("results", &answer.results, |out, result| match result {
+    out.array("results", &response.results, |out, result| match result {
         Ok(rows) => {
             out.describe(rows);
             out.rows(rows);
@@ -192,9 +201,9 @@ pub(crate) fn array_write_envelope(result: &Result<Written, SqlError>) -> Vec<u8
 }
 
 /// The rows of a read with one query.
-pub(crate) fn only(result: &Result<QueryResponse, SqlError>) -> Result<&Rows, SqlError> {
+pub(crate) fn single_result(result: &Result<QueryResponse, SqlError>) -> Result<&Rows, SqlError> {
     match result {
-        Ok(answer) => match answer.results.as_slice() {
+        Ok(response) => match response.results.as_slice() {
             [Ok(rows)] => Ok(rows),
             [Err(error)] => Err(error.clone()),
             _ => Err(unexpected_results()),
@@ -203,7 +212,7 @@ pub(crate) fn only(result: &Result<QueryResponse, SqlError>) -> Result<&Rows, Sq
     }
 }
 
-/// The error that says why some rows are missing.
+/// The error for a truncated result.
 pub(crate) fn cut(rows: &Rows) -> SqlError {
     let count = rows.count;
     let why = match usize::try_from(count) {
@@ -294,7 +303,7 @@ impl Object {
     }
 
     fn error(&mut self, error: &SqlError) {
-        self.text("error", &told_to_guests(error));
+        self.text("error", &guest_message(error));
         self.text("code", error.code.as_str());
         if error.code == SqlCode::OutcomeUnknown {
             self.flag("outcome_unknown", true);
@@ -320,7 +329,7 @@ impl Object {
     }
 
     fn shown(&mut self, rows: &Rows) {
-        // No rows are written as `[]`, whatever the other node has sent.
+        // An empty result is always written as `[]`, even if another node sent no bytes.
         match rows.json.is_empty() {
             true => self.raw("rows", b"[]"),
             false => self.raw("rows", &rows.json),

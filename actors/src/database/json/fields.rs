@@ -1,5 +1,5 @@
-//! Reads the fields of a JSON object by name. Each may be there only once and must have the right type. Errors
-//! name a field by its path. Unknown fields are rejected if the sender should know about them.
+//! Reads the fields of a JSON object by name. Each may occur only once and must have the right type. Errors name a
+//! field by its path. The caller chooses whether unknown fields are rejected.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,11 +12,13 @@ use super::value::{Text, args, elements, kind, not_json, present, shown, string,
 
 /// How unknown fields are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME Unknown UnknownFields
 pub enum Unknown {
     /// They are ignored. They may belong to a later release, and functions are not deployed again with every
     /// upgrade.
     Ignored,
     /// They are an error, because a misspelt field would otherwise have no effect.
+    // RENAME Refused Rejected
     Refused,
 }
 
@@ -33,6 +35,7 @@ impl<'a> Fields<'a> {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`: not JSON, not an object, a field twice or not known.
+    // RENAME of_request from_request
     pub fn of_request(
         json: &'a [u8],
         known: &[&[&'static str]],
@@ -47,6 +50,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads an object within a request.
+    // RENAME of from_object
     pub fn of(
         raw: &'a RawValue,
         path: String,
@@ -54,26 +58,26 @@ impl<'a> Fields<'a> {
         unknown: Unknown,
     ) -> Result<Self, SqlError> {
         let mut all: Vec<(&'static str, &'a RawValue)> = Vec::new();
-        let place = if path.is_empty() {
+        let location = if path.is_empty() {
             "the request"
         } else {
             &path
         };
-        members(raw, place, |key, value| {
-            // Upper and lower case are the same, because Go's clients send the names of their structs' fields.
+        members(raw, location, |key, value| {
+            // Names are case-insensitive, because Go clients send the names of their struct fields.
             let known_as = |name: &&&'static str| name.eq_ignore_ascii_case(&key);
             let Some(name) = known.iter().copied().flatten().find(known_as) else {
                 return match unknown {
                     Unknown::Ignored => Ok(()),
                     Unknown::Refused => Err(SqlError::invalid(format!(
-                        "{place}: unknown field {}; known are {}",
+                        "{location}: unknown field {}; known are {}",
                         shown(&key),
                         known.concat().join(", ")
                     ))),
                 };
             };
             if all.iter().any(|(other, _)| other == name) {
-                return Err(SqlError::invalid(format!("{place}: {name} comes twice")));
+                return Err(SqlError::invalid(format!("{location}: {name} comes twice")));
             }
             all.push((name, value));
             Ok(())
@@ -96,7 +100,7 @@ impl<'a> Fields<'a> {
     }
 
     /// # Errors
-    /// `INVALID_ARGUMENT` that names the field; so for the others.
+    /// `INVALID_ARGUMENT`, which names the field.
     pub fn text(&self, name: &str) -> Result<Option<Cow<'a, str>>, SqlError> {
         self.raw(name)
             .map(|raw| string(raw, &self.path(name)))
@@ -115,6 +119,7 @@ impl<'a> Fields<'a> {
     }
 
     /// An integer of 64 bits.
+    // RENAME whole integer
     pub fn whole(&self, name: &str) -> Result<Option<i64>, SqlError> {
         let whole = |raw: &RawValue| match raw.get().parse() {
             Ok(number) => Ok(number),
@@ -161,7 +166,7 @@ impl<'a> Fields<'a> {
     /// An object with at most `max` fields of any name, in order.
     ///
     /// # Errors
-    /// As [`Self::text`]; a field that comes twice.
+    /// As [`Self::text`]; a field that occurs twice.
     pub fn pairs(
         &self,
         name: &str,
@@ -194,37 +199,37 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Passes the members of an object to `take` until it refuses one.
+/// Passes each member of an object to `take`, and stops at its first error.
 fn members<'a>(
     raw: &'a RawValue,
-    place: &str,
+    location: &str,
     take: impl FnMut(Cow<'a, str>, &'a RawValue) -> Result<(), SqlError>,
 ) -> Result<(), SqlError> {
-    // serde would take an array for an object, too.
+    // serde would also accept an array here.
     if kind(raw) != "an object" {
         let kind = kind(raw);
         return Err(SqlError::invalid(format!(
-            "{place}: {kind} where an object is expected"
+            "{location}: {kind} where an object is expected"
         )));
     }
-    let mut refusal = None;
+    let mut first_error = None;
     let read = serde_json::Deserializer::from_str(raw.get()).deserialize_map(Members {
         take,
-        refusal: &mut refusal,
+        first_error: &mut first_error,
     });
-    match (refusal, read) {
+    match (first_error, read) {
         (Some(error), _) => Err(error),
         (None, Ok(())) => Ok(()),
         // It was read as JSON before; names of fields are only decoded now.
         (None, Err(_)) => Err(SqlError::invalid(format!(
-            "{place}: a field name has an invalid Unicode escape"
+            "{location}: a field name has an invalid Unicode escape"
         ))),
     }
 }
 
 struct Members<'r, F> {
     take: F,
-    refusal: &'r mut Option<SqlError>,
+    first_error: &'r mut Option<SqlError>,
 }
 
 impl<'a, F> Visitor<'a> for Members<'_, F>
@@ -240,7 +245,7 @@ where
     fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<(), A::Error> {
         while let Some((Text(key), value)) = map.next_entry::<Text<'a>, &'a RawValue>()? {
             if let Err(error) = (self.take)(key, value) {
-                *self.refusal = Some(error);
+                *self.first_error = Some(error);
                 return Err(A::Error::custom("refused"));
             }
         }

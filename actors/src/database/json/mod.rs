@@ -10,7 +10,7 @@ mod tests;
 mod value;
 
 pub(crate) use envelope::{
-    array_read_envelope, array_write_envelope, cut, only, published_envelope,
+    array_read_envelope, array_write_envelope, cut, published_envelope, single_result,
 };
 pub use envelope::{batch_envelope, execute_envelope, query_envelope, transaction_envelope};
 pub use fields::{Fields, Unknown};

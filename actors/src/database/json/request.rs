@@ -1,7 +1,7 @@
 //! The requests of `db_transaction` and `db_query_batch`.
 //!
 //! Unknown fields in a function's request are ignored, like on other Orama servers, so that a function for
-//! another release still works. In a client's request they are rejected. A field that comes twice is always an
+//! another release still works. In a client's request they are rejected. A field that occurs twice is always an
 //! error.
 
 use std::time::Duration;
@@ -36,6 +36,7 @@ impl TransactionRequest {
     }
 
     /// Reads the `ops` of a client's request.
+    // RENAME of_client from_client
     pub fn of_client(ops: &RawValue) -> Result<Self, SqlError> {
         Self::read(Some(ops), Unknown::Refused)
     }
@@ -127,8 +128,8 @@ fn statement(fields: &Fields<'_>) -> Result<(String, Vec<SqlValue>), SqlError> {
     }
 }
 
-/// How fresh a read must be: the level in any case, with the name of its field for errors, and the freshness as
-/// a duration of Go.
+/// Parses the consistency options of a read. `level` is a field name, for errors, and its case-insensitive value.
+/// `freshness` is a duration such as `2s`.
 ///
 /// # Errors
 /// `INVALID_ARGUMENT` that names the field.
@@ -153,14 +154,14 @@ pub fn read_options(
     };
     Ok(ReadOptions {
         level,
-        freshness: freshness.map_or(Ok(None), demanded)?,
+        freshness: freshness.map_or(Ok(None), parse_freshness)?,
         strict,
         ..ReadOptions::default()
     })
 }
 
 /// Empty and zero mean no limit, as in rqlite.
-fn demanded(text: &str) -> Result<Option<Duration>, SqlError> {
+fn parse_freshness(text: &str) -> Result<Option<Duration>, SqlError> {
     if text.is_empty() {
         return Ok(None);
     }

@@ -15,9 +15,9 @@ fn args(json: &str) -> Result<Vec<SqlValue>, SqlError> {
 }
 
 #[track_caller]
-fn refused<T>(result: Result<T, SqlError>, code: SqlCode, words: &[&str]) {
+fn assert_rejected<T>(result: Result<T, SqlError>, code: SqlCode, words: &[&str]) {
     let Err(error) = result else {
-        panic!("it was taken, {words:?}");
+        panic!("it was accepted, {words:?}");
     };
     assert_eq!(error.code, code, "{error}");
     for word in words {
@@ -28,9 +28,9 @@ fn refused<T>(result: Result<T, SqlError>, code: SqlCode, words: &[&str]) {
 const INVALID: SqlCode = SqlCode::InvalidArgument;
 
 #[test]
-fn arguments_keep_their_type_and_all_their_bits() {
+fn arguments_keep_their_type_and_precision() {
     use SqlValue::{Blob, Integer, Null, Real, Text};
-    let taken = args(
+    let accepted = args(
         r#"[null, true, false, 0, -1, 9007199254740993, 9223372036854775807, -9223372036854775808,
             1.0, -0.5, 1e3, 9.3e18, "", "a\"\u00e9\ud83d\ude00\u0000", {"blob": "AAEC/w=="}, {"blob":"AA"}, {"blob":""}]"#,
     )
@@ -54,14 +54,14 @@ fn arguments_keep_their_type_and_all_their_bits() {
         Blob(vec![0]),
         Blob(vec![]),
     ];
-    assert!(taken == expected, "{taken:?}");
+    assert!(accepted == expected, "{accepted:?}");
     for none in ["", "  \n", "null", "[]", " [ ] "] {
         assert_eq!(args(none).unwrap(), [], "{none:?}");
     }
 }
 
 #[test]
-fn wrong_arguments_are_named_and_not_shown() {
+fn argument_errors_name_the_path_but_not_the_value() {
     for (json, words) in [
         ("[1,[2]]", &["args[1]", "array"][..]),
         (r#"[{"a":1}]"#, &["args[0]", "blob"]),
@@ -96,17 +96,17 @@ fn wrong_arguments_are_named_and_not_shown() {
         if let Err(error) = &result {
             assert!(!error.message.contains("secret"), "{error}");
         }
-        refused(result, INVALID, words);
+        assert_rejected(result, INVALID, words);
     }
-    refused(parse_args(b"[\"\xff\"]"), INVALID, &["UTF-8 at byte 2"]);
+    assert_rejected(parse_args(b"[\"\xff\"]"), INVALID, &["UTF-8 at byte 2"]);
     let many = format!("[{}0]", "0,".repeat(32_766));
-    refused(args(&many), INVALID, &["32767", "32766"]);
+    assert_rejected(args(&many), INVALID, &["32767", "32766"]);
     let deep = format!("[{}{}]", "[".repeat(100_000), "]".repeat(100_000));
-    refused(args(&deep), INVALID, &["args[0]", "array"]);
+    assert_rejected(args(&deep), INVALID, &["args[0]", "array"]);
 }
 
 #[test]
-fn a_transactions_ops_are_read() {
+fn transaction_ops_are_parsed_and_validated() {
     let request = TransactionRequest::parse(
         br#" {"future":[{}],"ops":[{"kind":"exec","sql":"INSERT","args":[1],"x":{}},
               {"sql":"SELECT","kind":"query"},{"kind":"query","sql":"-- none","args":null}]} "#,
@@ -159,19 +159,19 @@ fn a_transactions_ops_are_read() {
             &["ops[0].args", "an object"],
         ),
     ] {
-        refused(parse(json), INVALID, words);
+        assert_rejected(parse(json), INVALID, words);
     }
     let ops = |count: usize| {
         let op = r#"{"kind":"exec","sql":"S"}"#;
         format!(r#"{{"ops":[{}]}}"#, vec![op; count].join(","))
     };
     assert_eq!(parse(&ops(100)).unwrap().ops.len(), 100);
-    refused(
+    assert_rejected(
         parse(&ops(2001)),
         SqlCode::TooManyStatements,
         &["2001", "2000"],
     );
-    refused(
+    assert_rejected(
         TransactionRequest::parse(b"{\"ops\":\"\xc3\"}"),
         INVALID,
         &["UTF-8"],
@@ -179,7 +179,7 @@ fn a_transactions_ops_are_read() {
 }
 
 #[test]
-fn a_clients_ops_have_known_fields_only() {
+fn client_ops_reject_unknown_fields() {
     let parse = |ops: &str| {
         TransactionRequest::of_client(&serde_json::from_str::<Box<RawValue>>(ops).unwrap())
     };
@@ -207,12 +207,12 @@ fn a_clients_ops_have_known_fields_only() {
         if let Err(error) = &result {
             assert!(error.message.len() < 200, "{error}");
         }
-        refused(result, INVALID, words);
+        assert_rejected(result, INVALID, words);
     }
 }
 
 #[test]
-fn a_batch_says_how_fresh() {
+fn batch_parses_consistency_and_freshness() {
     let read = |fields: &str| {
         BatchRequest::parse(format!(r#"{{"ops":[{{"sql":"S"}}]{fields}}}"#).as_bytes())
             .map(|request| request.read)
@@ -266,7 +266,7 @@ fn a_batch_says_how_fresh() {
         ),
         (r#","freshness":"1s","freshness":"1s""#, &["twice"]),
     ] {
-        refused(read(fields), INVALID, words);
+        assert_rejected(read(fields), INVALID, words);
     }
 }
 
@@ -279,7 +279,7 @@ fn rows(json: &str, count: u64) -> Rows {
     }
 }
 
-fn answer(results: Vec<Result<Rows, SqlError>>) -> Result<QueryResponse, SqlError> {
+fn response(results: Vec<Result<Rows, SqlError>>) -> Result<QueryResponse, SqlError> {
     Ok(QueryResponse {
         results,
         node: NodeId(1),
@@ -300,7 +300,7 @@ fn done(kind: OpKind, affected: u64, id: i64, rows: Option<Rows>) -> OpDone {
 }
 
 #[track_caller]
-fn is(bytes: Vec<u8>, expected: &str) {
+fn assert_json(bytes: Vec<u8>, expected: &str) {
     assert_eq!(String::from_utf8(bytes).unwrap(), expected);
 }
 
@@ -309,29 +309,29 @@ fn error(code: SqlCode, message: &str) -> SqlError {
 }
 
 #[test]
-fn envelopes_of_reads() {
-    is(
-        query_envelope(&answer(vec![Ok(rows(r#"[{"a":1}]"#, 1))])),
+fn read_results_have_the_expected_json() {
+    assert_json(
+        query_envelope(&response(vec![Ok(rows(r#"[{"a":1}]"#, 1))])),
         r#"{"rows":[{"a":1}]}"#,
     );
-    is(
-        query_envelope(&answer(vec![Ok(Rows::default())])),
+    assert_json(
+        query_envelope(&response(vec![Ok(Rows::default())])),
         r#"{"rows":[]}"#,
     );
     let wrong = error(INVALID, "no such table: \"t\"\n");
     let failed = r#"{"rows":[],"error":"no such table: \"t\"\n","code":"INVALID_ARGUMENT"}"#;
-    is(query_envelope(&answer(vec![Err(wrong.clone())])), failed);
-    is(query_envelope(&Err(wrong.clone())), failed);
+    assert_json(query_envelope(&response(vec![Err(wrong.clone())])), failed);
+    assert_json(query_envelope(&Err(wrong.clone())), failed);
     let cut = Rows {
         cut: true,
         ..rows(r#"[{"a":1}]"#, 10_000)
     };
-    is(
-        query_envelope(&answer(vec![Ok(cut.clone())])),
+    assert_json(
+        query_envelope(&response(vec![Ok(cut.clone())])),
         r#"{"rows":[{"a":1}],"error":"there are more than 10000 rows; the rest is not shown","code":"PAYLOAD_TOO_LARGE"}"#,
     );
-    is(
-        batch_envelope(&answer(vec![
+    assert_json(
+        batch_envelope(&response(vec![
             Ok(rows("[]", 0)),
             Err(wrong),
             Ok(Rows { count: 3, ..cut }),
@@ -342,30 +342,30 @@ fn envelopes_of_reads() {
             r#"{"kind":"query","rows":[{"a":1}],"error":"the rows are too large; only the first 3 are shown","code":"PAYLOAD_TOO_LARGE"}]}"#
         ),
     );
-    is(
+    assert_json(
         batch_envelope(&Err(error(SqlCode::Stale, "2 s behind"))),
         r#"{"results":[],"stale_rejected":true,"stale_detail":"2 s behind","error":"2 s behind","code":"UNAVAILABLE"}"#,
     );
-    is(
+    assert_json(
         batch_envelope(&Err(error(SqlCode::TooManyStatements, "101 ops"))),
         r#"{"results":[],"error":"101 ops","code":"TOO_MANY_STATEMENTS"}"#,
     );
 }
 
 #[test]
-fn envelopes_of_writes() {
+fn write_results_have_the_expected_json() {
     let committed = |done| written(SqlOutcome::Committed(done));
     let inserted = done(OpKind::Exec, 1, 7, None);
-    is(
+    assert_json(
         execute_envelope(&committed(vec![inserted.clone()])),
         r#"{"rows_affected":1,"last_insert_id":7}"#,
     );
-    is(
+    assert_json(
         execute_envelope(&committed(vec![done(OpKind::Exec, 0, 0, None)])),
         r#"{"rows_affected":0}"#,
     );
     let returning = done(OpKind::Exec, 1, -5, Some(rows(r#"[{"a":1}]"#, 1)));
-    is(
+    assert_json(
         execute_envelope(&committed(vec![returning])),
         r#"{"rows_affected":1,"last_insert_id":-5,"rows":[{"a":1}]}"#,
     );
@@ -374,7 +374,7 @@ fn envelopes_of_writes() {
         ..rows("[]", 0)
     };
     let too_many = done(OpKind::Exec, 9, 0, Some(cut));
-    is(
+    assert_json(
         execute_envelope(&committed(vec![too_many])),
         r#"{"rows_affected":9,"rows":[],"rows_cut":true}"#,
     );
@@ -389,26 +389,26 @@ fn envelopes_of_writes() {
             before,
         })
     };
-    is(
+    assert_json(
         execute_envelope(&rolled_back(0, vec![])),
         r#"{"rows_affected":0,"error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}"#,
     );
     let lost = error(SqlCode::OutcomeUnknown, "not known");
-    is(
+    assert_json(
         execute_envelope(&Err(lost.clone())),
         r#"{"rows_affected":0,"error":"not known","code":"UNAVAILABLE","outcome_unknown":true}"#,
     );
     let read = done(OpKind::Query, 0, 7, Some(rows(r#"[{"a":1}]"#, 1)));
     let kinds = [OpKind::Exec, OpKind::Query];
-    is(
+    assert_json(
         transaction_envelope(&committed(vec![inserted.clone(), read]), &kinds),
         r#"{"results":[{"kind":"exec","rows_affected":1,"last_insert_id":7},{"kind":"query","rows":[{"a":1}]}],"committed":true}"#,
     );
-    is(
+    assert_json(
         transaction_envelope(&rolled_back(1, vec![inserted]), &kinds),
         r#"{"results":[{"kind":"exec","rows_affected":1,"last_insert_id":7},{"kind":"query","error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}],"committed":false,"failed_index":1,"error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}"#,
     );
-    is(
+    assert_json(
         transaction_envelope(&Err(lost), &kinds),
         r#"{"results":[],"committed":false,"error":"not known","code":"UNAVAILABLE","outcome_unknown":true}"#,
     );
@@ -416,7 +416,7 @@ fn envelopes_of_writes() {
 
 /// Invalid requests must not panic, and accepted ones are valid JSON.
 #[test]
-fn broken_requests_are_refused() {
+fn mutated_requests_parse_only_if_they_are_valid_json() {
     let valid = br#"{"ops":[{"kind":"exec","sql":"a\u00e9\n","args":[1,-2.5e3,"x",null,{"blob":"AA=="}]},{"kind":"query","sql":"b"}],"consistency":"none","freshness":"1s"}"#;
     assert!(TransactionRequest::parse(valid).is_ok() && BatchRequest::parse(valid).is_ok());
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
@@ -426,7 +426,7 @@ fn broken_requests_are_refused() {
         state ^= state << 17;
         (state % below as u64) as usize
     };
-    let mut taken = 0;
+    let mut accepted = 0;
     for _ in 0..20_000 {
         let mut bytes = valid.to_vec();
         for _ in 0..=random(3) {
@@ -440,14 +440,14 @@ fn broken_requests_are_refused() {
         }
         let transaction = TransactionRequest::parse(&bytes).is_ok();
         if transaction || BatchRequest::parse(&bytes).is_ok() {
-            taken += 1;
+            accepted += 1;
             let text = String::from_utf8_lossy(&bytes);
-            // Not `Value`: it refuses numbers that nobody asks for here.
+            // `Value` would reject out-of-range numbers in fields that the parser ignores.
             assert!(
                 serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_ok(),
                 "{text}"
             );
         }
     }
-    assert!(taken > 100, "{taken}");
+    assert!(accepted > 100, "{accepted}");
 }

@@ -75,11 +75,13 @@ pub(super) fn present(raw: Option<&RawValue>) -> Option<&RawValue> {
 }
 
 /// A name from the request for an error: quoted, escaped, shortened.
+// RENAME shown quote_for_error
 pub fn shown(text: &str) -> String {
     format!("{:?}", brief(text))
 }
 
-/// The same as a part of a path: unquoted and shortened.
+/// Shortens a name from the request for use in a path, without quotes.
+// RENAME brief abbreviate
 pub fn brief(text: &str) -> Cow<'_, str> {
     match text.char_indices().nth(SHOWN_MAX_CHARS) {
         Some((at, _)) => Cow::Owned(format!("{}…", &text[..at])),
@@ -100,7 +102,7 @@ pub(super) fn string<'a>(raw: &'a RawValue, path: &str) -> Result<Cow<'a, str>, 
     }
     match serde_json::from_str::<Text<'a>>(raw.get()) {
         Ok(Text(text)) => Ok(text),
-        // Escapes that are no characters, such as half a surrogate pair.
+        // An escape is not a valid character, such as half a surrogate pair.
         Err(_) => Err(SqlError::invalid(format!(
             "{path}: the string has an invalid Unicode escape"
         ))),

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use orama_proto::limits::{CALL_DEPTH_MAX, INVOKE_BODY_MAX_BYTES};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName};
@@ -13,9 +12,10 @@ use wasmtime::Caller;
 
 use crate::events::Events;
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, give, text, warn};
+use crate::hostfn::bytes::{bytes, return_bytes, text, warn};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::{operations, slices};
 
 /// The longest function name that is read, and the longest message that `function_invoke_last_error` returns.
@@ -24,57 +24,22 @@ const TEXT_MAX_BYTES: usize = 1024;
 const OUTPUT: u8 = 1;
 const ERROR: u8 = 2;
 
-/// The functions of the namespaces. They run in the name of the caller, and an error goes to its log. The
-/// default methods refuse, for tests that need no functions.
-pub trait Functions: Send + Sync + 'static {
-    /// Runs a function and returns its output. The function is stopped when the future is dropped.
-    fn invoke<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        name: FunctionName,
-        input: Bytes,
-    ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
-        let _ = (context, name, input);
-        Box::pin(async { Err(ApiError::not_found("no functions here")) })
-    }
+// SHIM: delete this alias and its `pub use` in events/mod.rs.
+pub type Functions = Events;
 
-    /// Like [`Self::invoke`], for a guest that goes on meanwhile. The function takes the only permit of
-    /// `callers_slot`, or a concurrency slot of its own.
-    fn invoke_in_parallel<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        name: FunctionName,
-        input: Bytes,
-        callers_slot: &'a Semaphore,
-    ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
-        let _ = callers_slot;
-        self.invoke(context, name, input)
-    }
-
-    /// The service behind delayed and ordered calls and workflows.
-    fn durable(&self) -> Option<&Events> {
-        None
-    }
-
-    /// Queues a call that survives a restart of the node.
-    fn enqueue<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        name: FunctionName,
-        input: Bytes,
-    ) -> BoxFuture<'a, Result<(), ApiError>> {
-        let _ = (context, name, input);
-        Box::pin(async { Err(ApiError::not_found("no functions here")) })
-    }
-}
-
-type Callees = Arc<dyn Functions>;
+type Callees = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Callees>] = &[
-    import!(bytes function_invoke(name: u32, name_len: u32, input: u32, input_len: u32) = invoke(callees)),
-    import!(async function_invoke_async(name: u32, name_len: u32, input: u32, input_len: u32) -> u32 = enqueue(callees)),
+    // Invokes another function and returns its output.
+    import!(bytes function_invoke(name: Slice, input: Slice) = invoke(callees)),
+    // Invokes another function asynchronously. 1 if the invocation was accepted.
+    import!(async function_invoke_async(name: Slice, input: Slice) -> u32 = enqueue(callees)),
+    // [Why the latest `function_invoke` or `function_invoke_async` failed](#invocation-errors). Empty if it succeeded.
     import!(bytes function_invoke_last_error() = last_error),
-    import!(async function_invoke_start(name: u32, name_len: u32, input: u32, input_len: u32) -> u32 = start(callees)).since(Release::ASYNC_IO),
+    // Invokes another function as an operation. Its only frame is the output (kind 1) or an [error](#invocation-errors)
+    // (kind 2). Since 0.2.13.
+    import!(async function_invoke_start(name: Slice, input: Slice) -> u32 = start(callees))
+        .since(Release::ASYNC_IO),
 ];
 
 /// The JSON that describes why the invocation's latest call failed; empty if it succeeded.
@@ -93,17 +58,21 @@ impl Default for CallersSlot {
 async fn invoke(
     mut caller: Caller<'_, Guest>,
     callees: Callees,
-    callee: u32,
-    callee_len: u32,
-    input: u32,
-    input_len: u32,
-) -> Result<u64, wasmtime::Error> {
-    let output = match parse_call(&mut caller, (callee, callee_len), (input, input_len)) {
+    callee: Slice,
+    input: Slice,
+) -> HostResult {
+    let output = match parse_call(&mut caller, callee, input) {
         Ok((context, callee, input)) => {
-            let slot = Arc::clone(&caller.data_mut().notes.of::<CallersSlot>().0);
+            let slot = Arc::clone(
+                &caller
+                    .data_mut()
+                    .host_state
+                    .get_or_default::<CallersSlot>()
+                    .0,
+            );
             let call = async {
                 let _borrowed = slot.acquire().await;
-                callees.invoke(&context, callee, input).await
+                Box::pin(callees.invoke_for_guest(&context, callee, input)).await
             };
             slices::wait(&mut caller, call).await
         }
@@ -111,8 +80,8 @@ async fn invoke(
     };
     let packed = match output {
         // 0 means that the function failed, so an empty output is a valid pointer with the length 0.
-        Ok(output) if output.is_empty() => Ok(give(&mut caller, &[0]).await? >> 32 << 32),
-        Ok(output) => Ok(give(&mut caller, &output).await?),
+        Ok(output) if output.is_empty() => Ok(return_bytes(&mut caller, &[0]).await? >> 32 << 32),
+        Ok(output) => Ok(return_bytes(&mut caller, &output).await?),
         Err(error) => Err(error),
     };
     let packed = packed.and_then(|packed| match packed {
@@ -128,26 +97,22 @@ async fn invoke(
 async fn start(
     mut caller: Caller<'_, Guest>,
     callees: Callees,
-    callee: u32,
-    callee_len: u32,
-    input: u32,
-    input_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let call = parse_call(&mut caller, (callee, callee_len), (input, input_len));
+    callee: Slice,
+    input: Slice,
+) -> HostResult<u32> {
+    let call = parse_call(&mut caller, callee, input);
     let guest = caller.data_mut();
     let bytes = call.as_ref().map_or(0, |(.., input)| input.len());
     let held = match operations::hold(guest, bytes) {
         Ok(held) => held,
         Err(failed) => return Ok(operations::fail(guest, failed)),
     };
-    let slot = Arc::clone(&guest.notes.of::<CallersSlot>().0);
+    let slot = Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0);
     Ok(operations::start(guest, |frames| async move {
         let output = match call {
             Ok((context, callee, input)) => {
                 let _running = frames.slot().await;
-                callees
-                    .invoke_in_parallel(&context, callee, input, &slot)
-                    .await
+                Box::pin(callees.invoke_in_parallel(&context, callee, input, &slot)).await
             }
             Err(error) => Err(error),
         };
@@ -162,14 +127,16 @@ async fn start(
 async fn enqueue(
     mut caller: Caller<'_, Guest>,
     callees: Callees,
-    callee: u32,
-    callee_len: u32,
-    input: u32,
-    input_len: u32,
-) -> Result<u32, wasmtime::Error> {
-    let queued = match parse_call(&mut caller, (callee, callee_len), (input, input_len)) {
+    callee: Slice,
+    input: Slice,
+) -> HostResult<u32> {
+    let queued = match parse_call(&mut caller, callee, input) {
         Ok((context, callee, input)) => {
-            slices::wait(&mut caller, callees.enqueue(&context, callee, input)).await
+            slices::wait(
+                &mut caller,
+                Box::pin(callees.enqueue_for_guest(&context, callee, input)),
+            )
+            .await
         }
         Err(error) => Err(error),
     };
@@ -177,9 +144,14 @@ async fn enqueue(
     Ok(record(&mut caller, "function_invoke_async", queued))
 }
 
-async fn last_error(mut caller: Caller<'_, Guest>) -> Result<u64, wasmtime::Error> {
-    let json = caller.data_mut().notes.of::<LastError>().0.clone();
-    give(&mut caller, json.as_bytes()).await
+async fn last_error(mut caller: Caller<'_, Guest>) -> HostResult {
+    let json = caller
+        .data_mut()
+        .host_state
+        .get_or_default::<LastError>()
+        .0
+        .clone();
+    return_bytes(&mut caller, json.as_bytes()).await
 }
 
 /// Records a call's result for `function_invoke_last_error`. An error is logged, and the guest gets 0.
@@ -192,7 +164,7 @@ fn record<T: Default>(
         warn(caller, &format!("{function}: {error}"));
         error_json(error)
     });
-    caller.data_mut().notes.of::<LastError>().0 = json.unwrap_or_default();
+    caller.data_mut().host_state.get_or_default::<LastError>().0 = json.unwrap_or_default();
     result.unwrap_or_default()
 }
 
@@ -217,13 +189,13 @@ fn code(error: &ApiError) -> &'static str {
     }
 }
 
-/// Reads which function is called, and with what input.
+/// Reads the callee's name and its input.
 fn parse_call(
     caller: &mut Caller<'_, Guest>,
-    callee: (u32, u32),
-    (input, input_len): (u32, u32),
+    callee: Slice,
+    input: Slice,
 ) -> Result<(CallerContext, FunctionName, Bytes), ApiError> {
-    let context = CallerContext::of(caller.data()).ok_or_else(|| {
+    let context = CallerContext::from_guest(caller.data()).ok_or_else(|| {
         ApiError::validation("no function can be invoked while the module initializes")
     })?;
     let callee = text(caller, "the name", callee, TEXT_MAX_BYTES).map_err(ApiError::validation)?;
@@ -233,7 +205,7 @@ fn parse_call(
             "{callee} is not called: functions may call each other {CALL_DEPTH_MAX} deep"
         )));
     }
-    let input = bytes(caller, input, input_len, INVOKE_BODY_MAX_BYTES);
+    let input = bytes(caller, input, INVOKE_BODY_MAX_BYTES);
     Ok((context, callee, input.map_err(ApiError::validation)?))
 }
 

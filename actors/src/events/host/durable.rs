@@ -14,23 +14,26 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use wasmtime::Caller;
 
-use crate::database::host::{DatabaseUse, HostResult};
+use crate::database::host::DatabaseUse;
+use crate::events::Events;
 use crate::events::workflows::{Execution, NewRun, StepResponse};
-use crate::events::{Events, Functions};
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, give};
+use crate::hostfn::bytes::{bytes, return_bytes};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 use crate::runtime::{Stop, slices};
-
-type Callees = Arc<dyn Functions>;
 
 /// Longer than the reads and writes of one request of `workflow_step` can take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) const FAMILY: &[Import<Callees>] = &[
-    import!(bytes durable_request(request: u32, request_len: u32, payload: u32, payload_len: u32) = durable(callees)).since(Release::WORKFLOWS),
-    import!(bytes workflow_step(request: u32, request_len: u32, payload: u32, payload_len: u32) = step(callees)).since(Release::WORKFLOWS),
+pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
+    // [Schedules an invocation or controls a workflow run](#scheduling-invocations-and-controlling-runs). Since 0.2.14.
+    import!(bytes durable_request(request: Slice, payload: Slice) = durable(events))
+        .since(Release::WORKFLOWS),
+    // Runs or replays a [step of a workflow](#workflow-steps). Since 0.2.14.
+    import!(bytes workflow_step(request: Slice, payload: Slice) = step(events))
+        .since(Release::WORKFLOWS),
 ];
 
 #[derive(Deserialize)]
@@ -59,36 +62,29 @@ enum Request {
     },
 }
 
-fn arguments<'a>(
+fn arguments(
     caller: &mut Caller<'_, Guest>,
-    callees: &'a Callees,
-    [request, request_len, payload, payload_len]: [u32; 4],
-) -> Result<(&'a Events, CallerContext, Bytes, Bytes), String> {
-    let events = callees.durable().ok_or("there is no event queue here")?;
+    request: Slice,
+    payload: Slice,
+) -> Result<(CallerContext, Bytes, Bytes), String> {
     let context = CallerContext::for_sql(caller.data_mut())
         .ok_or("not available while the module initializes")?;
-    let request = bytes(caller, request, request_len, INVOKE_BODY_MAX_BYTES)?;
-    let payload = bytes(caller, payload, payload_len, INVOKE_BODY_MAX_BYTES)?;
-    Ok((events, context, request, payload))
+    let request = bytes(caller, request, INVOKE_BODY_MAX_BYTES)?;
+    let payload = bytes(caller, payload, INVOKE_BODY_MAX_BYTES)?;
+    Ok((context, request, payload))
 }
 
 async fn durable(
     mut caller: Caller<'_, Guest>,
-    callees: Callees,
-    request: u32,
-    request_len: u32,
-    payload: u32,
-    payload_len: u32,
+    events: Arc<Events>,
+    request: Slice,
+    payload: Slice,
 ) -> HostResult {
-    let result = match arguments(
-        &mut caller,
-        &callees,
-        [request, request_len, payload, payload_len],
-    ) {
-        Ok((events, context, request, payload)) => {
+    let result = match arguments(&mut caller, request, payload) {
+        Ok((context, request, payload)) => {
             slices::wait(
                 &mut caller,
-                Box::pin(serve(events, &context, &request, payload)),
+                Box::pin(serve(&events, &context, &request, payload)),
             )
             .await
         }
@@ -98,7 +94,7 @@ async fn durable(
         Ok(result) => json!({"result": result}),
         Err(error) => json!({"error": error.message, "code": error.code.as_str()}),
     };
-    give(&mut caller, response.to_string().as_bytes()).await
+    return_bytes(&mut caller, response.to_string().as_bytes()).await
 }
 
 async fn serve(
@@ -147,24 +143,21 @@ async fn serve(
 
 async fn step(
     mut caller: Caller<'_, Guest>,
-    callees: Callees,
-    request: u32,
-    request_len: u32,
-    payload: u32,
-    payload_len: u32,
+    events: Arc<Events>,
+    request: Slice,
+    payload: Slice,
 ) -> HostResult {
     // Otherwise a guest that does nothing but call this would never be stopped.
     if Instant::now() >= caller.data().deadline.at {
         return Err(Stop::Timeout.into());
     }
-    let pointers = [request, request_len, payload, payload_len];
-    let response = match arguments(&mut caller, &callees, pointers) {
-        Ok((events, context, request, payload)) => {
-            run_step(&mut caller, events, context, &request, &payload).await
+    let response = match arguments(&mut caller, request, payload) {
+        Ok((context, request, payload)) => {
+            run_step(&mut caller, &events, context, &request, &payload).await
         }
         Err(error) => StepResponse::Aborted { error },
     };
-    give(&mut caller, &serde_json::to_vec(&response)?).await
+    return_bytes(&mut caller, &serde_json::to_vec(&response)?).await
 }
 
 async fn run_step(
@@ -175,7 +168,7 @@ async fn run_step(
     payload: &[u8],
 ) -> StepResponse {
     let guest = caller.data_mut();
-    let mut execution = std::mem::take(guest.notes.of::<Execution>());
+    let mut execution = std::mem::take(guest.host_state.get_or_default::<Execution>());
     execution.ends.get_or_insert(context.deadline);
     // The request has its own timeouts, and a checkpoint should not be cut off.
     guest.move_deadline(Instant::now() + REQUEST_TIMEOUT);
@@ -186,16 +179,20 @@ async fn run_step(
     if let Some(warning) = warning {
         guest.log.warn(&warning);
     }
-    let database = guest.notes.of::<DatabaseUse>();
+    let database = guest.host_state.get_or_default::<DatabaseUse>();
     database.written = database.written.max(execution.written);
     if matches!(response, StepResponse::Loaded { .. }) {
         database.session.forget();
     }
-    *guest.notes.of::<Execution>() = execution;
+    *guest.host_state.get_or_default::<Execution>() = execution;
     if let (StepResponse::Loaded { id, .. }, Some(extension)) = (&response, &mut guest.extension) {
         let events = events.clone();
-        extension.epilogue = Some(Box::new(move |notes, outcome| {
-            Box::pin(async move { events.after_invocation(&context, notes.of(), outcome).await })
+        extension.epilogue = Some(Box::new(move |host_state, outcome| {
+            Box::pin(async move {
+                events
+                    .after_invocation(&context, host_state.get_or_default(), outcome)
+                    .await
+            })
         }));
         // Logs can then be searched by the run's id.
         let line = format!("workflow run {id}");

@@ -8,7 +8,6 @@ pub(crate) mod transaction;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use orama_cluster::pubsub::Message;
 use orama_proto::api::events::{InvocationAccepted, InvokeOptions};
 use orama_proto::function::FunctionVersion;
@@ -17,7 +16,7 @@ use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
 use tokio::sync::Semaphore;
 
-use super::{AsyncCall, Events, Functions, Messages, Published, Publisher};
+use super::{AsyncCall, Events, Published, Publisher};
 use crate::hostfn::CallerContext;
 use crate::invoke::Invoke;
 use crate::invoke::worker::check_invocable_by;
@@ -98,96 +97,83 @@ impl Events {
             .await_messages(namespace, count, context.deadline)
             .await
     }
-}
 
-impl Messages for Events {
-    fn publish<'a>(
-        &'a self,
-        context: &'a CallerContext,
+    /// Publishes messages in order. An `Err` text goes to the guest's log.
+    async fn publish_for_guest(
+        &self,
+        context: &CallerContext,
         messages: Vec<Message>,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async move {
-            let admitted = self.await_messages(context, messages.len()).await;
-            admitted.map_err(|error| error.message)?;
-            let published = Events::publish(self, publisher(context), messages).await;
-            published.map_err(|error| error.message)
-        })
+    ) -> Result<(), String> {
+        let admitted = self.await_messages(context, messages.len()).await;
+        admitted.map_err(|error| error.message)?;
+        let published = self.publish(publisher(context), messages).await;
+        published.map_err(|error| error.message)
     }
 
-    fn execute_and_publish<'a>(
-        &'a self,
-        context: &'a CallerContext,
+    /// Commits a transaction and publishes a message, or does neither.
+    async fn commit_for_guest(
+        &self,
+        context: &CallerContext,
         ops: Vec<SqlOp>,
         topic: Topic,
-        template: &'a str,
-    ) -> BoxFuture<'a, Result<Published, SqlError>> {
-        Box::pin(async move {
-            let admitted = self.await_messages(context, 1).await;
-            admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
-            let by = publisher(context);
-            let done = Events::execute_and_publish(
-                self,
-                by,
-                ops,
-                topic,
-                template,
-                (context.deadline, context.sql_caller()),
-            );
-            let done = done.await?;
-            Ok(Published {
-                written: done.written,
-                message: done
-                    .published
-                    .map(|message| (message.sequence, message.error)),
-            })
+        template: &str,
+    ) -> Result<Published, SqlError> {
+        let admitted = self.await_messages(context, 1).await;
+        admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
+        let by = publisher(context);
+        let done = self.execute_and_publish(
+            by,
+            ops,
+            topic,
+            template,
+            (context.deadline, context.sql_caller()),
+        );
+        let done = done.await?;
+        Ok(Published {
+            written: done.written,
+            message: done
+                .published
+                .map(|message| (message.sequence, message.error)),
         })
     }
-}
 
-impl Functions for Events {
-    fn invoke<'a>(
-        &'a self,
-        context: &'a CallerContext,
+    /// Runs a function and returns its output. The function is stopped when the future is dropped.
+    async fn invoke_for_guest(
+        &self,
+        context: &CallerContext,
         name: FunctionName,
         input: Bytes,
-    ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
-        Box::pin(async move {
-            let invoke = nested(context, name, input);
-            let parent = context.function.name.clone();
-            Ok(self.0.router.run_for_guest(parent, invoke).await?.output)
-        })
+    ) -> Result<Bytes, ApiError> {
+        let invoke = nested(context, name, input);
+        let parent = context.function.name.clone();
+        Ok(self.0.router.run_for_guest(parent, invoke).await?.output)
     }
 
-    fn invoke_in_parallel<'a>(
-        &'a self,
-        context: &'a CallerContext,
+    /// Like [`Self::invoke_for_guest`], for a guest that continues meanwhile. The function takes the only permit of
+    /// `callers_slot`, or a concurrency slot of its own.
+    async fn invoke_in_parallel(
+        &self,
+        context: &CallerContext,
         name: FunctionName,
         input: Bytes,
-        callers_slot: &'a Semaphore,
-    ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
-        Box::pin(async move {
-            let invoke = nested(context, name, input);
-            let parent = context.function.name.clone();
-            let run = self.0.router.run_in_parallel(parent, invoke, callers_slot);
-            Ok(run.await?.output)
-        })
+        callers_slot: &Semaphore,
+    ) -> Result<Bytes, ApiError> {
+        let invoke = nested(context, name, input);
+        let parent = context.function.name.clone();
+        let run = self.0.router.run_in_parallel(parent, invoke, callers_slot);
+        Ok(run.await?.output)
     }
 
-    fn enqueue<'a>(
-        &'a self,
-        context: &'a CallerContext,
+    /// Queues a call that survives a restart of the node.
+    async fn enqueue_for_guest(
+        &self,
+        context: &CallerContext,
         name: FunctionName,
         input: Bytes,
-    ) -> BoxFuture<'a, Result<(), ApiError>> {
-        Box::pin(async move {
-            let options = InvokeOptions::default();
-            self.enqueue_with(context, &name, input, &options)
-                .await
-                .map(drop)
-        })
-    }
-
-    fn durable(&self) -> Option<&Events> {
-        Some(self)
+    ) -> Result<(), ApiError> {
+        let options = InvokeOptions::default();
+        self.enqueue_with(context, &name, input, &options)
+            .await
+            .map(drop)
     }
 }

@@ -8,15 +8,18 @@ use orama_proto::limits::MESSAGE_MAX_BYTES;
 use orama_proto::sql::SqlError;
 use wasmtime::Caller;
 
-use super::pubsub::{Messages, count};
+use super::pubsub::count;
 use crate::database::host::{
-    DatabaseUse, HostResult, Text, give_written, json, shown, tell_write, wait,
+    DatabaseUse, json, log_write_error, return_write_result, sql_summary, wait,
 };
 use crate::database::{TransactionRequest, published_envelope};
+use crate::events::Events;
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, name};
+use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
 
 /// The result of a transaction that publishes a message.
 pub struct Published {
@@ -27,37 +30,28 @@ pub struct Published {
     pub message: Option<(u64, Option<String>)>,
 }
 
-type Topics = Arc<dyn Messages>;
+type Topics = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Topics>] = &[
-    import!(bytes exec_and_publish(ops: u32, ops_len: u32, topic: u32, topic_len: u32, data: u32, data_len: u32) = publish(topics)),
+    // Commits a [transaction and publishes a message](#transactional-publish).
+    import!(bytes exec_and_publish(ops: Slice, topic: Slice, data: Slice) = publish(topics)),
 ];
 
-#[allow(
-    clippy::too_many_arguments,
-    reason = "three texts, each in two numbers"
-)]
 async fn publish(
     mut caller: Caller<'_, Guest>,
     topics: Topics,
-    ops: u32,
-    ops_len: u32,
-    topic: u32,
-    topic_len: u32,
-    data: u32,
-    data_len: u32,
+    ops: Slice,
+    topic: Slice,
+    data: Slice,
 ) -> HostResult {
     let function = "exec_and_publish";
-    let topic = name(&mut caller, function, topic, topic_len);
-    let data = bytes(&mut caller, data, data_len, MESSAGE_MAX_BYTES);
-    let ops = Text {
-        ptr: ops,
-        len: ops_len,
-    };
+    let topic = name(&mut caller, function, topic);
+    let data = bytes(&mut caller, data, MESSAGE_MAX_BYTES);
+
     let mut kinds = Vec::new();
     let mut message = None;
-    let asked = json(&mut caller, ops, "the request", TransactionRequest::parse);
-    let asked = asked.and_then(|request| {
+    let parsed = json(&mut caller, ops, "the request", TransactionRequest::parse);
+    let parsed = parsed.and_then(|request| {
         let topic = Topic::parse(&topic.unwrap_or_default());
         let topic = topic.map_err(|error| SqlError::invalid(error.to_string()))?;
         let data = data.map_err(SqlError::invalid)?;
@@ -66,28 +60,56 @@ async fn publish(
         count(&mut caller, 1).map_err(SqlError::invalid)?;
         Ok((request.ops, topic, template))
     });
-    let result = match (asked, CallerContext::for_sql(caller.data_mut())) {
+    let result = match (parsed, CallerContext::for_sql(caller.data_mut())) {
         (Ok((ops, topic, template)), Some(context)) => {
             kinds.extend(ops.iter().map(|op| op.kind));
-            let sql = shown(ops.iter().map(|op| &op.sql));
-            let published = topics.execute_and_publish(&context, ops, topic, &template);
+            let sql = sql_summary(ops.iter().map(|op| &op.sql));
+            let published = Box::pin(topics.commit_for_guest(&context, ops, topic, &template));
             let published = wait(&mut caller, sql, published).await;
             published.map(|published| {
-                let database = caller.data_mut().notes.of::<DatabaseUse>();
+                let database = caller.data_mut().host_state.get_or_default::<DatabaseUse>();
                 database.written = database.written.max(published.written.index);
                 message = published.message;
                 published.written
             })
         }
         (Err(error), _) => Err(error),
-        // The request was refused earlier in this case.
+        // The request was rejected earlier in this case.
         (Ok(_), None) => Err(SqlError::invalid("nobody has called this function yet")),
     };
-    tell_write(&mut caller, function, &result);
+    log_write_error(&mut caller, function, &result);
     let envelope = |result: &_| {
         let message = message.as_ref();
         let message = message.map(|(number, error)| (*number, error.as_deref()));
         published_envelope(result, &kinds, message)
     };
-    give_written(&mut caller, result, envelope).await
+    return_write_result(&mut caller, result, envelope).await
+}
+
+/// Serves the calls that the SDKs forward from native tests.
+pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> NativeResult {
+    let envelope = match (call.function, call.bytes) {
+        ("exec_and_publish", [request, to, template]) => {
+            let request = TransactionRequest::parse(request);
+            let ops = request.iter().flat_map(|request| &request.ops);
+            let kinds: Vec<_> = ops.map(|op| op.kind).collect();
+            let published = async {
+                let to = native::topic(to).map_err(SqlError::invalid)?;
+                let template = native::text(template).map_err(SqlError::invalid)?;
+                events
+                    .commit_for_guest(call.context, request?.ops, to, template)
+                    .await
+            };
+            let (written, message) = match published.await {
+                Ok(published) => (Ok(published.written), published.message),
+                Err(error) => (Err(error), None),
+            };
+            let message = message
+                .as_ref()
+                .map(|(number, error)| (*number, error.as_deref()));
+            published_envelope(&written, &kinds, message)
+        }
+        _ => return Err(native::not_offered()),
+    };
+    Ok(native::bytes(envelope))
 }

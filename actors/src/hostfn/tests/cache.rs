@@ -1,8 +1,70 @@
 //! The cache as functions use it.
 
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use orama_proto::Namespace;
 use orama_proto::invocation::LogLevel;
 
+use crate::cache::CacheStore;
 use crate::runtime::tests::{Node, lines};
+
+/// The cache of one namespace.
+#[derive(Default)]
+pub(crate) struct FakeCache(parking_lot::Mutex<std::collections::HashMap<String, Bytes>>);
+
+#[async_trait]
+impl CacheStore for FakeCache {
+    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
+        assert_eq!(namespace.as_str(), "tenant");
+        let found = self.0.lock().get(key).cloned();
+        Ok(found)
+    }
+
+    async fn set(
+        &self,
+        _: &Namespace,
+        key: &str,
+        value: Bytes,
+        ttl: Option<Duration>,
+        if_absent: bool,
+    ) -> Result<bool, String> {
+        assert!(ttl.is_none_or(|ttl| ttl == Duration::from_secs(7)));
+        let mut pairs = self.0.lock();
+        let sets = !if_absent || !pairs.contains_key(key);
+        if sets {
+            pairs.insert(key.into(), value);
+        }
+        Ok(sets)
+    }
+
+    async fn add(
+        &self,
+        _: &Namespace,
+        key: &str,
+        by: i64,
+        ttl: Option<Duration>,
+    ) -> Result<i64, String> {
+        assert!(ttl.is_none_or(|ttl| ttl == Duration::from_secs(7)));
+        let mut pairs = self.0.lock();
+        let text = pairs
+            .get(key)
+            .map(|value| String::from_utf8_lossy(value).into_owned());
+        let sum = text
+            .unwrap_or("0".into())
+            .parse()
+            .map(|value: i64| value + by);
+        if let Ok(sum) = &sum {
+            pairs.insert(key.into(), sum.to_string().into());
+        }
+        sum.map_err(|_| "no number".into())
+    }
+
+    async fn delete(&self, _: &Namespace, _: &str) -> Result<(), String> {
+        Err("no cache here".into())
+    }
+}
 
 /// A module that makes calls on the key `k`, and writes the value that the cache has in the end.
 fn guest(calls: &str) -> String {
@@ -35,10 +97,10 @@ fn set(bytes: u32, ttl: i64) -> String {
 }
 
 #[tokio::test]
-async fn a_function_sets_counts_and_reads() {
+async fn guest_sets_increments_and_reads_cache_entries() {
     let incr = "(drop (call $incr (i32.const 1024) (i32.const 1)))";
     let add = "(drop (call $add (i32.const 1024) (i32.const 1) (i64.const -2)))";
-    // The first call makes the entry, so the second one answers 2, which is added.
+    // The first call creates the entry, so the second returns 2, which is added.
     let new =
         "(call $new (i32.const 1024) (i32.const 1) (i32.const 1025) (i32.const 2) (i64.const 7))";
     let twice = format!(
@@ -58,8 +120,8 @@ async fn a_function_sets_counts_and_reads() {
 }
 
 #[tokio::test]
-async fn what_the_cache_refuses_is_told_to_the_author() {
-    for (calls, told) in [
+async fn cache_errors_are_logged_as_warnings() {
+    for (calls, expected) in [
         (
             set(2, -1),
             "cache_set: the TTL must be 0 (no expiry) to 315360000 seconds, not -1",
@@ -83,7 +145,7 @@ async fn what_the_cache_refuses_is_told_to_the_author() {
         assert_eq!(outcome.result.as_ref().unwrap(), "", "{calls}");
         let warnings = lines(&outcome, LogLevel::Warn);
         assert!(
-            warnings.len() == 1 && warnings[0].contains(told),
+            warnings.len() == 1 && warnings[0].contains(expected),
             "{warnings:?}"
         );
     }

@@ -1,123 +1,20 @@
-//! The host functions for databases over a fake database: what they send, return and log.
+//! Tests the requests, results and log lines of the SQL host functions, against a fake database.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::sync::atomic::Ordering;
 
 use Arg::{At, Text};
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use orama_cluster::{QueryResponse, SqlQuery, Written};
+use orama_proto::ContentId;
 use orama_proto::invocation::LogLevel;
-use orama_proto::sql::{
-    OpDone, OpKind, ReadLevel, ReadOptions, Rows, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue,
-};
-use orama_proto::{ContentId, NodeId};
-use parking_lot::Mutex;
+use orama_proto::sql::{OpKind, ReadLevel, SqlValue};
 
-use crate::database::{SqlCaller, SqlStore};
+use super::fake_database::FakeDatabase;
+use crate::database::SqlStore;
 use crate::runtime::tests::{Node, lines};
 use crate::runtime::{GuestError, Outcome};
 
-/// Records what it is asked. The SQL text selects the answer: `fail`, `never`, `cut`, `large`, or any other.
-#[derive(Default)]
-struct Database {
-    writes: Mutex<Vec<Vec<SqlOp>>>,
-    reads: Mutex<Vec<(Vec<SqlQuery>, ReadOptions)>>,
-    gone: AtomicUsize,
-}
-
-struct CountOnDrop<'a>(&'a AtomicUsize);
-
-impl Drop for CountOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_add(1, Ordering::SeqCst);
-    }
-}
-
-fn rows(sql: &str) -> Result<Rows, SqlError> {
-    if sql == "fail" {
-        return Err(SqlError::invalid("no such table: t"));
-    }
-    let json = match sql {
-        "large" => format!(r#"[{{"a":"{}"}}]"#, "x".repeat(200_000)),
-        _ => r#"[{"a":1}]"#.to_owned(),
-    };
-    Ok(Rows {
-        columns: vec!["a".into()],
-        json: json.into_bytes(),
-        count: 1,
-        cut: sql == "cut",
-    })
-}
-
-impl SqlStore for Database {
-    fn execute<'a>(
-        &'a self,
-        caller: SqlCaller<'a>,
-        ops: Vec<SqlOp>,
-        deadline: Instant,
-    ) -> BoxFuture<'a, Result<Written, SqlError>> {
-        assert_eq!(caller.namespace.as_str(), "tenant");
-        assert!(deadline > Instant::now());
-        Box::pin(async move {
-            tokio::task::yield_now().await;
-            let index = {
-                let mut writes = self.writes.lock();
-                writes.push(ops.clone());
-                100 + writes.len() as u64
-            };
-            if ops.iter().any(|op| op.sql == "lost") {
-                return Err(SqlError::new(SqlCode::OutcomeUnknown, "not known"));
-            }
-            let done = |op: &SqlOp| OpDone {
-                kind: op.kind,
-                rows_affected: 3,
-                last_insert_id: 7,
-                rows: rows(&op.sql)
-                    .ok()
-                    .filter(|_| op.kind == OpKind::Query || op.sql == "large"),
-            };
-            let outcome = match ops.iter().position(|op| op.sql == "fail") {
-                Some(failed) => SqlOutcome::RolledBack {
-                    failed: failed as u32,
-                    error: SqlError::new(
-                        SqlCode::ConstraintViolation,
-                        "UNIQUE constraint failed: t.a",
-                    ),
-                    before: ops[..failed].iter().map(done).collect(),
-                },
-                None => SqlOutcome::Committed(ops.iter().map(done).collect()),
-            };
-            Ok(Written { index, outcome })
-        })
-    }
-
-    fn query<'a>(
-        &'a self,
-        _: SqlCaller<'a>,
-        queries: Vec<SqlQuery>,
-        read: ReadOptions,
-        _: Instant,
-    ) -> BoxFuture<'a, Result<QueryResponse, SqlError>> {
-        Box::pin(async move {
-            let _gone = CountOnDrop(&self.gone);
-            self.reads.lock().push((queries.clone(), read));
-            if queries.iter().any(|query| query.sql == "never") {
-                std::future::pending::<()>().await;
-            }
-            if queries.iter().any(|query| query.sql == "stale") {
-                return Err(SqlError::new(SqlCode::Stale, "9 s behind"));
-            }
-            Ok(QueryResponse {
-                results: queries.iter().map(|query| rows(&query.sql)).collect(),
-                node: NodeId(1),
-            })
-        })
-    }
-}
-
-/// An argument of a call: a text, or a place in memory.
+/// An argument of a call: a string, or a raw pointer and length.
 enum Arg<'a> {
     Text(&'a str),
     At(i64, i64),
@@ -149,21 +46,21 @@ fn guest(malloc: &str, calls: &[(&str, &[Arg<'_>])]) -> String {
     text.push_str(malloc);
     let (mut at, mut data, mut body) = (1024, String::new(), String::new());
     for (name, args) in calls {
-        let mut places = String::new();
+        let mut params = String::new();
         for arg in *args {
             let (ptr, len) = match arg {
                 At(ptr, len) => (*ptr, *len),
                 Text(text) => {
                     let bytes: String = text.bytes().map(|b| format!("\\{b:02x}")).collect();
                     data.push_str(&format!("(data (i32.const {at}) \"{bytes}\")\n"));
-                    let place = (at, text.len() as i64);
-                    at += place.1;
-                    place
+                    let slice = (at, text.len() as i64);
+                    at += slice.1;
+                    slice
                 }
             };
-            places.push_str(&format!("(i32.const {ptr}) (i32.const {len}) "));
+            params.push_str(&format!("(i32.const {ptr}) (i32.const {len}) "));
         }
-        let call = format!("(call ${name} {places})");
+        let call = format!("(call ${name} {params})");
         body.push_str(&match *name {
             "db_execute" => format!(
                 "(i32.store8 (i32.const 32) (i32.add (i32.const 48) (i32.rem_u {call} (i32.const 10))))
@@ -180,32 +77,32 @@ fn guest(malloc: &str, calls: &[(&str, &[Arg<'_>])]) -> String {
 
 const MALLOC: &str = r#"(func (export "malloc") (param i32) (result i32) (i32.const 65536))"#;
 
-async fn run(database: &Arc<Database>, wat: &str) -> Outcome {
+async fn run(database: &Arc<FakeDatabase>, wat: &str) -> Outcome {
     let node = Node::serving(Arc::clone(database) as Arc<dyn SqlStore>);
     node.run(wat, b"").await
 }
 
 /// The results of the calls as lines, and the log.
-async fn answers(
-    database: &Arc<Database>,
+async fn run_calls(
+    database: &Arc<FakeDatabase>,
     calls: &[(&str, &[Arg<'_>])],
 ) -> (Vec<String>, Vec<String>) {
     let outcome = run(database, &guest(MALLOC, calls)).await;
     let output = outcome.result.as_ref().unwrap();
     let output = std::str::from_utf8(output).unwrap();
-    let told = lines(&outcome, LogLevel::Warn);
+    let warnings = lines(&outcome, LogLevel::Warn);
     (
         output.lines().map(str::to_owned).collect(),
-        told.into_iter().map(str::to_owned).collect(),
+        warnings.into_iter().map(str::to_owned).collect(),
     )
 }
 
 #[tokio::test]
-async fn every_call_answers() {
+async fn each_sql_host_function_returns_its_result() {
     let database = Arc::default();
     let ops = r#"{"ops":[{"kind":"exec","sql":"a","args":[1]},{"kind":"query","sql":"b"}]}"#;
     let batch = r#"{"ops":[{"sql":"a","args":["x"]},{"sql":"fail"}],"consistency":"none","freshness":"2s"}"#;
-    let (answers, told) = answers(
+    let (results, warnings) = run_calls(
         &database,
         &[
             ("db_query", &[Text("select"), Text("[1,\"x\"]")]),
@@ -218,7 +115,7 @@ async fn every_call_answers() {
     )
     .await;
     assert_eq!(
-        answers,
+        results,
         [
             r#"[{"a":1}]"#,
             "3",
@@ -229,7 +126,7 @@ async fn every_call_answers() {
         ]
     );
     assert_eq!(
-        told,
+        warnings,
         ["db_query_batch: ops[1]: INVALID_ARGUMENT: no such table: t"]
     );
     let writes = database.writes.lock();
@@ -243,7 +140,7 @@ async fn every_call_answers() {
         reads[0].0[0].args,
         [SqlValue::Integer(1), SqlValue::Text("x".into())]
     );
-    // A function sees what it has written, at every level.
+    // A function reads its own writes at every consistency level.
     let at_least: Vec<_> = reads
         .iter()
         .map(|(_, read)| (read.level, read.at_least))
@@ -259,10 +156,10 @@ async fn every_call_answers() {
 }
 
 #[tokio::test]
-async fn failures_are_zero_or_an_envelope_and_always_told() {
+async fn sql_failures_are_logged_and_return_zero_or_an_envelope() {
     let database = Arc::default();
     let failing = r#"{"ops":[{"kind":"exec","sql":"a"},{"kind":"exec","sql":"fail"}]}"#;
-    let (answers, told) = answers(
+    let (results, warnings) = run_calls(
         &database,
         &[
             ("db_query", &[Text("fail"), At(0, 0)]),
@@ -290,9 +187,9 @@ async fn failures_are_zero_or_an_envelope_and_always_told() {
         r#"{"results":[],"committed":false,"error":"the request: not valid JSON"#,
         r#"{"results":[],"stale_rejected":true,"stale_detail":"9 s behind","error""#,
     ];
-    assert_eq!(answers.len(), starts.len());
-    for (answer, start) in answers.iter().zip(starts) {
-        assert!(answer.starts_with(start), "{answer}");
+    assert_eq!(results.len(), starts.len());
+    for (result, start) in results.iter().zip(starts) {
+        assert!(result.starts_with(start), "{result}");
     }
     let expected = [
         "db_query: INVALID_ARGUMENT: no such table: t",
@@ -305,14 +202,14 @@ async fn failures_are_zero_or_an_envelope_and_always_told() {
         "db_transaction: INVALID_ARGUMENT: the request",
         "db_query_batch: UNAVAILABLE: 9 s behind",
     ];
-    assert_eq!(told.len(), expected.len(), "{told:?}");
-    for (line, start) in told.iter().zip(expected) {
+    assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
+    for (line, start) in warnings.iter().zip(expected) {
         assert!(line.starts_with(start), "{line}");
     }
 }
 
 #[tokio::test]
-async fn bad_places_are_refused_before_anything_is_asked() {
+async fn invalid_pointers_never_reach_the_database() {
     let database = Arc::default();
     for (sql, args, words) in [
         (
@@ -341,7 +238,7 @@ async fn bad_places_are_refused_before_anything_is_asked() {
         (Text("a"), At(270, 2), "the arguments: not UTF-8 at byte 0"),
     ] {
         let pair = [sql, args];
-        let (answers, told) = answers(
+        let (results, warnings) = run_calls(
             &database,
             &[
                 ("db_query", &pair[..]),
@@ -351,78 +248,78 @@ async fn bad_places_are_refused_before_anything_is_asked() {
             ],
         )
         .await;
-        assert_eq!(answers[..2], ["none", "0"]);
+        assert_eq!(results[..2], ["none", "0"]);
         assert!(
-            answers[2].starts_with(&format!(r#"{{"rows":[],"error":"{words}"#)),
-            "{answers:?}"
+            results[2].starts_with(&format!(r#"{{"rows":[],"error":"{words}"#)),
+            "{results:?}"
         );
         assert!(
-            answers[3].starts_with(&format!(r#"{{"rows_affected":0,"error":"{words}"#)),
-            "{answers:?}"
+            results[3].starts_with(&format!(r#"{{"rows_affected":0,"error":"{words}"#)),
+            "{results:?}"
         );
-        assert_eq!(told.len(), 4, "{told:?}");
+        assert_eq!(warnings.len(), 4, "{warnings:?}");
     }
-    for place in [At(131_070, 10), At(-1, -1), At(270, 2), At(0, 0)] {
-        let place = [place];
-        let (answers, _) = answers(
+    for slice in [At(131_070, 10), At(-1, -1), At(270, 2), At(0, 0)] {
+        let slice = [slice];
+        let (results, _) = run_calls(
             &database,
             &[
-                ("db_transaction", &place[..]),
-                ("db_query_batch", &place[..]),
+                ("db_transaction", &slice[..]),
+                ("db_query_batch", &slice[..]),
             ],
         )
         .await;
         assert!(
-            answers[0].contains(r#""committed":false,"error":"the request: "#),
-            "{answers:?}"
+            results[0].contains(r#""committed":false,"error":"the request: "#),
+            "{results:?}"
         );
         assert!(
-            answers[1].starts_with(r#"{"results":[],"error":"the request: "#),
-            "{answers:?}"
+            results[1].starts_with(r#"{"results":[],"error":"the request: "#),
+            "{results:?}"
         );
     }
     assert!(database.writes.lock().is_empty() && database.reads.lock().is_empty());
 }
 
 #[tokio::test]
-async fn an_answer_too_large_for_the_guest_is_replaced_by_one_that_says_so() {
-    let database: Arc<Database> = Arc::default();
+async fn result_too_large_for_the_guest_omits_its_rows() {
+    let database: Arc<FakeDatabase> = Arc::default();
     let calls: &[(&str, &[Arg<'_>])] = &[
         ("db_query_v2", &[Text("large"), At(0, 0)]),
         ("db_execute_v2", &[Text("large"), At(0, 0)]),
         ("db_query", &[Text("large"), At(0, 0)]),
     ];
-    let (answers, _) = answers(&database, calls).await;
+    let (results, _) = run_calls(&database, calls).await;
     let code = r#""code":"PAYLOAD_TOO_LARGE"}"#;
     assert!(
-        answers[0].starts_with(r#"{"rows":[],"error":"#) && answers[0].ends_with(code),
-        "{answers:?}"
+        results[0].starts_with(r#"{"rows":[],"error":"#) && results[0].ends_with(code),
+        "{results:?}"
     );
-    // What was written is told all the same.
+    // The result of the write is still reported.
     assert_eq!(
-        answers[1],
+        results[1],
         r#"{"rows_affected":3,"last_insert_id":7,"rows":[],"rows_cut":true}"#
     );
-    assert_eq!(answers[2], "none");
+    assert_eq!(results[2], "none");
 }
 
 #[tokio::test]
-async fn a_guest_that_is_stopped_takes_its_read_with_it() {
-    let database: Arc<Database> = Arc::default();
+async fn guest_timeout_cancels_its_read() {
+    let database: Arc<FakeDatabase> = Arc::default();
     let calls: &[(&str, &[Arg<'_>])] = &[("db_query_v2", &[Text("never"), At(0, 0)])];
     let outcome = run(&database, &guest(MALLOC, calls)).await;
     assert!(
         matches!(outcome.result, Err(GuestError::Timeout { .. })),
         "{outcome:?}"
     );
-    assert_eq!(database.gone.load(Ordering::SeqCst), 1);
+    assert_eq!(database.dropped.load(Ordering::SeqCst), 1);
     let last = outcome.logs.last().map(|line| line.message.as_str());
     assert_eq!(last, Some("it timed out while running: never"));
 }
 
 #[actix::test]
-async fn a_started_read_is_timed_named_and_stopped_like_a_blocking_one() {
-    let database: Arc<Database> = Arc::default();
+async fn guest_timeout_cancels_and_logs_an_async_read() {
+    let database: Arc<FakeDatabase> = Arc::default();
     let ops = r#"{"ops":[{"sql":"never"}]}"#;
     let (data, start) = (
         ops.replace('"', "\\22"),
@@ -442,23 +339,21 @@ async fn a_started_read_is_timed_named_and_stopped_like_a_blocking_one() {
     let last = outcome.logs.last().map(|line| line.message.as_str());
     assert_eq!(last, Some("it timed out while running: never"));
     assert!(!outcome.sql_wait.is_zero());
-    while database.gone.load(Ordering::SeqCst) == 0 {
+    while database.dropped.load(Ordering::SeqCst) == 0 {
         tokio::task::yield_now().await;
     }
 }
 
 #[tokio::test]
 async fn without_an_allocator_only_db_execute_may_be_imported() {
-    let node = Node::new();
+    let database: Arc<FakeDatabase> = Arc::default();
+    let node = Node::serving(database.clone());
     let execute = r#"(module (import "env" "db_execute" (func $e (param i32 i32 i32 i32) (result i32)))
         (memory (export "memory") 1)
         (func (export "_start") (drop (call $e (i32.const 0) (i32.const 1) (i32.const 0) (i32.const 0)))))"#;
     let outcome = node.run(execute, b"").await;
     assert!(outcome.result.is_ok(), "{outcome:?}");
-    assert_eq!(
-        lines(&outcome, LogLevel::Warn),
-        ["db_execute: UNAVAILABLE: no databases here"]
-    );
+    assert_eq!(database.writes.lock().len(), 1);
     let wasm = Bytes::from(wat::parse_str(guest("", &[])).unwrap());
     let error = node.runtime.prepare(ContentId::of(&wasm), wasm).await;
     let error = error.unwrap_err().to_string();
@@ -467,18 +362,18 @@ async fn without_an_allocator_only_db_execute_may_be_imported() {
 
 #[tokio::test]
 async fn a_function_that_fails_in_a_loop_does_not_fill_its_log() {
-    let database: Arc<Database> = Arc::default();
+    let database: Arc<FakeDatabase> = Arc::default();
     let calls: Vec<(&str, &[Arg<'_>])> = (0..150)
         .map(|_| ("db_execute", &[At(0, 0), At(-1, 1)][..]))
         .collect();
-    let (_, told) = answers(&database, &calls).await;
-    assert_eq!(told.len(), 101);
-    assert!(told[100].contains("not shown"), "{told:?}");
+    let (_, warnings) = run_calls(&database, &calls).await;
+    assert_eq!(warnings.len(), 101);
+    assert!(warnings[100].contains("not shown"), "{warnings:?}");
 }
 
 #[tokio::test]
 async fn while_a_reactor_initialises_there_is_no_database() {
-    let database: Arc<Database> = Arc::default();
+    let database: Arc<FakeDatabase> = Arc::default();
     let outcome = run(
         &database,
         r#"(module (import "env" "db_execute" (func $e (param i32 i32 i32 i32) (result i32)))
@@ -489,10 +384,10 @@ async fn while_a_reactor_initialises_there_is_no_database() {
     )
     .await;
     assert!(outcome.result.is_ok(), "{outcome:?}");
-    let told = lines(&outcome, LogLevel::Warn);
+    let warnings = lines(&outcome, LogLevel::Warn);
     assert!(
-        told.len() == 1 && told[0].contains("initialises"),
-        "{told:?}"
+        warnings.len() == 1 && warnings[0].contains("initialises"),
+        "{warnings:?}"
     );
     assert_eq!(database.writes.lock().len(), 1);
 }

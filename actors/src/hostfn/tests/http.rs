@@ -1,22 +1,22 @@
-//! `http_fetch`: requests arrive complete, and errors say what happened.
+//! `http_fetch`: requests arrive complete, and errors name their cause.
 
 use orama_proto::invocation::LogLevel;
 use serde_json::{Value, json};
 
 use super::caller;
-use crate::outbound::tests::{Upstream, answer};
+use crate::outbound::tests::{Upstream, respond};
 use crate::runtime::Outcome;
 use crate::runtime::tests::{Node, lines};
 
-fn told(outcome: &Outcome) -> Value {
+fn fetch_result(outcome: &Outcome) -> Value {
     serde_json::from_slice(outcome.result.as_ref().unwrap()).unwrap()
 }
 
 async fn upstream() -> Upstream {
     Upstream::start(|request| match request.split(' ').nth(1) {
-        Some("/binary") => answer(200, "", b"a\xff\x00"),
-        Some("/large") => answer(206, "", &[b'a'; 200_000]),
-        _ => answer(
+        Some("/binary") => respond(200, "", b"a\xff\x00"),
+        Some("/large") => respond(206, "", &[b'a'; 200_000]),
+        _ => respond(
             404,
             "content-TYPE: text/plain\r\nset-cookie: a\r\nset-cookie: b\r\n",
             "nö".as_bytes(),
@@ -26,12 +26,12 @@ async fn upstream() -> Upstream {
 }
 
 #[tokio::test]
-async fn an_answer_has_status_headers_and_body() {
+async fn fetch_returns_status_headers_and_body() {
     let (node, upstream) = (Node::new(), upstream().await);
     let texts = ["POST", &upstream.url("/text"), r#"{"X-A":"1"}"#, "b\0dy"];
     let outcome = node.run(&caller("http_fetch", &texts, "i64", 8), b"").await;
     assert_eq!(
-        told(&outcome),
+        fetch_result(&outcome),
         json!({
             "status": 404,
             "headers": {"Content-Type": ["text/plain"], "Set-Cookie": ["a", "b"], "Content-Length": ["3"]},
@@ -39,12 +39,12 @@ async fn an_answer_has_status_headers_and_body() {
         })
     );
     assert!(outcome.logs.is_empty(), "{outcome:?}");
-    let asked = upstream.requests().remove(0);
+    let request = upstream.requests().remove(0);
     assert!(
-        asked.starts_with("POST /text ")
-            && asked.contains("x-a: 1\r\n")
-            && asked.ends_with("b\0dy"),
-        "{asked:?}"
+        request.starts_with("POST /text ")
+            && request.contains("x-a: 1\r\n")
+            && request.ends_with("b\0dy"),
+        "{request:?}"
     );
 
     let outcome = node
@@ -58,24 +58,24 @@ async fn an_answer_has_status_headers_and_body() {
             b"",
         )
         .await;
-    let told = told(&outcome);
+    let fetch_result = fetch_result(&outcome);
     assert_eq!(
-        (&told["body"], &told["body_base64"]),
+        (&fetch_result["body"], &fetch_result["body_base64"]),
         (&json!("a\u{fffd}\0"), &json!("Yf8A"))
     );
 }
 
 #[tokio::test]
-async fn failures_are_told_to_the_guest_and_its_author() {
+async fn fetch_errors_are_returned_and_logged() {
     let (node, upstream) = (Node::new(), upstream().await);
     let url = upstream.url("/large");
-    // Another address of loopback, which the client of tests takes for a closed one.
-    let closed = Upstream::at([127, 0, 0, 2].into(), |_| answer(200, "", b"secret")).await;
-    let closed = closed.url("/");
+    // A second loopback address, which the test client blocks.
+    let blocked = Upstream::at([127, 0, 0, 2].into(), |_| respond(200, "", b"secret")).await;
+    let blocked = blocked.url("/");
     for (function, texts, pages, status, error) in [
         (
             "http_fetch",
-            ["GET", &closed, "", ""],
+            ["GET", &blocked, "", ""],
             8,
             0,
             "127.0.0.2 is closed to functions",
@@ -112,9 +112,12 @@ async fn failures_are_told_to_the_guest_and_its_author() {
         ("anyone_fetch", ["GET", &url, "", ""], 8, 0, "not offered"),
     ] {
         let outcome = node.run(&caller(function, &texts, "i64", pages), b"").await;
-        let told = told(&outcome);
-        assert_eq!(told["status"], status, "{told}");
-        assert!(told["error"].as_str().unwrap().contains(error), "{told}");
+        let fetch_result = fetch_result(&outcome);
+        assert_eq!(fetch_result["status"], status, "{fetch_result}");
+        assert!(
+            fetch_result["error"].as_str().unwrap().contains(error),
+            "{fetch_result}"
+        );
         let warnings = lines(&outcome, LogLevel::Warn);
         assert!(warnings.last().unwrap().contains(error), "{warnings:?}");
     }

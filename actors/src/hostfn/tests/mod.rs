@@ -1,7 +1,8 @@
 //! Host functions: the same under each module name, and how bytes get to a guest.
 
-mod cache;
+pub(crate) mod cache;
 mod database;
+pub(crate) mod fake_database;
 mod http;
 mod push;
 mod response;
@@ -58,7 +59,7 @@ fn caller(function: &str, texts: &[&str], result: &str, pages: u32) -> String {
     }
     let params = "i32 i32 ".repeat(texts.len());
     let call = format!("(call $function {args})");
-    let answer = match result {
+    let output = match result {
         "i32" => {
             format!("(i32.store8 (i32.const 16) {call}) (local.set $p (i64.const 0x10_0000_0001))")
         }
@@ -70,7 +71,7 @@ fn caller(function: &str, texts: &[&str], result: &str, pages: u32) -> String {
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
   (memory (export "memory") {pages}) {data}
   (func (export "malloc") (param i32) (result i32) (i32.const 65536))
-  (func (export "_start") (local $p i64) {answer}
+  (func (export "_start") (local $p i64) {output}
     (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $p) (i64.const 32))))
     (i32.store (i32.const 4) (i32.wrap_i64 (local.get $p)))
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#
@@ -78,10 +79,10 @@ fn caller(function: &str, texts: &[&str], result: &str, pages: u32) -> String {
 }
 
 #[tokio::test]
-async fn every_function_under_every_name() {
+async fn host_functions_work_under_each_module_name() {
     let node = Node::new();
     for module in ["env", "host", "orama"] {
-        for (function, name, answer) in [
+        for (function, name, output) in [
             ("get_caller_wallet", None, "0xabc"),
             ("get_caller_jwt_subject", None, "0xabc"),
             ("get_caller_claim", Some("role"), "admin"),
@@ -101,7 +102,7 @@ async fn every_function_under_every_name() {
                 .await;
             assert_eq!(
                 outcome.result.as_ref().unwrap(),
-                answer,
+                output,
                 "{module}.{function}({name:?})"
             );
             assert!(outcome.logs.is_empty(), "{outcome:?}");
@@ -120,7 +121,7 @@ async fn every_function_under_every_name() {
 }
 
 #[tokio::test]
-async fn other_callers() {
+async fn callers_without_a_jwt_have_no_subject() {
     let node = Node::new();
     let key = Principal::ApiKey {
         namespace: Namespace::parse("tenant").unwrap(),
@@ -131,7 +132,7 @@ async fn other_callers() {
         (Principal::Anonymous, "none", "none"),
         (Principal::System, "none", "none"),
     ] {
-        for (function, answer) in [
+        for (function, output) in [
             ("get_caller_wallet", wallet),
             ("get_caller_jwt_subject", subject),
         ] {
@@ -142,19 +143,19 @@ async fn other_callers() {
             call.principal = Arc::new(principal.clone());
             assert_eq!(
                 node.runtime.run(&module, call).await.result.unwrap(),
-                answer
+                output
             );
         }
     }
 }
 
 #[tokio::test]
-async fn the_allocators() {
+async fn allocator_is_required_and_orama_alloc_is_preferred() {
     let node = Node::new();
     let at = |allocators: &str| {
-        let ask = calling_module("env", "get_env", Some("KEY"), allocators);
+        let module = calling_module("env", "get_env", Some("KEY"), allocators);
         // Writes the pointer it was given in place of the bytes.
-        ask.replace("(i32.store (i32.const 4) (i32.wrap_i64 (local.get $p)))",
+        module.replace("(i32.store (i32.const 4) (i32.wrap_i64 (local.get $p)))",
             "(i32.store (i32.const 12) (i32.load (i32.const 0))) (i32.store (i32.const 0) (i32.const 12)) (i32.store (i32.const 4) (i32.const 4))")
     };
     let both = format!("{MALLOC} {ORAMA_ALLOC}");
@@ -162,7 +163,7 @@ async fn the_allocators() {
         let output = node.run(&at(allocators), b"").await.result.unwrap();
         assert_eq!(output.as_ref(), ptr.to_le_bytes());
     }
-    // None at all is refused at deploy, by the name of what needs it.
+    // A module without an allocator is rejected at deploy. The error names the import that needs it.
     let wasm = Bytes::from(wat::parse_str(at("")).unwrap());
     let error = node
         .runtime
@@ -176,7 +177,7 @@ async fn the_allocators() {
 }
 
 #[tokio::test]
-async fn a_failing_allocator_is_an_absent_answer() {
+async fn failing_allocator_makes_the_call_return_zero() {
     let node = Node::new();
     for body in [
         "unreachable",
@@ -191,7 +192,7 @@ async fn a_failing_allocator_is_an_absent_answer() {
         assert_eq!(outcome.result.as_ref().unwrap(), "none", "{body}");
         assert_eq!(lines(&outcome, LogLevel::Warn).len(), 1, "{outcome:?}");
     }
-    // An allocator that needs itself ends there.
+    // An allocator that re-enters itself gets 0 from the inner call.
     let nested = r#"(func (export "malloc") (param i32) (result i32)
         (drop (call $ask (i32.const 1024) (i32.const 3))) (i32.const 8192))"#;
     let outcome = node
@@ -199,7 +200,7 @@ async fn a_failing_allocator_is_an_absent_answer() {
         .await;
     assert_eq!(outcome.result.as_ref().unwrap(), "värde");
     assert_eq!(lines(&outcome, LogLevel::Warn).len(), 1, "{outcome:?}");
-    // One that never ends runs out of time.
+    // An allocator that never returns times out.
     let stuck =
         r#"(func (export "malloc") (param i32) (result i32) (loop $l (br $l)) unreachable)"#;
     let outcome = node
@@ -212,7 +213,7 @@ async fn a_failing_allocator_is_an_absent_answer() {
 }
 
 #[tokio::test]
-async fn bad_names_answer_nothing_and_are_told() {
+async fn invalid_names_return_zero_and_log_a_warning() {
     let node = Node::new();
     for function in ["get_env", "get_secret", "get_caller_claim"] {
         for args in [
@@ -239,7 +240,7 @@ async fn bad_names_answer_nothing_and_are_told() {
 }
 
 #[tokio::test]
-async fn a_failing_vault_is_told_to_the_author() {
+async fn vault_errors_are_logged_as_warnings() {
     let node = Node::new();
     for (name, reason) in [
         ("SEALED", "the vault is sealed"),
@@ -261,7 +262,7 @@ async fn a_failing_vault_is_told_to_the_author() {
 }
 
 #[tokio::test]
-async fn what_this_platform_does_not_offer_is_told_when_it_is_called() {
+async fn unsupported_host_functions_log_a_warning() {
     let node = Node::new();
     for (function, texts) in [
         ("turn_credentials", 0),
@@ -279,7 +280,19 @@ async fn what_this_platform_does_not_offer_is_told_when_it_is_called() {
         };
         let outcome = node.run(&module, b"").await;
         assert_eq!(outcome.result.as_ref().unwrap(), zero);
-        let told = format!("{function}: not offered by this platform");
-        assert_eq!(lines(&outcome, LogLevel::Warn), [told]);
+        let expected = format!("{function}: not offered by this platform");
+        assert_eq!(lines(&outcome, LogLevel::Warn), [expected]);
+    }
+}
+
+#[tokio::test]
+async fn function_without_its_service_returns_zero() {
+    let node = Node::new();
+    for (function, result, output) in [
+        ("storage_delete", "i32", "\0"),
+        ("ephemeral_state_list", "i64", ""),
+    ] {
+        let outcome = node.run(&caller(function, &["a"], result, 2), b"").await;
+        assert_eq!(outcome.result.unwrap(), output);
     }
 }

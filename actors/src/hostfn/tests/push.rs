@@ -9,7 +9,7 @@ use crate::runtime::tests::{Node, lines};
 const MESSAGE: &str = r#"{"title":"Grüße"}"#;
 
 #[tokio::test]
-async fn a_function_learns_whether_a_notification_was_taken() {
+async fn push_send_reports_the_delivery_result() {
     let node = Node::new();
     for (user, message, sent, warning) in [
         ("ada", MESSAGE, true, None),
@@ -42,7 +42,7 @@ async fn a_function_learns_whether_a_notification_was_taken() {
         let outcome = node
             .run(&caller("push_send", &[user, message], "i32", 2), b"")
             .await;
-        // The number that was answered stands where a pointer would.
+        // The guest outputs the returned number as one byte.
         assert_eq!(
             outcome.result.as_ref().unwrap().as_ref(),
             [u8::from(sent)],

@@ -24,7 +24,7 @@ pub(crate) struct Job {
     overhead: Duration,
 }
 
-/// What is known about a peer that could take an invocation.
+/// The load and distance of a peer that could run an invocation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate {
     pub(super) load: CpuLoad,
@@ -33,8 +33,8 @@ pub(super) struct Candidate {
 }
 
 impl Job {
-    /// `None` when forwarding costs more CPU than running. Away from the node that `has_data`, every SQL call is
-    /// taken to need a round trip.
+    /// Returns `None` if forwarding costs more CPU than running. If this node `has_data`, each SQL call on a peer is
+    /// assumed to add a round trip.
     pub(super) fn new(cost: Cost, input_bytes: usize, has_data: bool) -> Option<Self> {
         let trips = 1.0 + if has_data { cost.sql_calls } else { 0.0 };
         let bytes = input_bytes as f64 + cost.output_bytes;

@@ -7,33 +7,33 @@ use orama_proto::load::CpuLoad;
 
 use super::Router;
 use super::by_load::Job;
-use super::metrics::Kept;
+use super::metrics::LocalReason;
 use crate::admission::cpu::{Cost, FunctionCost};
 use crate::invoke::worker::Request;
 
 /// The work that events may queue on each node. It outlasts a period of the kernel's CPU quota (100 ms), in which a
 /// node may be paused, and the time that the leader takes to read more events.
 const EVENT_QUEUE: Duration = Duration::from_millis(200);
-/// Events that each node may have besides, so that one long event is followed by the next at once.
+/// Extra events per node, so that the next event starts as soon as a long one ends.
 const EVENTS_PER_NODE: usize = 2;
 
 impl Router {
     /// The invocation as a job for a peer.
     ///
     /// # Errors
-    /// Why it stays here, however busy this node is.
+    /// The reason why it must run locally, however busy this node is.
     pub(crate) fn job(
         &self,
         request: &Request,
         cost: &FunctionCost,
         input_bytes: usize,
-    ) -> Result<Job, Kept> {
+    ) -> Result<Job, LocalReason> {
         if request.streams() {
-            return Err(Kept::Streaming);
+            return Err(LocalReason::Streaming);
         }
-        let cost = cost.mean().ok_or(Kept::CostUnknown)?;
+        let cost = cost.mean().ok_or(LocalReason::CostUnknown)?;
         self.job_of(cost, input_bytes)
-            .ok_or(Kept::ForwardingCostsMore)
+            .ok_or(LocalReason::ForwardingCostsMore)
     }
 
     fn job_of(&self, cost: Cost, input_bytes: usize) -> Option<Job> {
@@ -52,15 +52,15 @@ impl Router {
         job.is_ok_and(|job| self.0.shared.faster_peer(&job, request, &[]).is_some())
     }
 
-    pub(crate) fn count_kept(&self, why: Kept) {
+    pub(crate) fn count_local(&self, why: LocalReason) {
         self.0.shared.metrics.kept(why);
     }
 
     /// The shortest queueing delay of the peers that could take an invocation.
     pub(crate) fn shortest_delay(&self, request: &Request) -> Option<Duration> {
         let function = &request.function;
-        let what = (&function.wasm_cid, &function.namespace);
-        let loads = self.0.shared.board.cpu_loads(Some(what));
+        let target = (&function.wasm_cid, &function.namespace);
+        let loads = self.0.shared.peer_loads.cpu_loads(Some(target));
         loads.iter().map(CpuLoad::delay).min()
     }
 
@@ -71,7 +71,7 @@ impl Router {
         let mean = cost.mean();
         let mut nodes = match mean.and_then(|mean| self.job_of(mean, 0)) {
             Some(_) => shared
-                .board
+                .peer_loads
                 .cpu_loads(Some((&function.wasm_cid, &function.namespace))),
             None => Vec::new(),
         };
@@ -88,7 +88,7 @@ fn events_at_once(cost: Option<Cost>, waiting_now: usize, nodes: &[CpuLoad]) -> 
     };
     let cores: f64 = nodes.iter().map(CpuLoad::cores).sum();
     let rate = cores / cost.cpu.as_secs_f64().max(1e-6);
-    // More than the average wait now when a service that the function calls has just become slow.
+    // The current count exceeds the average when a service that the function calls has just become slow.
     let waiting = (rate * cost.waiting.as_secs_f64()).max(waiting_now as f64);
     let queued = rate * EVENT_QUEUE.as_secs_f64();
     // A function that computes for long needs an event for each core.

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_one_and_two() {
+    fn less_loaded_of_two_members_is_chosen() {
         let draw = |_| 0;
         assert_eq!(two_choices(Vec::<(Load, u8)>::new(), draw), None);
         assert_eq!(two_choices(vec![(load(9, 1, 0), 'a')], draw), Some('a'));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn every_member_is_drawn_and_none_beside_the_list() {
+    fn equally_loaded_members_are_chosen_uniformly() {
         let mut seen = [0_u32; 5];
         for _ in 0..5_000 {
             let equal = (0..5).map(|i| (load(0, 4, 0), i)).collect();

@@ -16,7 +16,7 @@ use super::peers::Peers;
 
 /// How often load reports are sent.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a member may take to answer a report. It gets no other one meanwhile.
+/// The timeout of a load report. The member gets no other report meanwhile.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before an actor that panicked is replaced.
 const RESTART_DELAY: Duration = Duration::from_millis(250);
@@ -80,7 +80,7 @@ async fn rounds(shared: Arc<Shared>) {
 /// Looks up the linked members and sends each of them this node's load.
 pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
     shared.active.store(peers.active(), Ordering::Relaxed);
-    let members = shared.board.set_linked(peers.linked());
+    let members = shared.peer_loads.set_linked(peers.linked());
     let now = Instant::now();
     let ages = members.iter().filter_map(|peer| peer.age(now));
     let oldest = ages.max().unwrap_or_default();
@@ -95,7 +95,7 @@ pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
         return;
     };
     let cpu = shared.cpu.node.now();
-    let others = shared.board.cpu_loads(None).into_iter();
+    let others = shared.peer_loads.cpu_loads(None).into_iter();
     let least = others.map(|load| load.utilization_percent).min();
     shared.rebalancer.round(cpu.utilization_percent, least);
     for peer in members.iter() {
@@ -107,8 +107,8 @@ pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
 }
 
 fn send_report(shared: &Shared, peers: &Arc<dyn Peers>, peer: &Arc<PeerLoad>, body: Bytes) {
-    // Reports to a slow peer are skipped. It gets a later one, which is newer.
-    let Some(telling) = peer.tell() else {
+    // A slow peer skips this report, and gets a newer one later.
+    let Some(report_in_flight) = peer.begin_report() else {
         shared.metrics.skipped.inc();
         return;
     };
@@ -122,6 +122,6 @@ fn send_report(shared: &Shared, peers: &Arc<dyn Peers>, peer: &Arc<PeerLoad>, bo
             // The peer's missing reports and its link show the same, so this is not worth a warning.
             Err(error) => tracing::trace!(%error, "a peer did not accept a load report"),
         }
-        drop(telling);
+        drop(report_in_flight);
     });
 }

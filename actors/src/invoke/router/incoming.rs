@@ -25,7 +25,7 @@ use crate::invoke::worker::{BodyMemoryFull, InFlight, Invoker, Request, Slot};
 use crate::invoke::{Completed, Share};
 use crate::runtime::HttpExchange;
 
-/// Modules that are loaded at once because a peer asked for them.
+/// The maximum number of modules that load concurrently for forwarded invocations.
 const LOADS_MAX: usize = 4;
 
 /// Receives load reports.
@@ -38,7 +38,7 @@ impl Handler for Loads {
             .map(|(report, cpu)| {
                 if let Some(shared) = self.0.upgrade() {
                     shared
-                        .board
+                        .peer_loads
                         .report(incoming.from, report, cpu, Instant::now());
                 }
                 Bytes::new()
@@ -54,32 +54,33 @@ impl Handler for Loads {
 /// permissions are based on, so a second check would prove nothing more.
 pub(super) struct Invocations(pub(super) Weak<Shared>);
 
-/// How a function on one of the threads ended. The guard counts the request as being handled until its answer
-/// is written.
+/// The result of a forwarded invocation. The guard counts the request as in flight until its response is written.
 type GuestResult = (Result<Completed, ApiError>, InFlight);
 
-/// What happens to a forwarded invocation.
+/// Whether a forwarded invocation was started.
 enum StartResult {
     Running(oneshot::Receiver<GuestResult>, RequestId),
-    Not(NotStarted),
+    NotStarted(NotStarted),
 }
 
 impl Handler for Invocations {
     fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
         let Some(shared) = self.0.upgrade() else {
-            return Box::pin(std::future::ready(Err(ending())));
+            return Box::pin(std::future::ready(Err(shutting_down())));
         };
         if let Some(received) = shared.receive_part(incoming.from, &incoming.body) {
             return received;
         }
-        let taken = shared.take(incoming.from, &incoming.body);
+        let received = shared.take(incoming.from, &incoming.body);
         Box::pin(async move {
-            let (reply, output, _request) = match taken? {
-                StartResult::Not(why) => (ForwardResponse::NotStarted(why), Bytes::new(), None),
+            let (reply, output, _request) = match received? {
+                StartResult::NotStarted(why) => {
+                    (ForwardResponse::NotStarted(why), Bytes::new(), None)
+                }
                 // Dropping this future closes the channel, which stops the guest.
                 StartResult::Running(ended, id) => match ended.await {
                     Ok((Ok(completed), request)) => {
-                        shared.metrics.taken(ReceivedResult::Done);
+                        shared.metrics.received(ReceivedResult::Done);
                         let duration_ms = completed.duration_ms;
                         let done = match completed.http {
                             None => ForwardResponse::Done { duration_ms },
@@ -88,24 +89,23 @@ impl Handler for Invocations {
                         (done, completed.output, Some(request))
                     }
                     Ok((Err(error), request)) => {
-                        shared.metrics.taken(ReceivedResult::Failed);
+                        shared.metrics.received(ReceivedResult::Failed);
                         (
                             ForwardResponse::Failed(error.into()),
                             Bytes::new(),
                             Some(request),
                         )
                     }
-                    // The thread has ended with this node while the function ran. The caller must not be told
-                    // that nothing was started, or that the function failed. An empty answer makes it decide as
-                    // after a broken link.
+                    // The node shut down while the function ran. Neither "not started" nor "failed" would be true. The
+                    // caller treats an empty response like a broken link.
                     Err(_) => {
-                        shared.metrics.taken(ReceivedResult::Failed);
+                        shared.metrics.received(ReceivedResult::Failed);
                         tracing::warn!(request_id = %id, "a forwarded invocation was aborted because this node is shutting down");
                         return Ok(Bytes::new());
                     }
                 },
             };
-            let reads_load = shared.board.reads_cpu_load(incoming.from);
+            let reads_load = shared.peer_loads.reads_cpu_load(incoming.from);
             match reply.encode(reads_load.then(|| shared.cpu.node.now()), &output) {
                 Ok(body) => Ok(Bytes::from(body)),
                 Err(error) => {
@@ -119,13 +119,13 @@ impl Handler for Invocations {
 }
 
 impl Shared {
-    /// Starts the function, or says why not.
+    /// Starts the function, or returns the reason why it cannot start.
     fn take(self: &Arc<Self>, from: NodeId, body: &Bytes) -> Result<StartResult, Declined> {
-        let declined = |how, why: String| {
-            self.metrics.taken(how);
+        let declined = |outcome, why: String| {
+            self.metrics.received(outcome);
             Err(Declined(why))
         };
-        let (token, body) = Token::of_invocation(body);
+        let (token, body) = Token::split_invocation(body);
         let (head, input) = match ForwardedInvoke::decode(&body) {
             Ok((head, at)) => (head, body.slice(at..)),
             Err(error) => {
@@ -143,14 +143,14 @@ impl Shared {
             return declined(ReceivedResult::Hops, why);
         }
         let Some(invoker) = self.invoker() else {
-            return Err(ending());
+            return Err(shutting_down());
         };
-        let not = |how, why| {
-            self.metrics.taken(how);
-            Ok(StartResult::Not(why))
+        let not_started = |outcome, why| {
+            self.metrics.received(outcome);
+            Ok(StartResult::NotStarted(why))
         };
-        if invoker.admission.is_closed() || !self.takes() {
-            return not(ReceivedResult::Draining, NotStarted::Draining);
+        if invoker.admission.is_closed() || !self.accepts_forwarding() {
+            return not_started(ReceivedResult::Draining, NotStarted::Draining);
         }
         let version = Some(head.version);
         let function = invoker
@@ -158,36 +158,40 @@ impl Shared {
             .resolve(&head.namespace, &head.function, version)
             .filter(|f| f.function_id == head.function_id && f.wasm_cid == head.wasm_cid);
         let Some(function) = function else {
-            // One of the two nodes has older metadata. Only the caller's own node may decide which.
-            return not(ReceivedResult::NotReady, NotStarted::NotReady);
+            // One of the two nodes has stale metadata. Only the origin may decide which.
+            return not_started(ReceivedResult::NotReady, NotStarted::NotReady);
         };
         if invoker.runtime.loaded(&function.wasm_cid).is_none() {
             self.begin_loading(&invoker, function.wasm_cid);
-            return not(ReceivedResult::NotReady, NotStarted::NotReady);
+            return not_started(ReceivedResult::NotReady, NotStarted::NotReady);
         }
         let bodies = invoker.bodies.of(&function.namespace);
         let share = match bodies.try_take(input.len()) {
             Ok(share) => share,
-            Err(BodyMemoryFull::OfNamespace) => {
-                return not(ReceivedResult::NamespaceBusy, NotStarted::NamespaceBusy);
+            Err(BodyMemoryFull::Namespace) => {
+                return not_started(ReceivedResult::NamespaceBusy, NotStarted::NamespaceBusy);
             }
-            Err(BodyMemoryFull::OfNode) => return not(ReceivedResult::Busy, NotStarted::Busy),
+            Err(BodyMemoryFull::Node) => {
+                return not_started(ReceivedResult::Busy, NotStarted::Busy);
+            }
         };
         // Counted before it gets a slot, so that a drain that begins now waits for it.
         let in_flight = invoker.admission.begin();
         let memory = invoker.runtime.memory_needed(&function.wasm_cid);
-        let Some(place) = invoker
+        let Some(slot) = invoker
             .admission
             .try_acquire_slot(&function.namespace, memory)
         else {
             let admission = &invoker.admission;
             let (running, _) = admission.load();
             return match () {
-                () if admission.is_closed() => not(ReceivedResult::Draining, NotStarted::Draining),
-                () if (running as usize) < admission.limits().running => {
-                    not(ReceivedResult::NamespaceBusy, NotStarted::NamespaceBusy)
+                () if admission.is_closed() => {
+                    not_started(ReceivedResult::Draining, NotStarted::Draining)
                 }
-                () => not(ReceivedResult::Busy, NotStarted::Busy),
+                () if (running as usize) < admission.limits().running => {
+                    not_started(ReceivedResult::NamespaceBusy, NotStarted::NamespaceBusy)
+                }
+                () => not_started(ReceivedResult::Busy, NotStarted::Busy),
             };
         };
         let request = Request {
@@ -206,9 +210,9 @@ impl Shared {
         };
         let id = request.id.clone();
         let origin = token.map(|token| (from, token));
-        match self.run(invoker, request, (input, share), (place, in_flight), origin) {
+        match self.run(invoker, request, (input, share), (slot, in_flight), origin) {
             Some(ended) => Ok(StartResult::Running(ended, id)),
-            None => not(ReceivedResult::Draining, NotStarted::Draining),
+            None => not_started(ReceivedResult::Draining, NotStarted::Draining),
         }
     }
 
@@ -219,36 +223,36 @@ impl Shared {
         invoker: Arc<Invoker>,
         request: Request,
         (input, share): (Bytes, Option<Share>),
-        (place, in_flight): (Slot, InFlight),
+        (slot, in_flight): (Slot, InFlight),
         origin: Option<(NodeId, Token)>,
     ) -> Option<oneshot::Receiver<GuestResult>> {
-        let (mut answer, ended) = oneshot::channel();
+        let (mut sender, ended) = oneshot::channel();
         let shared = Arc::clone(self);
         let cost = self.cpu.costs.of(&request.function);
-        // It is load from now on, although its thread may be busy for a while.
-        let on_its_way = self.cpu.node.runnable(Meter::expected(&cost));
+        // It counts as load from now on, even if its thread is still busy.
+        let pending_load = self.cpu.node.runnable(Meter::expected(&cost));
         let counted = invoker.count_for_shedding(&request, &cost);
         let job = move |busy| {
             actix::spawn(async move {
                 let _held = (busy, share, counted);
-                drop(on_its_way);
-                let run = invoker.run_here(&request, &cost, input, Some(place), None);
+                drop(pending_load);
+                let run = invoker.run_here(&request, &cost, input, Some(slot), None);
                 let result = match origin.zip(request.streaming_client()) {
                     Some((origin, http)) => {
                         let relayed =
-                            shared.run_relayed(origin, (&request, &**http), answer.closed(), run);
+                            shared.run_relayed(origin, (&request, &**http), sender.closed(), run);
                         Some(Box::pin(relayed).await)
                     }
                     None => tokio::select! {
-                        // Checked first, so that a function does not start when its caller has already gone.
+                        // Checked first, so that the function does not start after its caller has disconnected.
                         biased;
                         // Dropping the future stops the function, which leaves a record.
-                        () = answer.closed() => None,
+                        () = sender.closed() => None,
                         result = run => Some(result),
                     },
                 };
-                if result.is_none_or(|result| answer.send((result, in_flight)).is_err()) {
-                    shared.metrics.taken(ReceivedResult::Cancelled);
+                if result.is_none_or(|result| sender.send((result, in_flight)).is_err()) {
+                    shared.metrics.received(ReceivedResult::Cancelled);
                 }
             });
         };
@@ -298,6 +302,6 @@ impl Drop for Loading {
 
 pub(super) type LoadingSet = Mutex<HashSet<ContentId>>;
 
-fn ending() -> Declined {
+fn shutting_down() -> Declined {
     Declined("this node is starting or shutting down".to_owned())
 }

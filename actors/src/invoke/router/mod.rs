@@ -57,7 +57,7 @@ struct Shared {
     node: NodeId,
     name: Arc<str>,
     peers: Option<Arc<dyn Peers>>,
-    board: PeerLoadTable,
+    peer_loads: PeerLoadTable,
     cpu: Arc<Cpu>,
     rebalancer: Rebalancer,
     metrics: Metrics,
@@ -68,7 +68,7 @@ struct Shared {
     relays: Relays,
     /// Whether this member may take forwarded invocations, as the topology says.
     active: AtomicBool,
-    /// Whether the node was asked to stop. It takes no more work from others then.
+    /// Whether the node is shutting down, and so accepts no forwarded invocations.
     leaving: AtomicBool,
     rounds: AtomicU64,
     restarts: AtomicU64,
@@ -76,13 +76,13 @@ struct Shared {
 }
 
 impl Router {
-    /// Offers and takes nothing before [`Self::start`].
+    /// Creates a router that neither forwards nor accepts invocations until [`Self::start`].
     pub(crate) fn new(
         cluster: &Cluster,
         cpu: &Arc<Cpu>,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        let peers = Members::of(cluster).map(|members| Arc::new(members) as Arc<dyn Peers>);
+        let peers = Members::new(cluster).map(|members| Arc::new(members) as Arc<dyn Peers>);
         Self::with_peers(cluster.node_id(), cluster.name(), peers, cpu, registry)
     }
 
@@ -98,7 +98,7 @@ impl Router {
                 node,
                 name: Arc::from(name),
                 peers,
-                board: PeerLoadTable::default(),
+                peer_loads: PeerLoadTable::default(),
                 cpu: Arc::clone(cpu),
                 rebalancer: Rebalancer::default(),
                 metrics: Metrics::register(registry)?,
@@ -124,7 +124,7 @@ impl Router {
             return Ok(());
         }
         let threads = Threads::start(invoker)?;
-        // Set by this call alone: the invoker was.
+        // Cannot fail, because only the call that set the invoker gets here.
         let _ = shared.threads.set(threads);
         let Some(peers) = &shared.peers else {
             return Ok(());
@@ -142,8 +142,8 @@ impl Router {
         Ok(())
     }
 
-    /// Runs an invocation that no HTTP request to this node caused, on one of the threads for those, and passes
-    /// its result on. Returns false when the node ends.
+    /// Runs an invocation on a background thread, and passes its result to `ended`. Returns false if the node is
+    /// shutting down.
     pub(crate) fn run_in_background(
         &self,
         invoke: Invoke,
@@ -170,7 +170,7 @@ impl Router {
     ) -> Result<Completed, ApiError> {
         let invoker = self.0.shared.invoker();
         let invoker = invoker.ok_or_else(|| errors::unexpected("a guest runs without a node"))?;
-        // A task of its own, which does not stand on the caller's stack.
+        // A separate task keeps the callee off the caller's stack.
         let called =
             actix::spawn(async move { invoker.invoke_for_guest(&parent, invoke, None).await });
         let mut called = StopOnDrop(called);
@@ -201,7 +201,7 @@ impl Router {
     /// The loads of this node and of every linked member whose last report is fresh, by id.
     pub(crate) fn loads(&self) -> Vec<(NodeId, LoadReport)> {
         let shared = &self.0.shared;
-        let mut all = shared.board.fresh(Instant::now());
+        let mut all = shared.peer_loads.fresh(Instant::now());
         all.extend(shared.report().map(|own| (shared.node, own)));
         all.sort_unstable_by_key(|(node, _)| *node);
         all
@@ -218,7 +218,7 @@ impl Router {
         ActorInfo {
             name: "router".to_owned(),
             state: state.to_owned(),
-            // Reports and choices take no mailbox hop; nothing can wait in one.
+            // The router does not use its mailbox.
             mailbox: 0,
             handled: shared.rounds.load(Ordering::Relaxed),
             restarts: shared.restarts.load(Ordering::Relaxed),
@@ -236,7 +236,7 @@ impl Router {
     }
 }
 
-/// Stops a task when whoever waits for it is dropped.
+/// Aborts a task when dropped.
 struct StopOnDrop<T>(tokio::task::JoinHandle<T>);
 
 impl<T> Drop for StopOnDrop<T> {
@@ -269,14 +269,14 @@ impl Shared {
     }
 
     /// Whether this node takes invocations from others.
-    fn takes(&self) -> bool {
+    fn accepts_forwarding(&self) -> bool {
         self.active.load(Ordering::Relaxed) && !self.leaving.load(Ordering::Relaxed)
     }
 
-    /// This node's load; `None` while it starts or ends.
+    /// This node's load, or `None` during startup and shutdown.
     fn report(&self) -> Option<LoadReport> {
         let mut report = self.invoker()?.load();
-        report.closed |= !self.takes();
+        report.closed |= !self.accepts_forwarding();
         Some(report)
     }
 }

@@ -12,7 +12,7 @@ use orama_proto::{ApiError, NodeId, Timestamp};
 
 use super::by_load::Job;
 use super::choose::{random_below, two_choices};
-use super::metrics::{Kept, SentResult};
+use super::metrics::{LocalReason, SentResult};
 use super::peer_load::PeerLoad;
 use super::relay::Token;
 use super::{Router, Shared};
@@ -21,19 +21,19 @@ use crate::instrumentation::telemetry::Span;
 use crate::invoke::worker::Request;
 use crate::invoke::{BodyMemory, Completed, Share};
 
-/// Peers that are asked before the invocation waits here.
-const PEERS_ASKED: usize = 2;
+/// The number of peers to try before the invocation is queued locally.
+const PEERS_TRIED_MAX: usize = 2;
 /// The hop count of a forwarded invocation; one from outside has 0.
 const NEXT_HOP: u8 = 1;
 
 /// Why an invocation is offered to peers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Reason {
-    /// This node's CPU is busy. Only peers that would finish clearly sooner are asked.
+    /// This node's CPU is busy. Only peers that would finish clearly sooner are tried.
     Cpu(Job),
     /// This node has no free slot. When two peers have none either, the whole cluster is busy.
     Slots,
-    /// This node lacks the module. All peers with a free slot are asked, because any of them may have it.
+    /// This node lacks the module. All peers with a free slot are tried, because any of them may have it.
     Module,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Offer<'a> {
 /// The result of offering an invocation.
 #[derive(Debug)]
 pub(crate) enum OfferResult {
-    /// Nobody took it, or it may run again, so it waits for room on this node.
+    /// No peer accepted it, or it is safe to repeat, so it runs on this node.
     Here,
     /// It succeeded on a peer.
     Ran(Completed),
@@ -76,7 +76,7 @@ impl OfferResult {
 /// the client would get.
 pub(crate) type OnLost<'a> = &'a (dyn Fn(Timestamp, Duration, &ApiError) + Send + Sync);
 
-/// How one peer answered.
+/// The outcome of an offer to one peer.
 enum PeerResponse {
     Ran {
         output: Bytes,
@@ -84,30 +84,30 @@ enum PeerResponse {
         duration_ms: u64,
     },
     Failed(ApiError),
-    /// It did not start the function, so another peer may be asked.
+    /// It did not start the function, so another peer may be tried.
     NotStarted,
     /// The function may have run.
     Lost(String),
 }
 
 impl Router {
-    /// Offers an invocation to peers that seem to have room.
+    /// Offers an invocation to peers that appear to have a free slot.
     pub(crate) async fn offer(&self, offer: &Offer<'_>, on_lost: OnLost<'_>) -> OfferResult {
         let shared = &self.0.shared;
         if offer.input.len() > FORWARD_INPUT_MAX {
             return OfferResult::Here;
         }
         let bodies = offer.bodies.of(&offer.request.function.namespace);
-        let mut asked: Vec<NodeId> = Vec::new();
+        let mut tried: Vec<NodeId> = Vec::new();
         let mut body: Option<(Bytes, Option<Share>)> = None;
         let client = offer.request.streaming_client();
         let token = client.map(|_| Token::random());
-        let most = match offer.reason {
-            Reason::Cpu(_) | Reason::Slots => PEERS_ASKED,
+        let max_peers = match offer.reason {
+            Reason::Cpu(_) | Reason::Slots => PEERS_TRIED_MAX,
             Reason::Module => usize::MAX,
         };
-        while asked.len() < most {
-            let Some(peer) = shared.choose(offer, &asked) else {
+        while tried.len() < max_peers {
+            let Some(peer) = shared.choose(offer, &tried) else {
                 return OfferResult::Here;
             };
             let Request { id, function, .. } = offer.request;
@@ -128,14 +128,14 @@ impl Router {
                     }
                 }
             };
-            if !asked.is_empty() {
+            if !tried.is_empty() {
                 shared.metrics.retries.inc();
             }
-            asked.push(peer.id);
+            tried.push(peer.id);
             let (started_at, clock) = (Timestamp::now(), Instant::now());
             let relay = token.zip(client);
             let relay = relay.map(|(token, http)| shared.relays.open(peer.id, token, http));
-            let response = shared.ask(&peer, offer, body).await;
+            let response = shared.forward_to(&peer, offer, body).await;
             drop(relay);
             match &response {
                 PeerResponse::Ran { .. } => span.end(None),
@@ -179,24 +179,24 @@ impl Router {
 }
 
 impl Shared {
-    /// Chooses a peer for an offer, none of those in `asked`.
-    fn choose(&self, offer: &Offer<'_>, asked: &[NodeId]) -> Option<Arc<PeerLoad>> {
+    /// Chooses a peer that has not been `tried`.
+    fn choose(&self, offer: &Offer<'_>, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let Reason::Cpu(job) = offer.reason else {
-            return self.peer_with_slot(offer.request, asked);
+            return self.peer_with_slot(offer.request, tried);
         };
-        let faster = self.faster_peer(&job, offer.request, asked);
+        let faster = self.faster_peer(&job, offer.request, tried);
         if faster.is_none() {
-            self.metrics.kept(Kept::NoFasterPeer);
+            self.metrics.kept(LocalReason::NoFasterPeer);
         }
         faster
     }
 
-    fn peer_with_slot(&self, request: &Request, asked: &[NodeId]) -> Option<Arc<PeerLoad>> {
+    fn peer_with_slot(&self, request: &Request, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let (now, function) = (Instant::now(), &request.function);
-        let what = Some((&function.wasm_cid, &function.namespace));
-        let members = self.board.members();
-        let peers = members.iter().filter(|peer| !asked.contains(&peer.id));
-        let eligible = peers.filter_map(|peer| Some((peer.eligible(what, now)?, peer)));
+        let target = Some((&function.wasm_cid, &function.namespace));
+        let members = self.peer_loads.members();
+        let peers = members.iter().filter(|peer| !tried.contains(&peer.id));
+        let eligible = peers.filter_map(|peer| Some((peer.eligible(target, now)?, peer)));
         two_choices(eligible.collect(), random_below).map(Arc::clone)
     }
 
@@ -204,20 +204,25 @@ impl Shared {
         &self,
         job: &Job,
         request: &Request,
-        asked: &[NodeId],
+        tried: &[NodeId],
     ) -> Option<Arc<PeerLoad>> {
         let (now, function) = (Instant::now(), &request.function);
-        let what = Some((&function.wasm_cid, &function.namespace));
-        let members = self.board.members();
-        // Begins anywhere, so that nodes do not all take the same one of several idle peers.
+        let target = Some((&function.wasm_cid, &function.namespace));
+        let members = self.peer_loads.members();
+        // Starts at a random peer, so that nodes do not all choose the same idle peer.
         let (before, after) = members.split_at(random_below(members.len()));
         let peers = after.iter().chain(before);
-        let peers = peers.filter(|peer| !asked.contains(&peer.id));
-        let candidates = peers.filter_map(|peer| Some((peer.candidate(what, now)?, peer)));
+        let peers = peers.filter(|peer| !tried.contains(&peer.id));
+        let candidates = peers.filter_map(|peer| Some((peer.candidate(target, now)?, peer)));
         job.sooner(self.cpu.node.now(), candidates).map(Arc::clone)
     }
 
-    async fn ask(&self, peer: &Arc<PeerLoad>, offer: &Offer<'_>, body: Bytes) -> PeerResponse {
+    async fn forward_to(
+        &self,
+        peer: &Arc<PeerLoad>,
+        offer: &Offer<'_>,
+        body: Bytes,
+    ) -> PeerResponse {
         let Some(peers) = &self.peers else {
             return PeerResponse::NotStarted;
         };
@@ -227,12 +232,12 @@ impl Shared {
         let start = Instant::now();
         let deadline = start + offer.within;
         let called = peers.call(peer.id, Lane::Calls, Service::Invoke, body, deadline);
-        let (how, answer) = match called.await {
+        let (outcome, response) = match called.await {
             Ok(reply) => read(&reply, peer),
             Err(error) => call_failed(&error),
         };
-        self.metrics.forwarded(how);
-        match how {
+        self.metrics.forwarded(outcome);
+        match outcome {
             SentResult::Done | SentResult::Failed => {
                 self.metrics.ran_elsewhere(offer.reason);
                 self.metrics.seconds.observe(start.elapsed().as_secs_f64());
@@ -242,9 +247,11 @@ impl Shared {
             }
             SentResult::NamespaceBusy => peer.mark_namespace_busy(&function.namespace),
             // A peer of another version may decline all our requests.
-            SentResult::NotReady | SentResult::Declined => peer.lacks(function.wasm_cid),
+            SentResult::NotReady | SentResult::Declined => {
+                peer.mark_module_missing(function.wasm_cid)
+            }
         }
-        answer
+        response
     }
 }
 
@@ -300,7 +307,7 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
         Err(error) => return (SentResult::Lost, PeerResponse::Lost(error.to_string())),
     };
     if let Some(load) = load {
-        peer.has_cpu_load(load);
+        peer.set_cpu_load(load);
     }
     match response {
         ForwardResponse::Done { duration_ms } => success(reply.slice(output..), None, duration_ms),
@@ -309,24 +316,24 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
         }
         ForwardResponse::Failed(error) => (SentResult::Failed, PeerResponse::Failed(error.into())),
         ForwardResponse::NotStarted(why) => {
-            let how = match why {
+            let outcome = match why {
                 NotStarted::Busy => SentResult::Busy,
                 NotStarted::NamespaceBusy => SentResult::NamespaceBusy,
                 NotStarted::NotReady => SentResult::NotReady,
                 NotStarted::Draining => SentResult::Draining,
             };
-            (how, PeerResponse::NotStarted)
+            (outcome, PeerResponse::NotStarted)
         }
     }
 }
 
 fn success(output: Bytes, http: Option<HttpHead>, duration_ms: u64) -> (SentResult, PeerResponse) {
-    let answer = PeerResponse::Ran {
+    let response = PeerResponse::Ran {
         output,
         http,
         duration_ms,
     };
-    (SentResult::Done, answer)
+    (SentResult::Done, response)
 }
 
 fn call_failed(error: &CallError) -> (SentResult, PeerResponse) {

@@ -11,13 +11,12 @@ use parking_lot::Mutex;
 
 use super::by_load::Candidate;
 use super::choose::Load;
-use super::peers::Linked;
+use super::peers::ConnectedPeer;
 
-/// An older report is ignored. Eight were missed by then.
+/// Older reports are ignored. This is eight report intervals.
 pub(super) const REPORT_MAX_AGE: Duration = Duration::from_secs(2);
-/// Most modules that a peer did not have, and most namespaces that it had no room for, that are remembered
-/// until its next report.
-const REFUSED_MAX: usize = 16;
+/// The maximum number of missing modules, and of busy namespaces, to remember until a peer's next report.
+const REJECTIONS_MAX: usize = 16;
 
 /// The loads of the linked members.
 #[derive(Default)]
@@ -26,15 +25,15 @@ pub(super) struct PeerLoadTable {
     members: ArcSwap<Vec<Arc<PeerLoad>>>,
 }
 
-/// What is known of one member's load.
+/// The last known load of one member.
 pub(super) struct PeerLoad {
     pub(super) id: NodeId,
     pub(super) name: Arc<str>,
     is_worker: bool,
     active: AtomicBool,
     reads_cpu_load: AtomicBool,
-    /// Whether the last report that was sent to this member is still unanswered.
-    telling: AtomicBool,
+    /// Whether the last report that was sent to this member is still unacknowledged.
+    report_in_flight: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -50,17 +49,17 @@ struct State {
     round: u64,
     /// Invocations that were sent since the report and have not ended.
     sent: u32,
-    /// Whether the member refused all work since its report.
+    /// Whether the member rejected all work since its report.
     full: bool,
-    /// Modules that the member has not, as it said since its report.
-    lacking: Vec<ContentId>,
-    /// Namespaces that may run no more functions there, as the member said since its report.
-    crowded: Vec<Namespace>,
+    /// Modules that the member has reported missing since its last load report.
+    missing_modules: Vec<ContentId>,
+    /// Namespaces that the member has reported at their limit since its last load report.
+    busy_namespaces: Vec<Namespace>,
 }
 
 impl PeerLoadTable {
     /// Sets the members that have a link now, and forgets others. Returns all of them.
-    pub(super) fn set_linked(&self, linked: Vec<Linked>) -> Arc<Vec<Arc<PeerLoad>>> {
+    pub(super) fn set_linked(&self, linked: Vec<ConnectedPeer>) -> Arc<Vec<Arc<PeerLoad>>> {
         let known = self.members.load();
         let members = linked
             .into_iter()
@@ -79,7 +78,7 @@ impl PeerLoadTable {
                         is_worker: member.is_worker,
                         active: AtomicBool::new(member.active),
                         reads_cpu_load: AtomicBool::new(member.reads_cpu_load),
-                        telling: AtomicBool::new(false),
+                        report_in_flight: AtomicBool::new(false),
                         state: Mutex::default(),
                     }),
                 }
@@ -122,9 +121,9 @@ impl PeerLoadTable {
     }
 
     /// The CPU loads of the peers that may be offered an invocation now: of this module and namespace, if given.
-    pub(super) fn cpu_loads(&self, what: Option<(&ContentId, &Namespace)>) -> Vec<CpuLoad> {
+    pub(super) fn cpu_loads(&self, target: Option<(&ContentId, &Namespace)>) -> Vec<CpuLoad> {
         let (members, now) = (self.members.load(), Instant::now());
-        let candidates = members.iter().filter_map(|p| p.candidate(what, now));
+        let candidates = members.iter().filter_map(|p| p.candidate(target, now));
         candidates.map(|peer| peer.load).collect()
     }
 
@@ -150,7 +149,7 @@ impl PeerLoad {
     /// The member's load if it may be offered an invocation now: of this module and namespace, if given.
     pub(super) fn eligible(
         &self,
-        what: Option<(&ContentId, &Namespace)>,
+        target: Option<(&ContentId, &Namespace)>,
         now: Instant,
     ) -> Option<Load> {
         if !self.active.load(Ordering::Relaxed) {
@@ -159,11 +158,11 @@ impl PeerLoad {
         let state = self.state.lock();
         let report = state.fresh(now)?;
         let busy = report.running.saturating_add(state.sent);
-        let refused = what.is_some_and(|(module, namespace)| {
-            state.lacking.contains(module) || state.crowded.contains(namespace)
+        let rejected = target.is_some_and(|(module, namespace)| {
+            state.missing_modules.contains(module) || state.busy_namespaces.contains(namespace)
         });
         let room = !report.closed && !state.full && report.queued == 0 && busy < report.capacity;
-        (room && !refused).then_some(Load {
+        (room && !rejected).then_some(Load {
             busy,
             capacity: report.capacity,
             latency_us: report.latency_us,
@@ -173,10 +172,10 @@ impl PeerLoad {
     /// Like [`Self::eligible`], for routing by CPU load.
     pub(super) fn candidate(
         &self,
-        what: Option<(&ContentId, &Namespace)>,
+        target: Option<(&ContentId, &Namespace)>,
         now: Instant,
     ) -> Option<Candidate> {
-        self.eligible(what, now)?;
+        self.eligible(target, now)?;
         let state = self.state.lock();
         Some(Candidate {
             load: state.cpu?,
@@ -190,7 +189,7 @@ impl PeerLoad {
     }
 
     /// Records the CPU load that came with a response.
-    pub(super) fn has_cpu_load(&self, load: CpuLoad) {
+    pub(super) fn set_cpu_load(&self, load: CpuLoad) {
         self.state.lock().cpu = Some(load);
     }
 
@@ -222,18 +221,18 @@ impl PeerLoad {
     }
 
     /// Does not offer this module to the member before its next report.
-    pub(super) fn lacks(&self, module: ContentId) {
-        remember(&mut self.state.lock().lacking, module);
+    pub(super) fn mark_module_missing(&self, module: ContentId) {
+        remember(&mut self.state.lock().missing_modules, module);
     }
 
     /// Does not offer functions of this namespace to the member before its next report.
     pub(super) fn mark_namespace_busy(&self, namespace: &Namespace) {
-        remember(&mut self.state.lock().crowded, namespace.clone());
+        remember(&mut self.state.lock().busy_namespaces, namespace.clone());
     }
 
-    /// Permits sending this node's load to the member; `None` while the last report is unanswered.
-    pub(super) fn tell(self: &Arc<Self>) -> Option<SentReport> {
-        let free = !self.telling.swap(true, Ordering::AcqRel);
+    /// Marks a load report as in flight. Returns `None` while the previous report is unacknowledged.
+    pub(super) fn begin_report(self: &Arc<Self>) -> Option<SentReport> {
+        let free = !self.report_in_flight.swap(true, Ordering::AcqRel);
         free.then(|| SentReport(Arc::clone(self)))
     }
 }
@@ -246,7 +245,7 @@ impl State {
 }
 
 fn remember<T: PartialEq>(list: &mut Vec<T>, item: T) {
-    if list.len() < REFUSED_MAX && !list.contains(&item) {
+    if list.len() < REJECTIONS_MAX && !list.contains(&item) {
         list.push(item);
     }
 }
@@ -264,18 +263,18 @@ impl Drop for SentInvocation {
             state.sent = state.sent.saturating_sub(1);
         } else if let Some((report, _)) = &mut state.report {
             // The invocation has ended since the report that counts it. If it had ended just before the report,
-            // the load is too low by one, and the peer refuses an invocation at worst.
+            // the load is too low by one, and the peer rejects an invocation at worst.
             report.running = report.running.saturating_sub(1);
         }
     }
 }
 
-/// A report that was sent to a peer and is not answered yet.
+/// A load report that the peer has not acknowledged yet.
 pub(super) struct SentReport(Arc<PeerLoad>);
 
 impl Drop for SentReport {
     fn drop(&mut self) {
-        self.0.telling.store(false, Ordering::Release);
+        self.0.report_in_flight.store(false, Ordering::Release);
     }
 }
 

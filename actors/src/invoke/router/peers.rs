@@ -12,7 +12,7 @@ use crate::runtime::BoxFuture;
 
 /// A member with a link to this node.
 #[derive(Debug, Clone)]
-pub(super) struct Linked {
+pub(super) struct ConnectedPeer {
     pub(super) id: NodeId,
     pub(super) name: String,
     /// Whether it may take forwarded invocations, as the topology says.
@@ -26,7 +26,7 @@ pub(super) struct Linked {
 /// The other members, and the connections to them.
 pub(super) trait Peers: Send + Sync + 'static {
     /// Members with a link now.
-    fn linked(&self) -> Vec<Linked>;
+    fn linked(&self) -> Vec<ConnectedPeer>;
     /// Whether this node itself may take forwarded invocations, as the topology says.
     fn active(&self) -> bool;
     /// Whether this node is a worker, which holds no data.
@@ -54,7 +54,7 @@ pub(super) struct Members {
 
 impl Members {
     /// `None` for a node without a mesh.
-    pub(super) fn of(cluster: &Cluster) -> Option<Self> {
+    pub(super) fn new(cluster: &Cluster) -> Option<Self> {
         let mesh = cluster.mesh()?.clone();
         let cluster = cluster.clone();
         Some(Self { cluster, mesh })
@@ -62,11 +62,11 @@ impl Members {
 }
 
 impl Peers for Members {
-    fn linked(&self) -> Vec<Linked> {
+    fn linked(&self) -> Vec<ConnectedPeer> {
         let topology = self.cluster.topology();
         let members = self.cluster.everyone_linked().into_iter();
         members
-            .map(|member| Linked {
+            .map(|member| ConnectedPeer {
                 id: member.id,
                 is_worker: topology.workers.contains_key(&member.id),
                 reads_cpu_load: Release::of(&member.version) >= Release::CPU_LOAD,

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The CPU utilization in percent from which a node gives connections away.
+/// The CPU utilization, in percent, at which a node starts closing connections.
 const BUSY_PERCENT: u32 = 70;
 /// A peer is much less busy when its utilization is below this percentage of this node's.
 const MUCH_LESS_PERCENT: u32 = 60;

@@ -43,7 +43,7 @@ impl Token {
     }
 
     /// Splits off the token of a forwarded invocation, if it has one.
-    pub(super) fn of_invocation(body: &Bytes) -> (Option<Self>, Bytes) {
+    pub(super) fn split_invocation(body: &Bytes) -> (Option<Self>, Bytes) {
         match Self::after(INVOCATION_MARK, body) {
             Some((token, rest)) => (Some(token), body.slice_ref(rest)),
             None => (None, body.clone()),
@@ -85,7 +85,7 @@ impl Relays {
 }
 
 impl Shared {
-    /// Passes a part to its client. Returns `None` if the message is no part.
+    /// Passes a response part to its client. Returns `None` for any other message.
     pub(super) fn receive_part(
         &self,
         from: NodeId,
@@ -98,7 +98,11 @@ impl Shared {
         let found = relays.get(&(from, token)).zip(part);
         let http = found.map(|(http, part)| {
             if !http.has_begun()
-                && let Some(peer) = self.board.members().iter().find(|peer| peer.id == from)
+                && let Some(peer) = self
+                    .peer_loads
+                    .members()
+                    .iter()
+                    .find(|peer| peer.id == from)
             {
                 http.set_peer(&peer.name);
             }
@@ -190,17 +194,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wire_format_is_stable_and_no_invocation_of_an_older_release() {
+    fn wire_format_is_stable_and_rejected_by_older_releases() {
         let body = Bytes::from(Token(*b"12345678").invocation(b"head", b"input"));
         assert_eq!(body, &b"\0\0\0\0\x0112345678headinput"[..]);
         assert!(ForwardedInvoke::decode(&body).is_err());
-        let (token, rest) = Token::of_invocation(&body);
+        let (token, rest) = Token::split_invocation(&body);
         assert_eq!(
             (token.unwrap().0, &rest[..]),
             (*b"12345678", &b"headinput"[..])
         );
         for length in 0..13 {
-            assert!(Token::of_invocation(&body.slice(..length)).0.is_none());
+            assert!(Token::split_invocation(&body.slice(..length)).0.is_none());
         }
         let head = HttpHead {
             status: 200,

@@ -46,8 +46,8 @@ impl Threads {
         (0..count).map(thread).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Runs `job` on the thread with the fewest jobs. The job may keep the guard for longer. Returns false when
-    /// the threads have ended. The number of jobs is limited by the room for running functions.
+    /// Runs `job` on the thread with the fewest jobs. The job may keep the guard for longer. Returns false if the
+    /// threads have stopped. The concurrency limit bounds the number of jobs.
     pub(super) fn run(&self, job: impl FnOnce(RunningJob) + Send + 'static) -> bool {
         let least = |thread: &&Thread| thread.busy.load(Ordering::Relaxed);
         let Some(thread) = self.0.iter().min_by_key(least) else {
@@ -58,7 +58,7 @@ impl Threads {
         thread.handle.spawn_fn(move || job(busy))
     }
 
-    /// Ends the threads and drops what runs on them.
+    /// Stops the threads and drops their tasks.
     pub(super) fn stop(&self) {
         for thread in &self.0 {
             if let Some(arbiter) = thread.arbiter.lock().take() {

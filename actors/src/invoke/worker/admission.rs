@@ -1,9 +1,9 @@
 //! Limits how many functions run at once: one limit for the node, one for each namespace, and bounded queues in
 //! front of both. A concurrency slot comes with the memory that the function needs.
 //!
-//! The namespace's permit is taken first, then the memory, then the node's permit. So a namespace can have no
-//! more invocations in the node's queue than it may run at once, this queue is fair between namespaces, and
-//! whoever waits for memory takes no permit from others.
+//! The namespace's permit is acquired first, then the memory, then the node's permit. So a namespace has no more
+//! invocations in the node's queue than it may run at once, which keeps that queue fair. An invocation that waits for
+//! memory holds no node permit.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -20,7 +20,7 @@ use super::metrics::Metrics;
 use super::rejection::Rejection;
 use crate::budget::{Holder, MemoryBudget, Reservation};
 
-/// The node's queue has room for this many times the functions that may run at once.
+/// The length of the node's queue, as a multiple of its concurrency limit.
 const NODE_QUEUE_FACTOR: usize = 4;
 
 /// Limits of running and queued invocations.
@@ -29,9 +29,9 @@ pub(crate) struct Limits {
     pub(crate) running: usize,
     /// Functions of one namespace that may run at once on this node.
     pub(crate) per_namespace: usize,
-    /// Most invocations of one namespace that wait because others of it run.
+    /// The maximum length of a namespace's queue.
     pub(crate) queued_per_namespace: usize,
-    /// How long an invocation may wait in all.
+    /// The maximum total time that an invocation waits in the queues.
     pub(crate) wait: Duration,
 }
 
@@ -43,7 +43,7 @@ struct Tenants {
 }
 
 struct Tenant {
-    places: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
     memory: Arc<Holder>,
     /// Invocations that wait or run.
     users: usize,
@@ -60,7 +60,7 @@ pub(crate) struct Admission {
     metrics: Arc<Metrics>,
     in_flight: AtomicUsize,
     all_done: Notify,
-    /// Never has a permit. It is closed when the node drains, which wakes everybody who waits for it.
+    /// Never has a permit. Closing it at the start of a drain wakes all waiters.
     drain: Semaphore,
 }
 
@@ -97,8 +97,8 @@ impl Admission {
         namespace: &Namespace,
         bytes: usize,
     ) -> Option<Slot> {
-        let (ticket, places, memory) = self.enter(namespace).ok()?;
-        let tenant = places.try_acquire_owned().ok()?;
+        let (ticket, slots, memory) = self.enter(namespace).ok()?;
+        let tenant = slots.try_acquire_owned().ok()?;
         let memory = memory.reserve(bytes)?;
         let node = Arc::clone(&self.node).try_acquire_owned().ok()?;
         Some(self.occupied(node, tenant, memory, ticket))
@@ -120,7 +120,7 @@ impl Admission {
         }
     }
 
-    /// Memory for a function that another guest calls in its own slot. It is granted at once or refused,
+    /// Memory for a function that another guest calls in its own slot. It is granted at once or rejected,
     /// because the waiting guest holds memory itself. `None` when that guest has just been stopped.
     ///
     /// # Errors
@@ -139,9 +139,9 @@ impl Admission {
         match holder.reserve(bytes) {
             Some(memory) => Ok(Some(Arc::new(memory))),
             None => {
-                let refusal = no_memory(&holder, bytes);
-                self.metrics.refused(refusal);
-                Err(refusal)
+                let rejection = no_memory(&holder, bytes);
+                self.metrics.rejected(rejection);
+                Err(rejection)
             }
         }
     }
@@ -160,8 +160,7 @@ impl Admission {
         )
     }
 
-    /// Invocations that wait for the node's limit. Those that wait for their own namespace's limit do not
-    /// concern others.
+    /// The length of the node's queue. Namespace queues are not included, because they delay no other namespace.
     pub(crate) fn waiting_for_node(&self) -> u32 {
         u32::try_from(self.node_waiting.load(Ordering::Relaxed)).unwrap_or(u32::MAX)
     }
@@ -186,8 +185,8 @@ impl Admission {
         bytes: usize,
     ) -> Result<Slot, Rejection> {
         let result = self.wait_for_slot(namespace, bytes).await;
-        if let Err(refusal) = &result {
-            self.metrics.refused(*refusal);
+        if let Err(rejection) = &result {
+            self.metrics.rejected(*rejection);
         }
         result
     }
@@ -197,14 +196,14 @@ impl Admission {
         namespace: &Namespace,
         bytes: usize,
     ) -> Result<Slot, Rejection> {
-        let (ticket, places, memory) = self.enter(namespace)?;
+        let (ticket, slots, memory) = self.enter(namespace)?;
         let until = Instant::now() + self.limits.wait;
-        let tenant = match Arc::clone(&places).try_acquire_owned() {
+        let tenant = match Arc::clone(&slots).try_acquire_owned() {
             Ok(permit) => permit,
             Err(TryAcquireError::Closed) => return Err(Rejection::Draining),
             Err(TryAcquireError::NoPermits) => {
                 let _queued = ticket.queue()?;
-                bounded(until, places.acquire_owned(), Rejection::NamespaceBusy).await?
+                bounded(until, slots.acquire_owned(), Rejection::NamespaceBusy).await?
             }
         };
         let memory = match memory.reserve(bytes) {
@@ -249,40 +248,40 @@ impl Admission {
         if tenants.closed {
             return Err(Rejection::Draining);
         }
-        let (places, memory) = match tenants.map.get_mut(namespace) {
+        let (slots, memory) = match tenants.map.get_mut(namespace) {
             Some(tenant) => {
                 tenant.users += 1;
-                (Arc::clone(&tenant.places), Arc::clone(&tenant.memory))
+                (Arc::clone(&tenant.slots), Arc::clone(&tenant.memory))
             }
             None => {
                 let limit = self.limits.per_namespace.min(Semaphore::MAX_PERMITS);
-                let places = Arc::new(Semaphore::new(limit));
+                let slots = Arc::new(Semaphore::new(limit));
                 let memory = self.memory.holder();
                 let tenant = Tenant {
-                    places: Arc::clone(&places),
+                    slots: Arc::clone(&slots),
                     memory: Arc::clone(&memory),
                     users: 1,
                     queued: 0,
                 };
                 tenants.map.insert(namespace.clone(), tenant);
-                (places, memory)
+                (slots, memory)
             }
         };
         let ticket = Ticket {
             admission: Arc::clone(self),
             namespace: namespace.clone(),
         };
-        Ok((ticket, places, memory))
+        Ok((ticket, slots, memory))
     }
 
-    fn queue_for_node(&self) -> Result<Queued<'_>, Rejection> {
+    fn queue_for_node(&self) -> Result<QueueGuard<'_>, Rejection> {
         let limit = self.limits.running.saturating_mul(NODE_QUEUE_FACTOR);
         if self.node_waiting.fetch_add(1, Ordering::Relaxed) >= limit {
             self.node_waiting.fetch_sub(1, Ordering::Relaxed);
             return Err(Rejection::NodeQueueFull);
         }
         self.metrics.queued.inc();
-        Ok(Queued {
+        Ok(QueueGuard {
             admission: self,
             namespace: None,
         })
@@ -307,14 +306,14 @@ impl Admission {
         }
     }
 
-    /// Refuses every invocation from now on, also those in the queues.
+    /// Rejects all new and queued invocations.
     pub(crate) fn close(&self) {
         self.drain.close();
         self.node.close();
         let mut tenants = self.tenants.lock();
         tenants.closed = true;
         for tenant in tenants.map.values() {
-            tenant.places.close();
+            tenant.slots.close();
         }
     }
 
@@ -350,7 +349,7 @@ async fn bounded(
     }
 }
 
-/// Whose use of memory kept a holder waiting.
+/// Counts a rejection for lack of memory, and attributes it to the namespace or the node.
 fn no_memory(holder: &Holder, bytes: usize) -> Rejection {
     holder.refused();
     match holder.is_blocked_by_own_usage(bytes) {
@@ -381,7 +380,7 @@ pub(super) struct Ticket {
 }
 
 impl Ticket {
-    fn queue(&self) -> Result<Queued<'_>, Rejection> {
+    fn queue(&self) -> Result<QueueGuard<'_>, Rejection> {
         let admission = &*self.admission;
         let mut tenants = admission.tenants.lock();
         let Some(tenant) = tenants.map.get_mut(&self.namespace) else {
@@ -392,7 +391,7 @@ impl Ticket {
         }
         tenant.queued += 1;
         admission.metrics.queued.inc();
-        Ok(Queued {
+        Ok(QueueGuard {
             admission,
             namespace: Some(&self.namespace),
         })
@@ -412,12 +411,12 @@ impl Drop for Ticket {
 }
 
 /// Counts as waiting until dropped, for the namespace's limit or the node's.
-struct Queued<'a> {
+struct QueueGuard<'a> {
     admission: &'a Admission,
     namespace: Option<&'a Namespace>,
 }
 
-impl Drop for Queued<'_> {
+impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
         self.admission.metrics.queued.dec();
         match self.namespace {

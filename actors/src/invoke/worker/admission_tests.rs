@@ -4,7 +4,7 @@ use super::*;
 use orama_proto::ErrorCode;
 use prometheus::Registry;
 
-/// The memory that a guest needs in these tests. A thousand times as much exists.
+/// The memory that a guest needs in these tests. The budget is 1,000 times as large.
 const SMALL: usize = 1 << 20;
 
 fn setup(running: usize, per_namespace: usize, queued: usize, wait_ms: u64) -> Arc<Admission> {
@@ -38,16 +38,16 @@ async fn started<F: Future + Unpin>(future: &mut F) -> bool {
 }
 
 #[tokio::test]
-async fn a_place_comes_back_and_the_entry_goes() {
+async fn dropping_the_last_slot_removes_the_namespace_entry() {
     let admission = setup(2, 1, 1, 1_000);
-    let place = admission.acquire_slot(&ns("aa"), SMALL).await.unwrap();
+    let slot = admission.acquire_slot(&ns("aa"), SMALL).await.unwrap();
     assert_eq!(admission.metrics.running.get(), 1);
-    drop(place);
+    drop(slot);
     assert!(empty(&admission));
 }
 
 #[tokio::test]
-async fn a_place_at_once_or_none() {
+async fn try_acquire_neither_waits_nor_jumps_the_queue() {
     let admission = setup(2, 1, 9, 1_000);
     let first = admission.try_acquire_slot(&ns("aa"), SMALL);
     assert!(first.is_some());
@@ -58,12 +58,12 @@ async fn a_place_at_once_or_none() {
     let second = admission.try_acquire_slot(&ns("bb"), SMALL);
     assert!(second.is_some() && admission.try_acquire_slot(&ns("cc"), SMALL).is_none());
     assert_eq!(
-        (admission.load(), admission.metrics.refusals()),
+        (admission.load(), admission.metrics.rejections()),
         ((2, 0), 0)
     );
     drop((first, second));
     assert!(empty(&admission));
-    // Who waits comes first.
+    // A queued invocation takes priority over a new one.
     let held = admission.acquire_slot(&ns("aa"), SMALL).await.unwrap();
     let name = ns("aa");
     let mut waiting = Box::pin(admission.acquire_slot(&name, SMALL));
@@ -86,14 +86,14 @@ async fn a_namespaces_queue_is_bounded_in_length_and_time() {
     let mut waiting = Box::pin(admission.acquire_slot(&name, SMALL));
     assert!(started(&mut waiting).await);
     assert_eq!(admission.metrics.queued.get(), 1);
-    let refused = admission.acquire_slot(&name, SMALL).await.err();
-    assert_eq!(refused, Some(Rejection::NamespaceQueueFull));
+    let rejected = admission.acquire_slot(&name, SMALL).await.err();
+    assert_eq!(rejected, Some(Rejection::NamespaceQueueFull));
     assert!(
         admission.acquire_slot(&ns("bb"), SMALL).await.is_ok(),
-        "others go on"
+        "other namespaces are unaffected"
     );
     assert_eq!(waiting.await.err(), Some(Rejection::NamespaceBusy));
-    assert_eq!(admission.metrics.refusals(), 2);
+    assert_eq!(admission.metrics.rejections(), 2);
     drop(held);
     assert!(empty(&admission));
 }
@@ -110,8 +110,8 @@ async fn the_nodes_queue_is_bounded_in_length_and_time() {
     for future in &mut waiting {
         assert!(started(future).await);
     }
-    let refused = admission.acquire_slot(&ns("zz"), SMALL).await.err();
-    assert_eq!(refused, Some(Rejection::NodeQueueFull));
+    let rejected = admission.acquire_slot(&ns("zz"), SMALL).await.err();
+    assert_eq!(rejected, Some(Rejection::NodeQueueFull));
     for future in waiting {
         assert_eq!(future.await.err(), Some(Rejection::NodeBusy));
     }
@@ -137,7 +137,7 @@ async fn a_greedy_namespace_does_not_starve_another() {
 }
 
 #[tokio::test]
-async fn who_stops_waiting_leaves_nothing_behind() {
+async fn cancelled_waiters_leave_the_queues() {
     let admission = setup(1, 1, 10, 5_000);
     let (a, b) = (ns("aa"), ns("bb"));
     let held = admission.acquire_slot(&a, SMALL).await.unwrap();
@@ -153,7 +153,7 @@ async fn who_stops_waiting_leaves_nothing_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn places_are_right_after_many_cancelled_and_finished_ones() {
+async fn no_slot_leaks_under_concurrent_cancellation() {
     let admission = setup(3, 2, 50, 5_000);
     let tasks: Vec<_> = (0..400_u64)
         .map(|i| {
@@ -162,10 +162,10 @@ async fn places_are_right_after_many_cancelled_and_finished_ones() {
                 let name = ns(&format!("n{}", i % 5));
                 let work = async {
                     let _request = admission.begin();
-                    let place = admission.acquire_slot(&name, SMALL).await;
+                    let slot = admission.acquire_slot(&name, SMALL).await;
                     assert!(admission.metrics.running.get() <= 3);
                     tokio::time::sleep(Duration::from_micros(i % 700)).await;
-                    drop(place);
+                    drop(slot);
                 };
                 let _ = tokio::time::timeout(Duration::from_micros(i * 37 % 2_000), work).await;
             })
@@ -179,7 +179,7 @@ async fn places_are_right_after_many_cancelled_and_finished_ones() {
 }
 
 #[tokio::test]
-async fn draining_refuses_the_new_and_the_waiting_and_waits_for_the_running() {
+async fn drain_rejects_queued_invocations_and_awaits_running_ones() {
     let admission = setup(1, 1, 10, 5_000);
     let (a, b) = (ns("aa"), ns("bb"));
     let request = admission.begin();
@@ -205,7 +205,7 @@ async fn draining_refuses_the_new_and_the_waiting_and_waits_for_the_running() {
 }
 
 #[test]
-fn refusals_say_whose_limit_it_is() {
+fn namespace_limit_returns_429_and_node_limit_503() {
     let admission = setup(4, 2, 8, 1);
     let error = |r: Rejection| r.error(&ns("aa"), admission.limits());
     let own = error(Rejection::NamespaceQueueFull);
@@ -215,26 +215,26 @@ fn refusals_say_whose_limit_it_is() {
         error(Rejection::NodeBusy).code,
         ErrorCode::ServiceUnavailable
     );
-    for refusal in Rejection::ALL {
-        assert!(error(refusal).retry_after.is_some() && error(refusal).retryable);
+    for rejection in Rejection::ALL {
+        assert!(error(rejection).retry_after.is_some() && error(rejection).retryable);
     }
 }
 
 #[tokio::test]
-async fn a_place_comes_with_its_memory_or_not_at_all() {
+async fn slot_is_granted_only_with_its_memory() {
     let admission = setup(10, 8, 4, 30);
     let (greedy, modest) = (ns("greedy"), ns("modest"));
     let held: Vec<_> = (0..3)
         .map(|_| admission.try_acquire_slot(&greedy, 250 * SMALL).unwrap())
         .collect();
     assert!(admission.try_acquire_slot(&greedy, 250 * SMALL).is_none());
-    let refused = admission.acquire_slot(&greedy, 250 * SMALL).await.err();
-    assert_eq!(refused, Some(Rejection::NamespaceMemory));
-    // The others' part is smaller than this, and they have nothing themselves.
-    let refused = admission.acquire_slot(&modest, 250 * SMALL).await.err();
-    assert_eq!(refused, Some(Rejection::NodeMemory));
+    let rejected = admission.acquire_slot(&greedy, 250 * SMALL).await.err();
+    assert_eq!(rejected, Some(Rejection::NamespaceMemory));
+    // This namespace holds no memory, so the shortage is attributed to the node.
+    let rejected = admission.acquire_slot(&modest, 250 * SMALL).await.err();
+    assert_eq!(rejected, Some(Rejection::NodeMemory));
     assert!(admission.acquire_slot(&modest, 100 * SMALL).await.is_ok());
-    // One that a guest calls gets it at once, also while the node drains.
+    // A nested call gets its memory without waiting, even while the node drains.
     let called = |mib| admission.try_reserve_memory(&greedy, mib * SMALL);
     assert!(called(0).is_ok_and(|memory| memory.is_some()));
     assert_eq!(called(250).err(), Some(Rejection::NamespaceMemory));
@@ -243,7 +243,7 @@ async fn a_place_comes_with_its_memory_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn who_waits_for_memory_takes_no_place_and_is_told_of_a_drain() {
+async fn waiting_for_memory_holds_no_node_slot_and_ends_on_drain() {
     let admission = setup(2, 2, 4, 60_000);
     let (greedy, modest) = (ns("greedy"), ns("modest"));
     let held = admission.acquire_slot(&greedy, 700 * SMALL).await.unwrap();

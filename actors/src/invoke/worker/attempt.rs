@@ -22,7 +22,7 @@ use crate::instrumentation::metering::FunctionAccount;
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome};
 
-/// Longest error in a record.
+/// The longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;
 const DISCONNECTED: &str = "the caller disconnected before the response";
 
@@ -58,15 +58,15 @@ impl Request {
         client.is_some_and(|http| http.client_has_left())
     }
 
-    /// Whether a part of the answer was sent. Then there can be neither another attempt nor another answer.
+    /// Whether a part of the response was sent. Then there can be neither another attempt nor another response.
     pub(crate) fn response_started(&self) -> bool {
         self.http_request
             .as_ref()
             .is_some_and(|http| http.has_begun())
     }
 
-    /// The record of an attempt on another node that never answered. Only that node knows more, and it may not
-    /// come back.
+    /// The record of a forwarded attempt whose node never responded. Only that node has the details, and it may be
+    /// lost.
     pub(super) fn lost(
         &self,
         started_at: Timestamp,
@@ -116,14 +116,14 @@ impl Request {
 #[derive(Debug)]
 pub(super) enum Failure {
     /// The first attempt was not allowed to run in time.
-    Refused(Rejection),
+    Rejected(Rejection),
     /// The guest of the last attempt failed.
     Guest(GuestError),
     /// The guest did not start: its module could not be loaded, or it waited too long for the CPU.
     NotStarted(ApiError),
 }
 
-/// What the successful attempt answered.
+/// The output of a successful attempt.
 pub(super) struct AttemptOutput {
     pub(super) output: Bytes,
     /// Status and headers, if the guest chose them.
@@ -136,20 +136,20 @@ pub(super) struct Attempts<'a> {
     pub(super) admission: &'a Arc<Admission>,
     pub(super) metrics: &'a Metrics,
     pub(super) account: &'a FunctionAccount,
-    /// Where guests leave their outcome when they are dropped.
-    pub(super) left: &'a PartialOutcome,
+    /// Receives the partial outcome of a cancelled guest.
+    pub(super) partial: &'a PartialOutcome,
     /// Receives a record; must not wait.
     pub(super) record: &'a (dyn Fn(InvocationRecord) + Send + Sync),
 }
 
 impl Attempts<'_> {
-    /// Runs `attempt` until it succeeds, fails for good, or was repeated often enough. Each attempt has a slot
-    /// with its memory, the first one `place` if it was taken before. Pauses have none.
+    /// Runs `attempt` until it succeeds, fails permanently, or has no retries left. Each attempt holds a slot with its
+    /// memory. The first uses `slot`, if given. No slot is held during a backoff.
     ///
-    /// Dropping the future stops the guest, gives the slot back and leaves a record that says so.
+    /// Dropping the future stops the guest, releases the slot and records the cancellation.
     pub(super) async fn run<F, A>(
         &self,
-        mut place: Option<Slot>,
+        mut slot: Option<Slot>,
         mut attempt: F,
     ) -> Result<AttemptOutput, Failure>
     where
@@ -167,28 +167,28 @@ impl Attempts<'_> {
         let last = first.saturating_add(retries);
         let mut failed = None;
         for number in first..=last {
-            let place = match place.take() {
-                Some(place) => Some(place),
+            let slot = match slot.take() {
+                Some(slot) => Some(slot),
                 None if self.request.in_callers_slot => None,
                 None => match Box::pin(self.wait_for_slot()).await {
-                    Ok(place) => Some(place),
-                    // The guest's error is more useful than the one for the missing room.
-                    Err(refusal) => {
-                        return Err(failed.map_or(Failure::Refused(refusal), Failure::Guest));
+                    Ok(slot) => Some(slot),
+                    // The guest's earlier error is more useful than the rejection.
+                    Err(rejection) => {
+                        return Err(failed.map_or(Failure::Rejected(rejection), Failure::Guest));
                     }
                 },
             };
-            let memory = match &place {
-                Some(place) => Some(Arc::clone(&place.memory)),
+            let memory = match &slot {
+                Some(slot) => Some(Arc::clone(&slot.memory)),
                 None => {
                     let admission = self.admission;
                     let memory = admission.try_reserve_memory(&function.namespace, *memory);
-                    memory.map_err(Failure::Refused)?
+                    memory.map_err(Failure::Rejected)?
                 }
             };
             let open = OpenAttempt::new(self, number);
             let ended = attempt(open.span.id_within(&self.request.id), memory).await;
-            drop(place);
+            drop(slot);
             let error = match ended {
                 Err(unavailable) => {
                     open.unavailable(&unavailable);
@@ -215,7 +215,7 @@ impl Attempts<'_> {
             failed = Some(error);
         }
         // This is never reached, because the last round returns.
-        Err(failed.map_or(Failure::Refused(Rejection::Draining), Failure::Guest))
+        Err(failed.map_or(Failure::Rejected(Rejection::Draining), Failure::Guest))
     }
 
     async fn wait_for_slot(&self) -> Result<Slot, Rejection> {
@@ -226,8 +226,7 @@ impl Attempts<'_> {
     }
 }
 
-/// An attempt that has begun and has no record yet. If it is dropped without an end, it records why nobody
-/// waits for it any more.
+/// A running attempt. If it is dropped before it ends, it records the cancellation.
 struct OpenAttempt<'a, 'b> {
     attempts: &'a Attempts<'b>,
     number: u32,
@@ -351,15 +350,15 @@ impl Drop for OpenAttempt<'_, '_> {
                     "the background work was stopped, because the node stopped or the namespace was suspended"
                 }
                 false => DISCONNECTED,
-                // At the end of a drain the node drops what still runs.
+                // At the end of a drain, the node cancels the remaining invocations.
                 true => "the node stopped, or the caller disconnected, before the response",
             };
             // The guest was dropped before this, if there was one.
-            let left = self.attempts.left.lock().take();
-            match left {
-                Some(left) => {
-                    // The output until then is no result.
-                    let _ = self.with_guest(InvocationStatus::Error, why.to_owned(), left);
+            let partial = self.attempts.partial.lock().take();
+            match partial {
+                Some(partial) => {
+                    // Partial output is discarded.
+                    let _ = self.with_guest(InvocationStatus::Error, why.to_owned(), partial);
                 }
                 None => self.without_guest(why.to_owned()),
             }

@@ -9,15 +9,15 @@ use super::*;
 use crate::budget::MemoryBudget;
 use crate::invoke::worker::admission::Limits;
 
-struct World {
+struct Fixture {
     request: Request,
     admission: Arc<Admission>,
     metrics: Arc<Metrics>,
-    left: PartialOutcome,
+    partial: PartialOutcome,
     records: Mutex<Vec<InvocationRecord>>,
 }
 
-impl World {
+impl Fixture {
     fn new(retry_count: u32) -> Self {
         let registry = Registry::new();
         let metrics = Arc::new(Metrics::register(&registry).unwrap());
@@ -30,7 +30,7 @@ impl World {
         };
         let spec = FunctionSpec {
             retry_count,
-            // Not a value the API allows: tests shall not wait.
+            // The API does not allow 0, but it keeps the tests fast.
             retry_delay_seconds: 0,
             ..FunctionSpec::default()
         };
@@ -62,7 +62,7 @@ impl World {
             },
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
             metrics,
-            left: PartialOutcome::default(),
+            partial: PartialOutcome::default(),
             records: Mutex::new(Vec::new()),
         }
     }
@@ -76,11 +76,11 @@ impl World {
             admission: &self.admission,
             metrics: &self.metrics,
             account: &FunctionAccount::default(),
-            left: &self.left,
+            partial: &self.partial,
             record: &|record| self.records.lock().push(record),
         };
-        let answer = attempts.run(None, |_, _| attempt()).await?;
-        Ok((answer.output, answer.took))
+        let response = attempts.run(None, |_, _| attempt()).await?;
+        Ok((response.output, response.took))
     }
 
     fn journal(&self) -> Vec<(u32, InvocationStatus, String)> {
@@ -115,17 +115,17 @@ fn exit(code: i32) -> Result<Outcome, ApiError> {
 
 #[tokio::test]
 async fn a_success_leaves_one_full_record() {
-    let world = World::new(3);
-    let (output, took) = world
+    let fixture = Fixture::new(3);
+    let (output, took) = fixture
         .run(|| async { outcome(Ok(Bytes::from_static(b"out"))) })
         .await
         .unwrap();
     assert_eq!((output.as_ref(), took.as_micros()), (&b"out"[..], 2_500));
-    let records = world.records.lock();
+    let records = fixture.records.lock();
     let [record] = records.as_slice() else {
         panic!("one record")
     };
-    assert_eq!(record.request_id, world.request.id);
+    assert_eq!(record.request_id, fixture.request.id);
     assert_eq!((record.version, record.attempt), (2, 1));
     assert_eq!((record.input_size, record.output_size), (7, 3));
     assert_eq!((record.memory_used_mb, record.duration_ms), (2, 2));
@@ -134,33 +134,33 @@ async fn a_success_leaves_one_full_record() {
 }
 
 #[tokio::test]
-async fn a_place_that_was_taken_before_is_used_and_given_back() {
-    let world = World::new(0);
-    let place = world
+async fn preacquired_slot_is_used_and_released() {
+    let fixture = Fixture::new(0);
+    let slot = fixture
         .admission
-        .try_acquire_slot(&world.request.function.namespace, 0);
-    assert!(place.is_some());
+        .try_acquire_slot(&fixture.request.function.namespace, 0);
+    assert!(slot.is_some());
     let attempts = Attempts {
-        request: &world.request,
-        admission: &world.admission,
-        metrics: &world.metrics,
+        request: &fixture.request,
+        admission: &fixture.admission,
+        metrics: &fixture.metrics,
         account: &FunctionAccount::default(),
-        left: &world.left,
+        partial: &fixture.partial,
         record: &|_| (),
     };
     // There is no other slot: taking one again would wait for ever.
-    let ran = attempts.run(place, |_, _| async { outcome(Ok(Bytes::new())) });
+    let ran = attempts.run(slot, |_, _| async { outcome(Ok(Bytes::new())) });
     assert!(ran.await.is_ok());
-    assert_eq!(world.admission.load(), (0, 0));
+    assert_eq!(fixture.admission.load(), (0, 0));
 }
 
 #[test]
-fn an_attempt_that_was_lost_elsewhere_has_a_record_too() {
-    let world = World::new(0);
-    let record = world
+fn attempt_lost_on_a_peer_is_recorded() {
+    let fixture = Fixture::new(0);
+    let record = fixture
         .request
         .lost(Timestamp(5), Duration::from_millis(7), "gone".into());
-    assert_eq!(record.request_id, world.request.id);
+    assert_eq!(record.request_id, fixture.request.id);
     assert_eq!(
         (record.attempt, record.duration_ms, record.input_size),
         (1, 7, 7)
@@ -173,9 +173,9 @@ fn an_attempt_that_was_lost_elsewhere_has_a_record_too() {
 
 #[tokio::test]
 async fn each_attempt_is_recorded_under_one_request() {
-    let world = World::new(2);
+    let fixture = Fixture::new(2);
     let mut codes = [3, 4, 0].into_iter();
-    let result = world
+    let result = fixture
         .run(|| {
             let code = codes.next().unwrap();
             async move {
@@ -187,84 +187,84 @@ async fn each_attempt_is_recorded_under_one_request() {
         })
         .await;
     assert!(result.is_ok());
-    let journal = world.journal();
+    let journal = fixture.journal();
     let numbers: Vec<_> = journal.iter().map(|(n, ..)| *n).collect();
     assert_eq!(numbers, [1, 2, 3]);
     assert_eq!(journal[1].2, "the function exited with code 4");
     assert_eq!(journal[2].1, InvocationStatus::Success);
-    assert_eq!(world.metrics.retries.get(), 2);
+    assert_eq!(fixture.metrics.retries.get(), 2);
 }
 
 #[tokio::test]
-async fn attempts_end_with_the_count_and_with_hopeless_errors() {
-    let world = World::new(1);
-    let result = world.run(|| async { exit(1) }).await;
+async fn retries_stop_at_the_limit_or_on_permanent_errors() {
+    let fixture = Fixture::new(1);
+    let result = fixture.run(|| async { exit(1) }).await;
     assert!(matches!(result, Err(Failure::Guest(_))));
-    assert_eq!(world.journal().len(), 2);
-    let world = World::new(5);
+    assert_eq!(fixture.journal().len(), 2);
+    let fixture = Fixture::new(5);
     let late = GuestError::Timeout {
         after: Duration::from_secs(1),
     };
-    let result = world.run(|| async { outcome(Err(late.clone())) }).await;
+    let result = fixture.run(|| async { outcome(Err(late.clone())) }).await;
     assert!(matches!(
         result,
         Err(Failure::Guest(GuestError::Timeout { .. }))
     ));
-    assert_eq!(world.journal()[0].1, InvocationStatus::Timeout);
-    assert_eq!(world.journal().len(), 1);
-    let world = World::new(5);
+    assert_eq!(fixture.journal()[0].1, InvocationStatus::Timeout);
+    assert_eq!(fixture.journal().len(), 1);
+    let fixture = Fixture::new(5);
     let gone = || ApiError::new(ErrorCode::FunctionUnavailable, "no module");
-    let result = world.run(|| async { Err(gone()) }).await;
+    let result = fixture.run(|| async { Err(gone()) }).await;
     assert!(matches!(result, Err(Failure::NotStarted(_))));
     assert_eq!(
-        world.journal(),
+        fixture.journal(),
         [(1, InvocationStatus::Error, "no module".into())]
     );
 }
 
 #[tokio::test]
-async fn a_cancelled_attempt_is_recorded_and_gives_its_place_back() {
-    let world = World::new(5);
-    let mut call = Box::pin(world.run(std::future::pending));
+async fn cancelled_attempt_is_recorded_and_releases_its_slot() {
+    let fixture = Fixture::new(5);
+    let mut call = Box::pin(fixture.run(std::future::pending));
     assert!(futures::poll!(&mut call).is_pending());
     drop(call);
     let cancelled = "the caller disconnected before the response".to_owned();
-    assert_eq!(world.journal(), [(1, InvocationStatus::Error, cancelled)]);
-    assert_eq!(world.metrics.cancelled.get(), 1);
-    let again = world.run(|| async { outcome(Ok(Bytes::new())) }).await;
-    assert!(again.is_ok(), "the only place is free again");
+    assert_eq!(fixture.journal(), [(1, InvocationStatus::Error, cancelled)]);
+    assert_eq!(fixture.metrics.cancelled.get(), 1);
+    let again = fixture.run(|| async { outcome(Ok(Bytes::new())) }).await;
+    assert!(again.is_ok(), "the only slot is free again");
 }
 
 #[tokio::test]
-async fn who_is_cancelled_in_the_queue_has_not_run() {
-    let world = World::new(0);
-    let place = world
+async fn cancellation_in_the_queue_leaves_no_record() {
+    let fixture = Fixture::new(0);
+    let slot = fixture
         .admission
-        .acquire_slot(&world.request.function.namespace, 0)
+        .acquire_slot(&fixture.request.function.namespace, 0)
         .await;
-    let mut call = Box::pin(world.run(|| async { exit(1) }));
+    let mut call = Box::pin(fixture.run(|| async { exit(1) }));
     assert!(futures::poll!(&mut call).is_pending());
     drop(call);
-    assert!(world.journal().is_empty() && place.is_ok());
+    assert!(fixture.journal().is_empty() && slot.is_ok());
 }
 
 #[tokio::test]
-async fn no_place_is_held_between_attempts_and_a_drain_ends_the_pause() {
-    let mut world = World::new(5);
-    let mut function = (*world.request.function).clone();
+async fn backoff_holds_no_slot_and_ends_on_drain() {
+    let mut fixture = Fixture::new(5);
+    let mut function = (*fixture.request.function).clone();
     function.spec.retry_delay_seconds = 300;
-    world.request.function = Arc::new(function);
-    let mut call = Box::pin(world.run(|| async { exit(9) }));
+    fixture.request.function = Arc::new(function);
+    let mut call = Box::pin(fixture.run(|| async { exit(9) }));
     assert!(futures::poll!(&mut call).is_pending());
-    let namespace = &world.request.function.namespace;
-    assert!(world.admission.acquire_slot(namespace, 0).await.is_ok());
-    world.admission.close();
+    let namespace = &fixture.request.function.namespace;
+    assert!(fixture.admission.acquire_slot(namespace, 0).await.is_ok());
+    fixture.admission.close();
     let result = call.await;
     assert!(matches!(
         result,
         Err(Failure::Guest(GuestError::Exit { code: 9, .. }))
     ));
-    assert_eq!(world.journal().len(), 1);
+    assert_eq!(fixture.journal().len(), 1);
 }
 
 #[test]

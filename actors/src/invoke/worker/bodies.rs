@@ -17,7 +17,7 @@ use crate::keyed_semaphore::KeyedSemaphore;
 pub const UNCOUNTED_BYTES: usize = 16 * KIB;
 /// How long a request may wait for memory.
 const SHARE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Seconds after which a refused client should try again.
+/// Seconds after which a rejected client should try again.
 const RETRY_AFTER_SECS: f64 = 5.0;
 
 /// The memory for all bodies larger than [`UNCOUNTED_BYTES`]. Requests and uploads each have their own, so that
@@ -28,7 +28,7 @@ pub struct BodyMemory {
     namespaces: KeyedSemaphore<Namespace>,
     budget: Arc<Holder>,
     used: IntGauge,
-    refused: IntCounter,
+    rejected: IntCounter,
 }
 
 impl BodyMemory {
@@ -44,24 +44,24 @@ impl BodyMemory {
         let memory = Self {
             kib: Arc::new(Semaphore::new(total_kib)),
             total_kib,
-            namespaces: KeyedSemaphore::new(most_of_one(total_kib)),
+            namespaces: KeyedSemaphore::new(namespace_limit(total_kib)),
             budget: Arc::clone(&budget.bodies),
             used: IntGauge::with_opts(named(
                 "orama_bodies_bytes",
                 "Memory in use by request bodies. Bodies of up to 16 KiB are not counted.",
             ))?,
-            refused: IntCounter::with_opts(named(
+            rejected: IntCounter::with_opts(named(
                 "orama_bodies_refused_total",
                 "Requests rejected because the memory for request bodies was exhausted.",
             ))?,
         };
         registry.register(Box::new(memory.used.clone()))?;
-        registry.register(Box::new(memory.refused.clone()))?;
+        registry.register(Box::new(memory.rejected.clone()))?;
         Ok(memory)
     }
 
-    fn refuse(&self, whose: &str) -> ApiError {
-        self.refused.inc();
+    fn reject(&self, whose: &str) -> ApiError {
+        self.rejected.inc();
         let text = format!(
             "the bodies of {whose} have reached their share of this node's memory for request bodies ({} MiB)",
             self.total_kib / KIB
@@ -69,7 +69,8 @@ impl BodyMemory {
         ApiError::new(ErrorCode::ServiceUnavailable, text).after(RETRY_AFTER_SECS)
     }
 
-    /// The part of it that a namespace may use, which leaves room for others.
+    /// The share that one namespace may use, which leaves some memory for other namespaces.
+    // RENAME of for_namespace
     pub fn of<'a>(&'a self, namespace: &'a Namespace) -> Bodies<'a> {
         Bodies {
             memory: self,
@@ -89,7 +90,7 @@ impl Bodies<'_> {
     /// small body, which needs none.
     ///
     /// # Errors
-    /// `SERVICE_UNAVAILABLE` when there was no room in time.
+    /// `SERVICE_UNAVAILABLE` if no memory became free in time.
     pub async fn take(&self, bytes: usize) -> Result<Option<Share>, ApiError> {
         let mut share = None;
         self.extend(&mut share, bytes).await?;
@@ -101,7 +102,7 @@ impl Bodies<'_> {
     /// # Errors
     /// As [`Self::take`]; the share stays as it was.
     pub async fn extend(&self, share: &mut Option<Share>, bytes: usize) -> Result<(), ApiError> {
-        let (own, all) = self.lacking(share.as_ref(), bytes);
+        let (own, all) = self.shortfall(share.as_ref(), bytes);
         if bytes <= UNCOUNTED_BYTES || all == 0 {
             return Ok(());
         }
@@ -109,16 +110,16 @@ impl Bodies<'_> {
         let until = Instant::now() + SHARE_TIMEOUT;
         let own = memory.namespaces.of(self.namespace).acquire_many_owned(own);
         let Ok(Ok(own)) = timeout_at(until, own).await else {
-            return Err(memory.refuse("the namespace's other requests"));
+            return Err(memory.reject("the namespace's other requests"));
         };
         let all = Arc::clone(&memory.kib).acquire_many_owned(all);
         let Ok(Ok(all)) = timeout_at(until, all).await else {
-            return Err(memory.refuse("other requests"));
+            return Err(memory.reject("other requests"));
         };
         let reserved = memory.budget.wait_for(all.num_permits() * KIB);
         let Ok(reserved) = timeout_at(until, reserved).await else {
             memory.budget.refused();
-            memory.refused.inc();
+            memory.rejected.inc();
             let text = "this node has no memory free for the body of this request now";
             let error = ApiError::new(ErrorCode::ServiceUnavailable, text);
             return Err(error.after(RETRY_AFTER_SECS));
@@ -132,22 +133,22 @@ impl Bodies<'_> {
         if bytes <= UNCOUNTED_BYTES {
             return Ok(None);
         }
-        let (own, all) = self.lacking(None, bytes);
+        let (own, all) = self.shortfall(None, bytes);
         let namespaces = &self.memory.namespaces;
         let own = namespaces.of(self.namespace).try_acquire_many_owned(own);
-        let own = own.map_err(|_| BodyMemoryFull::OfNamespace)?;
+        let own = own.map_err(|_| BodyMemoryFull::Namespace)?;
         let all = Arc::clone(&self.memory.kib).try_acquire_many_owned(all);
-        let all = all.map_err(|_| BodyMemoryFull::OfNode)?;
+        let all = all.map_err(|_| BodyMemoryFull::Node)?;
         let reserved = self.memory.budget.reserve(all.num_permits() * KIB);
-        let reserved = reserved.ok_or(BodyMemoryFull::OfNode)?;
+        let reserved = reserved.ok_or(BodyMemoryFull::Node)?;
         let mut share = None;
         self.add(&mut share, own, all, reserved);
         Ok(share)
     }
 
-    /// How much a share lacks for a body of this size: of the namespace's part, and of the whole. It never asks
-    /// for more than there is, since the size of a single body has a limit of its own.
-    fn lacking(&self, share: Option<&Share>, bytes: usize) -> (u32, u32) {
+    /// The additional KiB that a body of this size needs, from the namespace's limit and from the node's. Each is
+    /// capped at that limit, since a single body has its own size limit.
+    fn shortfall(&self, share: Option<&Share>, bytes: usize) -> (u32, u32) {
         let kib = bytes.div_ceil(KIB);
         let (own, all) = share.map_or((0, 0), |s| (s.own.num_permits(), s.all.num_permits()));
         let more = |most: usize, held| {
@@ -155,7 +156,7 @@ impl Bodies<'_> {
             u32::try_from(more).unwrap_or(u32::MAX)
         };
         (
-            more(most_of_one(self.memory.total_kib), own),
+            more(namespace_limit(self.memory.total_kib), own),
             more(self.memory.total_kib, all),
         )
     }
@@ -187,7 +188,7 @@ impl Bodies<'_> {
 }
 
 /// The part of the whole, in KiB, that one namespace may use.
-fn most_of_one(total_kib: usize) -> usize {
+fn namespace_limit(total_kib: usize) -> usize {
     total_kib - total_kib / 8
 }
 
@@ -195,8 +196,8 @@ fn most_of_one(total_kib: usize) -> usize {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyMemoryFull {
     /// Other bodies of the same namespace use its part.
-    OfNamespace,
-    OfNode,
+    Namespace,
+    Node,
 }
 
 /// The memory of one body, which is given back when this is dropped.
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_bodies_share_what_there_is() {
+    async fn body_memory_is_limited_per_namespace_and_node() {
         let memory = memory(100);
         let [first, second, third] =
             ["first", "second", "third"].map(|n| Namespace::parse(n).unwrap());
@@ -243,7 +244,7 @@ mod tests {
         assert_eq!(memory.used.get(), 50 * 1024);
         assert!(bodies.take(UNCOUNTED_BYTES).await.unwrap().is_none());
         assert!(bodies.try_take(40 * KIB).is_err());
-        // There is room for the others.
+        // Other namespaces still get memory.
         let other = memory.of(&second);
         let theirs = other.take(40 * KIB).await.unwrap();
         assert!(memory.of(&third).try_take(20 * KIB).is_err());
@@ -255,7 +256,7 @@ mod tests {
         assert!(bodies.extend(&mut grown, 70 * KIB).await.is_ok());
         assert!(bodies.try_take(20 * KIB).is_err());
         drop(grown);
-        // More than everything is as much as everything.
+        // A request above the limit is capped at the limit.
         assert!(bodies.take(1024 * KIB).await.unwrap().is_some());
     }
 }

@@ -10,11 +10,11 @@ use prometheus::{IntCounter, Registry};
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
-/// How long a confirmation may delay an answer.
+/// How long a confirmation may delay a response.
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Only one request to the leader is in progress, however many callers there are. Callers that come meanwhile
-/// need the next one, because this one may have been answered before the change that they want to see.
+/// Batches confirmations: only one request to the leader is in flight. Callers that arrive meanwhile wait for the next
+/// request, because the current one may predate the change that they need to see.
 pub(crate) struct Confirmations {
     begun: AtomicU64,
     last: Mutex<LastConfirmation>,
@@ -46,7 +46,7 @@ impl Confirmations {
     }
 
     /// Whether a confirmation that began after this call succeeded before the deadline.
-    pub(super) async fn after_now<F>(&self, deadline: Instant, ask: impl FnOnce() -> F) -> bool
+    pub(super) async fn after_now<F>(&self, deadline: Instant, confirm: impl FnOnce() -> F) -> bool
     where
         F: Future<Output = Result<(), String>>,
     {
@@ -58,8 +58,8 @@ impl Confirmations {
                 return last.ok;
             }
             let round = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
-            let answer = ask().await;
-            match &answer {
+            let response = confirm().await;
+            match &response {
                 Ok(()) => self.confirmed.inc(),
                 Err(error) => {
                     static LIMITER: LogLimiter = LogLimiter::new();
@@ -69,7 +69,7 @@ impl Confirmations {
                     }
                 }
             }
-            let ok = answer.is_ok();
+            let ok = response.is_ok();
             *last = LastConfirmation { round, ok };
             ok
         };
@@ -97,30 +97,30 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_share_one_round_that_began_after_they_came() {
+    async fn concurrent_callers_share_the_next_confirmation() {
         let (all, rounds) = (Arc::new(confirmations()), Arc::new(AtomicUsize::new(0)));
-        let answers = Arc::new(Semaphore::new(0));
-        let ask = || {
-            let (rounds, answers) = (Arc::clone(&rounds), Arc::clone(&answers));
+        let responses = Arc::new(Semaphore::new(0));
+        let confirm = || {
+            let (rounds, responses) = (Arc::clone(&rounds), Arc::clone(&responses));
             move || async move {
                 rounds.fetch_add(1, Ordering::SeqCst);
-                answers.acquire().await.unwrap().forget();
+                responses.acquire().await.unwrap().forget();
                 Ok(())
             }
         };
-        let mut first = Box::pin(all.after_now(soon(), ask()));
+        let mut first = Box::pin(all.after_now(soon(), confirm()));
         assert!(futures::poll!(&mut first).is_pending());
         let mut others: Vec<_> = (0..500)
-            .map(|_| Box::pin(all.after_now(soon(), ask())))
+            .map(|_| Box::pin(all.after_now(soon(), confirm())))
             .collect();
         for other in &mut others {
             assert!(futures::poll!(other).is_pending());
         }
         assert_eq!(rounds.load(Ordering::SeqCst), 1);
-        answers.add_permits(1);
+        responses.add_permits(1);
         assert!(first.await);
-        // The first round began before the others came: it is not theirs.
-        answers.add_permits(1);
+        // The first round began before the other callers arrived, so they need a second.
+        responses.add_permits(1);
         assert!(
             futures::future::join_all(others)
                 .await
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_goes_away_while_asking_leaves_it_to_the_next() {
+    async fn next_caller_takes_over_a_cancelled_confirmation() {
         let all = confirmations();
         let mut first = Box::pin(all.after_now(soon(), std::future::pending));
         assert!(futures::poll!(&mut first).is_pending());
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn failures_and_deadlines_are_no_confirmations() {
+    async fn failure_or_timeout_does_not_confirm() {
         let all = confirmations();
         let failed = || async { Err("no leader".to_owned()) };
         assert!(!all.after_now(soon(), failed).await);

@@ -50,7 +50,7 @@ pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
         return;
     };
     error.request_id = Some(request.id.to_string());
-    // Texts always are JSON.
+    // The envelope can always be serialized.
     let body = serde_json::to_vec(&ErrorEnvelope::from(error)).unwrap_or_default();
     outcome.result = Ok(body.into());
     outcome.http = Some(HttpHead {
@@ -59,7 +59,7 @@ pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
     });
 }
 
-/// Takes the program's words out of an error, unless the caller may read them in the log.
+/// Removes the function's own output from an error, unless the caller may read its log.
 pub(super) fn for_caller(mut error: ApiError, request: &Request) -> ApiError {
     let function = &request.function;
     let principal = &*request.principal;

@@ -14,8 +14,7 @@ use crate::admission::cpu::FunctionCost;
 use crate::errors;
 use crate::invoke::router::{Offer, OfferResult, Reason};
 
-/// The first and the longest pause before nodes that had no room are asked again, while this one loads a
-/// module.
+/// The first and the longest backoff before busy peers are retried, while this node loads a module.
 const FIRST_OFFER_INTERVAL: Duration = Duration::from_millis(50);
 const LONGEST_OFFER_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,7 +32,7 @@ impl Invoker {
         input: &Bytes,
         repeatable: bool,
     ) -> OfferResult {
-        // The request that this invocation belongs to is one of those in flight.
+        // The count of requests in flight includes this one.
         let is_idle = || self.admission.in_flight() <= 1 || self.cpu.node.now().work_us == 0;
         if !self.router.has_peers() || self.admission.is_closed() || is_idle() {
             return OfferResult::Here;
@@ -44,13 +43,13 @@ impl Invoker {
                     .await
             }
             Err(why) => {
-                self.router.count_kept(why);
+                self.router.count_local(why);
                 OfferResult::Here
             }
         }
     }
 
-    /// Offers an invocation to a few nodes that seem to have room, because this one has none.
+    /// Offers an invocation to a few peers, because this node has no free slot.
     pub(super) async fn offer_for_slot(
         &self,
         request: &Request,
@@ -60,8 +59,8 @@ impl Invoker {
         self.offer(request, input, repeatable, Reason::Slots).await
     }
 
-    /// Loads the module of an invocation, which takes seconds when it must be compiled. Meanwhile it offers the
-    /// invocation to all nodes, since one that has the module can answer at once.
+    /// Loads an invocation's module, which takes seconds if it must be compiled. Meanwhile it offers the invocation to
+    /// all peers, since a peer that has the module can run it at once.
     pub(super) async fn offer_while_loading(
         &self,
         request: &Request,
@@ -100,7 +99,8 @@ impl Invoker {
         repeatable: bool,
         reason: Reason,
     ) -> OfferResult {
-        let longest = retry::longest(&request.function.spec, self.admission.limits().wait);
+        let max_duration =
+            retry::max_duration(&request.function.spec, self.admission.limits().wait);
         let offer = Offer {
             request,
             input,
@@ -108,8 +108,8 @@ impl Invoker {
             repeatable,
             within: match request.trigger {
                 // A step that begins late still has the function's whole timeout.
-                Trigger::Workflow => 2 * longest,
-                _ => longest,
+                Trigger::Workflow => 2 * max_duration,
+                _ => max_duration,
             },
             reason,
         };

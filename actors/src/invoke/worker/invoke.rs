@@ -1,5 +1,5 @@
-//! The steps of an invocation behind the gateway: find the version, check permission, run it here or on another
-//! node, answer.
+//! The steps of an invocation after the gateway: resolve the version, authorize the caller, run it locally or on a
+//! peer, and return the result.
 
 use std::ops::ControlFlow;
 use std::pin::pin;
@@ -66,7 +66,7 @@ impl Invoker {
         self.admission.memory()
     }
 
-    /// Whether a function may read the HTTP request that starts it. Most do not, and need none to be made.
+    /// Whether a function may read its HTTP request. Most do not, so the gateway can skip serializing it.
     pub fn reads_request(&self, function: &FunctionVersion) -> bool {
         let module = self.runtime.loaded(&function.wasm_cid);
         module.is_none_or(|module| module.reads_request)
@@ -111,11 +111,13 @@ impl Invoker {
         match resolve::resolve(&*self.catalog, namespace, name, version) {
             Ok(function) => Ok(function),
             // Boxed, so that the future of every other invocation stays small.
-            Err(missing) => Box::pin(self.look_again(missing, namespace, name, version)).await,
+            Err(missing) => {
+                Box::pin(self.confirm_and_resolve(missing, namespace, name, version)).await
+            }
         }
     }
 
-    async fn look_again(
+    async fn confirm_and_resolve(
         &self,
         missing: ApiError,
         namespace: &Namespace,
@@ -123,8 +125,8 @@ impl Invoker {
         version: Option<u64>,
     ) -> Result<Arc<FunctionVersion>, ApiError> {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
-        let ask = || self.catalog.confirm(deadline);
-        if !self.confirmations.after_now(deadline, ask).await {
+        let confirm = || self.catalog.confirm(deadline);
+        if !self.confirmations.after_now(deadline, confirm).await {
             return Err(errors::unconfirmed(&missing));
         }
         resolve::resolve(&*self.catalog, namespace, name, version)
@@ -173,10 +175,10 @@ impl Invoker {
                 return result.map_err(|error| failures::for_caller(error, &request));
             }
         }
-        let place = self
+        let slot = self
             .admission
             .try_acquire_slot(&request.function.namespace, request.memory);
-        let elsewhere = match place {
+        let elsewhere = match slot {
             _ if request.streams() => OfferResult::Here,
             _ if !self.router.has_peers() || self.admission.is_closed() => OfferResult::Here,
             None => Box::pin(self.offer_for_slot(&request, input, repeatable)).await,
@@ -190,7 +192,7 @@ impl Invoker {
         }
         let mut turn = None;
         if !cost.is_cheap()
-            && place.is_some()
+            && slot.is_some()
             && self.router.has_peers()
             && self.has_module(&request)
         {
@@ -199,7 +201,7 @@ impl Invoker {
                 ControlFlow::Break(result) => return result.map_err(for_caller),
             }
         }
-        let run = self.run_here(&request, &cost, invoke.input, place, turn);
+        let run = self.run_here(&request, &cost, invoke.input, slot, turn);
         run.await.map_err(for_caller)
     }
 
@@ -249,24 +251,24 @@ impl Invoker {
         }
     }
 
-    /// Runs a function on the calling thread, with its retries. The first attempt uses `place` and `turn`, or waits for
+    /// Runs a function on the calling thread, with its retries. The first attempt uses `slot` and `turn`, or waits for
     /// them.
     pub(crate) async fn run_here<'a>(
         &'a self,
         request: &Request,
         cost: &'a FunctionCost,
         input: Bytes,
-        place: Option<Slot>,
+        slot: Option<Slot>,
         mut turn: Option<Box<Meter<'a>>>,
     ) -> Result<Completed, ApiError> {
         let worker = self.workers.here();
-        let left = PartialOutcome::default();
+        let partial = PartialOutcome::default();
         let attempts = Attempts {
             request,
             admission: &self.admission,
             metrics: &self.metrics,
             account: &cost.account,
-            left: &left,
+            partial: &partial,
             record: &|record| self.record(record),
         };
         let attempt = async |request_id, memory, turn| {
@@ -292,7 +294,7 @@ impl Invoker {
                 activity: None,
             };
             let mut outcome = if !cost.wants_sample() && !worker.takes_sample() {
-                let guest = pin!(self.runtime.run_cancellable(&module, call, &left));
+                let guest = pin!(self.runtime.run_cancellable(&module, call, &partial));
                 let outcome = billed(&cost.account, guest).await;
                 if outcome.duration > SUSPICIOUS_DURATION {
                     cost.measure_next();
@@ -300,20 +302,20 @@ impl Invoker {
                 outcome
             } else {
                 // Boxed, so that the future of a cheap invocation stays small.
-                Box::pin(self.run_measured(request, (cost, turn), &module, call, &left)).await?
+                Box::pin(self.run_measured(request, (cost, turn), &module, call, &partial)).await?
             };
             failures::respond_to_expected(&mut outcome, request);
             worker.took(outcome.duration);
             Ok(outcome)
         };
         match attempts
-            .run(place, |id, memory| attempt(id, memory, turn.take()))
+            .run(slot, |id, memory| attempt(id, memory, turn.take()))
             .await
         {
-            Ok(answer) => Ok(Completed {
-                output: answer.output,
-                http: answer.http,
-                duration_ms: u64::try_from(answer.took.as_millis()).unwrap_or(u64::MAX),
+            Ok(response) => Ok(Completed {
+                output: response.output,
+                http: response.http,
+                duration_ms: u64::try_from(response.took.as_millis()).unwrap_or(u64::MAX),
                 node: Arc::clone(self.router.name()),
             }),
             Err(failure) => Err(self.client_error(failure, request)),
@@ -334,8 +336,8 @@ impl Invoker {
                 Some((_, expected)) => expected,
                 None => failures::unexpected(&error, request),
             },
-            Failure::Refused(refusal) => {
-                refusal.error(&function.namespace, self.admission.limits())
+            Failure::Rejected(rejection) => {
+                rejection.error(&function.namespace, self.admission.limits())
             }
             Failure::NotStarted(error) => error,
         }

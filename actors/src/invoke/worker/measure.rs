@@ -74,7 +74,7 @@ impl Invoker {
         (cost, turn): (&'a FunctionCost, Option<Box<Meter<'a>>>),
         module: &Arc<PreparedModule>,
         mut call: Call,
-        left: &PartialOutcome,
+        partial: &PartialOutcome,
     ) -> Result<Outcome, ApiError> {
         // The caller of a nested invocation has had its turn, and its timeout is running.
         let waits = turn.is_none() && !request.in_callers_slot && !cost.is_cheap();
@@ -86,7 +86,7 @@ impl Invoker {
             turn.await.map_err(|_| self.reject(late, request))?;
         }
         call.activity = Some(meter.activity());
-        let guest = self.runtime.run_cancellable(module, call, left);
+        let guest = self.runtime.run_cancellable(module, call, partial);
         Ok(meter.measure(guest).await)
     }
 
@@ -145,15 +145,15 @@ impl Invoker {
         Some(shedder.count(&request.function.namespace, load))
     }
 
-    fn reject(&self, refusal: Rejection, request: &Request) -> ApiError {
-        self.metrics.refused(refusal);
+    fn reject(&self, rejection: Rejection, request: &Request) -> ApiError {
+        self.metrics.rejected(rejection);
         static LIMITER: LogLimiter = LogLimiter::new();
         if LIMITER.due() {
             tracing::warn!(
-                namespace = %request.function.namespace, function = %request.function.name, reason = refusal.reason(),
+                namespace = %request.function.namespace, function = %request.function.name, reason = rejection.reason(),
                 "invocations are rejected for lack of CPU"
             );
         }
-        refusal.error(&request.function.namespace, self.admission.limits())
+        rejection.error(&request.function.namespace, self.admission.limits())
     }
 }

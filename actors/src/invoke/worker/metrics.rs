@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use orama_proto::invocation::{InvocationStatus, Trigger};
 use orama_proto::metrics::Counters;
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
+use prometheus::{Histogram, IntCounter, IntGauge};
 
 use super::rejection::Rejection;
 
@@ -23,84 +23,44 @@ const STATUSES: [InvocationStatus; 3] = [
     InvocationStatus::Timeout,
 ];
 
-pub(crate) struct Metrics {
-    ended: Vec<(InvocationStatus, Trigger, IntCounter)>,
-    seconds: Histogram,
-    /// Guests that run.
-    pub(super) running: IntGauge,
-    /// Invocations that wait until they may run.
-    pub(super) queued: IntGauge,
-    refused: Vec<(Rejection, IntCounter)>,
-    pub(super) retries: IntCounter,
-    pub(super) cancelled: IntCounter,
-    pub(super) unavailable: IntCounter,
+const BUCKETS: &[f64] = &[
+    0.000_1, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
+    10.0, 30.0, 60.0, 300.0,
+];
+
+orama_proto::metrics! {
+    pub(crate) struct Metrics {
+        /// Attempts that ended.
+        _ended: Counters(
+            "orama_invocations_total",
+            &[("status", &STATUSES.map(InvocationStatus::as_str)), ("trigger", &TRIGGERS.map(Trigger::as_str))],
+        ),
+        ended: Vec<(InvocationStatus, Trigger, IntCounter)> = STATUSES
+            .into_iter()
+            .flat_map(|status| TRIGGERS.map(|trigger| (status, trigger)))
+            .map(|(status, trigger)| (status, trigger, _ended.with_label_values(&[status.as_str(), trigger.as_str()])))
+            .collect(),
+        /// Execution time of functions.
+        seconds: Histogram("orama_invocation_seconds", BUCKETS),
+        /// Guests running now.
+        pub(super) running: IntGauge("orama_invocations_running"),
+        /// Invocations currently waiting for a concurrency slot.
+        pub(super) queued: IntGauge("orama_invocations_queued"),
+        /// Invocations rejected before they started, by reason.
+        _rejected: Counters("orama_invocations_refused_total", &[("reason", &Rejection::ALL.map(Rejection::reason))]),
+        rejected: Vec<(Rejection, IntCounter)> = Rejection::ALL
+            .map(|rejection| (rejection, _rejected.with_label_values(&[rejection.reason()])))
+            .to_vec(),
+        /// Retries of failed invocations.
+        pub(super) retries: IntCounter("orama_invocation_retries_total"),
+        /// Attempts cancelled because the caller disconnected.
+        pub(super) cancelled: IntCounter("orama_invocations_cancelled_total"),
+        /// Invocations whose module could not be loaded.
+        pub(super) unavailable: IntCounter("orama_modules_unavailable_total"),
+    }
 }
 
 impl Metrics {
-    pub(crate) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let ended = Counters::register(
-            registry,
-            "orama_invocations_total",
-            "Attempts that ended.",
-            &[
-                ("status", &STATUSES.map(InvocationStatus::as_str)),
-                ("trigger", &TRIGGERS.map(Trigger::as_str)),
-            ],
-        )?;
-        let refused = Counters::register(
-            registry,
-            "orama_invocations_refused_total",
-            "Invocations rejected before they started, by reason.",
-            &[("reason", &Rejection::ALL.map(Rejection::reason))],
-        )?;
-        let buckets = vec![
-            0.000_1, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
-            5.0, 10.0, 30.0, 60.0, 300.0,
-        ];
-        let counters = STATUSES
-            .into_iter()
-            .flat_map(|status| TRIGGERS.map(|trigger| (status, trigger)))
-            .map(|(status, trigger)| {
-                let counter = ended.with_label_values(&[status.as_str(), trigger.as_str()]);
-                (status, trigger, counter)
-            })
-            .collect();
-        let metrics = Self {
-            ended: counters,
-            seconds: Histogram::with_opts(
-                HistogramOpts::new("orama_invocation_seconds", "Execution time of functions.")
-                    .buckets(buckets),
-            )?,
-            running: IntGauge::new("orama_invocations_running", "Guests running now.")?,
-            queued: IntGauge::new(
-                "orama_invocations_queued",
-                "Invocations currently waiting for a concurrency slot.",
-            )?,
-            refused: Rejection::ALL
-                .map(|r| (r, refused.with_label_values(&[r.reason()])))
-                .to_vec(),
-            retries: IntCounter::new(
-                "orama_invocation_retries_total",
-                "Retries of failed invocations.",
-            )?,
-            cancelled: IntCounter::new(
-                "orama_invocations_cancelled_total",
-                "Attempts cancelled because the caller disconnected.",
-            )?,
-            unavailable: IntCounter::new(
-                "orama_modules_unavailable_total",
-                "Invocations whose module could not be loaded.",
-            )?,
-        };
-        registry.register(Box::new(metrics.seconds.clone()))?;
-        registry.register(Box::new(metrics.running.clone()))?;
-        registry.register(Box::new(metrics.queued.clone()))?;
-        registry.register(Box::new(metrics.retries.clone()))?;
-        registry.register(Box::new(metrics.cancelled.clone()))?;
-        registry.register(Box::new(metrics.unavailable.clone()))?;
-        Ok(metrics)
-    }
-
     pub(super) fn ended(&self, status: InvocationStatus, trigger: Trigger, took: Duration) {
         if let Some((_, _, counter)) = self
             .ended
@@ -112,14 +72,14 @@ impl Metrics {
         self.seconds.observe(took.as_secs_f64());
     }
 
-    pub(super) fn refused(&self, refusal: Rejection) {
-        if let Some((_, counter)) = self.refused.iter().find(|(r, _)| *r == refusal) {
+    pub(super) fn rejected(&self, rejection: Rejection) {
+        if let Some((_, counter)) = self.rejected.iter().find(|(r, _)| *r == rejection) {
             counter.inc();
         }
     }
 
     #[cfg(test)]
-    pub(super) fn refusals(&self) -> u64 {
-        self.refused.iter().map(|(_, counter)| counter.get()).sum()
+    pub(super) fn rejections(&self) -> u64 {
+        self.rejected.iter().map(|(_, counter)| counter.get()).sum()
     }
 }

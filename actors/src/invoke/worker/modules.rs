@@ -13,7 +13,7 @@ use crate::errors::LoadError;
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::{BoxFuture, PreparedModule, Runtime};
 
-/// How long an invocation waits for its module. Loading goes on afterwards.
+/// How long an invocation waits for its module. Loading continues afterwards.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Modules that are compiled at once outside of a deploy. Each may hold a whole blob in memory.
 const COMPILE_AT_ONCE: usize = 2;
@@ -67,7 +67,7 @@ impl Modules {
     async fn find(&self, cid: ContentId) -> Result<Arc<PreparedModule>, LoadError> {
         let turn = self.loading.of(&cid);
         let _turn = turn.acquire().await;
-        // The caller before may have loaded it meanwhile.
+        // The previous holder of the permit may have loaded it.
         if let Some(module) = self.runtime.loaded(&cid) {
             return Ok(module);
         }
@@ -76,7 +76,7 @@ impl Modules {
         }
         // Fetching it from another node may take long, so this comes before the permit for compiling.
         self.blobs.ensure(cid).await?;
-        let _place = self.compiling.acquire().await;
+        let _permit = self.compiling.acquire().await;
         let wasm: Bytes = self.blobs.get(cid).await?;
         Ok(self.runtime.prepare(cid, wasm).await?)
     }

@@ -4,27 +4,27 @@ use orama_proto::{ApiError, ErrorCode, Namespace};
 
 use super::admission::Limits;
 
-/// Seconds after which a refused client should try again.
+/// Seconds after which a rejected client should try again.
 const RETRY_AFTER_SECS: f64 = 1.0;
 
 /// Why an invocation was not allowed to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rejection {
-    /// Too many invocations of the namespace wait already.
+    /// The namespace's queue is full.
     NamespaceQueueFull,
-    /// Other functions of the namespace ran for too long.
+    /// The wait for one of the namespace's slots timed out.
     NamespaceBusy,
-    /// Too many invocations wait for the node already.
+    /// The node's queue is full.
     NodeQueueFull,
-    /// Other functions on the node ran for too long.
+    /// The wait for one of the node's slots timed out.
     NodeBusy,
-    /// Other functions of the namespace used the memory for too long.
+    /// The namespace's other invocations hold too much memory.
     NamespaceMemory,
-    /// Functions of other namespaces used the memory for too long.
+    /// Other namespaces hold too much memory.
     NodeMemory,
     /// The node is shutting down.
     Draining,
-    /// Earlier invocations of the function had the CPU for too long.
+    /// The wait for the CPU, behind earlier invocations of the function, timed out.
     CpuBusy,
     /// The cluster sheds load.
     Overloaded,

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn another_namespaces_identity_is_not_believed() {
+    fn caller_from_another_namespace_is_anonymous() {
         let theirs = Arc::new(Principal::Jwt {
             namespace: ns("other"),
             subject: "0xvictim".into(),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_function_is_named() {
+    fn not_found_error_names_function_and_version() {
         let name = FunctionName::parse("hello").unwrap();
         let message = |version, disabled| missing(&name, version, disabled).message;
         assert_eq!(message(None, false), "Function not found: \"hello\"");

@@ -10,8 +10,7 @@ use crate::runtime::GuestError;
 /// The time that an invocation may take besides its attempts: for loading its module, and for the network.
 const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether another attempt may end differently. Errors that follow from the function and its input are not
-/// repeated, nor are timeouts.
+/// Whether a retry could succeed. Deterministic errors and timeouts are not retried.
 pub(super) fn is_retryable(error: &GuestError) -> bool {
     match error {
         GuestError::Exit { .. } => error.expected().is_none(),
@@ -23,8 +22,8 @@ pub(super) fn is_retryable(error: &GuestError) -> bool {
     }
 }
 
-/// The pause before retry number `retry` (0 for the first): the delay doubled each time, ±25 % so that several
-/// failed invocations are not repeated at the same moment. `random` is in 0..=1.
+/// The exponential backoff before retry number `retry` (0 for the first). A jitter of ±25 % keeps failed invocations
+/// from retrying at the same moment. `random` is in 0..=1.
 pub(super) fn pause(spec: &FunctionSpec, retry: u32, random: f64) -> Duration {
     let max = f64::from(RETRY_BACKOFF_MAX_SECS);
     let plain = f64::from(spec.retry_delay_seconds) * 2_f64.powi(retry.min(30) as i32);
@@ -33,13 +32,14 @@ pub(super) fn pause(spec: &FunctionSpec, retry: u32, random: f64) -> Duration {
 }
 
 /// The pause before retry number `retry` of an event, which stays in its queue meanwhile.
+// RENAME pause_before backoff_before
 pub(crate) fn pause_before(spec: &FunctionSpec, retry: u32) -> Duration {
     pause(spec, retry, random())
 }
 
 /// The longest time that an invocation can take: all attempts take their whole time, all pauses are the
 /// longest, and every further attempt waits for the time `wait`.
-pub(super) fn longest(spec: &FunctionSpec, wait: Duration) -> Duration {
+pub(super) fn max_duration(spec: &FunctionSpec, wait: Duration) -> Duration {
     let attempt = Duration::from_secs(u64::from(spec.timeout_seconds)) + cpu_wait(spec, wait);
     let pauses: Duration = (0..spec.retry_count)
         .map(|retry| pause(spec, retry, 1.0).saturating_add(wait))
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_within_bounds_and_stop_at_the_cap() {
+    fn backoff_doubles_with_jitter_up_to_the_cap() {
         let spec = |delay| FunctionSpec {
             retry_delay_seconds: delay,
             ..FunctionSpec::default()
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_time_holds_attempts_pauses_and_waits() {
+    fn max_duration_includes_attempts_backoffs_and_waits() {
         let spec = FunctionSpec {
             timeout_seconds: 30,
             retry_count: 2,
@@ -92,13 +92,13 @@ mod tests {
         let wait = Duration::from_secs(3);
         // 3 × 30 to run and as long for the CPU, pauses of 4 and 8 with a quarter on top, two waits, the margin.
         assert_eq!(
-            longest(&spec, wait),
+            max_duration(&spec, wait),
             Duration::from_secs(180 + 5 + 10 + 6 + 10)
         );
     }
 
     #[test]
-    fn only_what_may_end_differently_is_tried_again() {
+    fn only_transient_errors_are_retried() {
         let detail = String::new;
         let limit = Duration::from_secs(1);
         assert!(is_retryable(&GuestError::Exit {

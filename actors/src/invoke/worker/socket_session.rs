@@ -34,7 +34,8 @@ pub struct SocketSession {
 }
 
 impl SocketSession {
-    /// Creates an instance and tells it who connects, and with which subprotocol. `None` when it refuses the client.
+    /// Creates an instance and passes it the client's identity and subprotocol. Returns `None` if it rejects the
+    /// client.
     pub async fn open(
         invoker: &Arc<Invoker>,
         function: Arc<FunctionVersion>,
@@ -75,12 +76,13 @@ impl SocketSession {
         }))
     }
 
-    /// Passes on a frame of the client. Returns whether the function wants to go on.
+    /// Delivers a frame from the client. Returns whether the connection stays open.
     ///
     /// # Errors
     /// An error for the client. The instance may be unusable after it.
     pub async fn frame(&self, principal: &Arc<Principal>, frame: Bytes) -> Result<bool, ApiError> {
-        self.tell(ClientEvent::Frame, principal, frame, false).await
+        self.deliver(ClientEvent::Frame, principal, frame, false)
+            .await
     }
 
     /// Whether the function can still be called.
@@ -88,41 +90,41 @@ impl SocketSession {
         self.session.lock().await.is_alive()
     }
 
-    /// Tells the function that the client is gone, and why. This is not subject to limits, because a node that
-    /// stops starts nothing else any more.
+    /// Notifies the function of the disconnect and its reason. This bypasses admission, so that it also runs during a
+    /// drain.
     pub async fn close(self, principal: &Arc<Principal>, why: &'static str) {
         if self.is_alive().await {
             let why = Bytes::from_static(why.as_bytes());
             // An error is in the function's log.
-            let _ = self.tell(ClientEvent::Close, principal, why, true).await;
+            let _ = self.deliver(ClientEvent::Close, principal, why, true).await;
         }
     }
 
-    async fn tell(
+    async fn deliver(
         &self,
-        word: ClientEvent,
+        event: ClientEvent,
         principal: &Arc<Principal>,
         input: Bytes,
-        without_place: bool,
+        without_slot: bool,
     ) -> Result<bool, ApiError> {
         let (invoker, function) = (&self.invoker, &self.function);
         let (client, size) = (self.client, input.len());
-        let request = request(invoker, function, principal, client, size, without_place);
-        let said = AtomicI32::new(0);
+        let request = request(invoker, function, principal, client, size, without_slot);
+        let return_code = AtomicI32::new(0);
         // The instance already has its memory.
-        let tell = |id, _| async {
+        let deliver = |id, _| async {
             let call = call(invoker, id, &request, &input);
             let mut session = self.session.lock().await;
-            let told = self
+            let delivery = self
                 .invoker
                 .runtime
-                .send_to_session(&mut session, word, call);
-            let (answer, outcome) = billed(&self.account, pin!(told)).await;
-            said.store(answer, Ordering::Relaxed);
+                .send_to_session(&mut session, event, call);
+            let (code, outcome) = billed(&self.account, pin!(delivery)).await;
+            return_code.store(code, Ordering::Relaxed);
             Ok(outcome)
         };
-        run_once(&self.invoker, &request, &self.account, tell).await?;
-        Ok(said.into_inner() == 0)
+        run_once(&self.invoker, &request, &self.account, deliver).await?;
+        Ok(return_code.into_inner() == 0)
     }
 }
 
@@ -132,7 +134,7 @@ fn request(
     principal: &Arc<Principal>,
     client: ClientId,
     input_size: usize,
-    without_place: bool,
+    without_slot: bool,
 ) -> Request {
     Request {
         id: invoker.telemetry.resume(RequestId::random()),
@@ -140,14 +142,14 @@ fn request(
         principal: seen_by_guest(principal, &function.namespace),
         trigger: Trigger::Websocket,
         lineage: Lineage {
-            // Frames are not tried again, because the instance keeps its state from a failed call.
+            // Frames are not retried, because the instance keeps its state from a failed call.
             attempt: 1,
             client: Some(client),
             ..Lineage::default()
         },
         http_request: None,
         input_size: input_size as u64,
-        in_callers_slot: without_place,
+        in_callers_slot: without_slot,
         memory: 0,
     }
 }
@@ -192,13 +194,13 @@ where
         }
     };
     let _request = invoker.admission.begin();
-    let left = PartialOutcome::default();
+    let partial = PartialOutcome::default();
     let attempts = Attempts {
         request,
         admission: &invoker.admission,
         metrics: &invoker.metrics,
         account,
-        left: &left,
+        partial: &partial,
         record: &|record| invoker.record(record),
     };
     let ended = attempts.run(None, attempt).await;

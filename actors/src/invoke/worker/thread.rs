@@ -19,8 +19,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// A thread that was silent for this long is reported as stopped.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One in so many invocations of cheap functions is measured. It is prime, so that functions that take turns are all
-/// measured.
+/// The sampling interval for invocations of cheap functions. It is prime, so that alternating functions are all
+/// sampled.
 const SAMPLE_EVERY: u64 = 61;
 
 static NEXT_NODE: AtomicU64 = AtomicU64::new(0);
@@ -40,7 +40,7 @@ struct ThreadWorker {
 /// The state of a thread that its invocations use.
 pub(super) struct WorkerState {
     name: String,
-    /// Only one guest at a time may go on after its first slices, so that long ones do not delay short ones.
+    /// Only one guest at a time may continue after its first slices, so that long ones do not delay short ones.
     pub(super) slow_lane: Arc<SlowLane>,
     running: AtomicU64,
     handled: AtomicU64,
@@ -48,8 +48,8 @@ pub(super) struct WorkerState {
     median_us: AtomicU32,
     restarts: AtomicU64,
     supervised: AtomicBool,
-    made: Instant,
-    /// Milliseconds from `made` to the last heartbeat.
+    created_at: Instant,
+    /// Milliseconds from `created_at` to the last heartbeat.
     beat: AtomicU64,
 }
 
@@ -63,13 +63,13 @@ impl WorkerState {
             median_us: AtomicU32::new(0),
             restarts: AtomicU64::new(0),
             supervised: AtomicBool::new(false),
-            made: Instant::now(),
+            created_at: Instant::now(),
             beat: AtomicU64::new(0),
         }
     }
 
     fn turn(&self) {
-        let millis = u64::try_from(self.made.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let millis = u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.beat.store(millis, Ordering::Relaxed);
     }
 
@@ -103,7 +103,7 @@ impl WorkerState {
 
     fn info(&self) -> ActorInfo {
         let since = Duration::from_millis(self.beat.load(Ordering::Relaxed));
-        let silent = self.made.elapsed().saturating_sub(since) > HEARTBEAT_TIMEOUT;
+        let silent = self.created_at.elapsed().saturating_sub(since) > HEARTBEAT_TIMEOUT;
         let state = match self.running.load(Ordering::Relaxed) {
             _ if silent && self.supervised.load(Ordering::Relaxed) => "stopped",
             0 => "idle",
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_arbiter_there_is_a_worker_too() {
+    fn worker_runs_without_an_actix_arbiter() {
         let node = Workers::new();
         let state = node.here();
         let busy = state.busy();
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn the_median_is_followed_and_outliers_are_not() {
+    fn latency_estimate_tracks_the_median_and_ignores_outliers() {
         let node = Workers::new();
         assert_eq!(node.median_us(), 0);
         let state = node.here();

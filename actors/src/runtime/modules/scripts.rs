@@ -7,7 +7,7 @@ use bytes::Bytes;
 use orama_proto::ContentId;
 use tokio::runtime::Handle;
 
-use super::super::cache::{Cached, CodeName, Compiled, Facts};
+use super::super::cache::{Cached, CodeMetadata, CodeName, Compiled};
 use super::super::error::ModuleError;
 use super::super::prepared::PreparedModule;
 use super::super::script::{self, Bundle, Description, Dispatcher, Script, ScriptEngine};
@@ -26,7 +26,7 @@ impl Modules {
             let state =
                 script::state_after_top_level(&engine.module, &bundle, &self.imports, &self.memory);
             let state = Handle::current().block_on(state)?;
-            self.keep(&cid, &state.into(), Facts::default(), now)
+            self.keep(&cid, &state.into(), CodeMetadata::default(), now)
         })
         .await
     }
@@ -43,7 +43,7 @@ impl Modules {
         }
         let code = blocking(move || {
             let checked = validate::check_engine(&code, &modules.imports);
-            let connected = checked.and_then(|()| Dispatcher::of(&code)?.connect(&code));
+            let connected = checked.and_then(|()| Dispatcher::for_engine(&code)?.connect(&code));
             connected.map(Bytes::from).map_err(ModuleError::Invalid)
         });
         let code = code.await?;
@@ -58,7 +58,9 @@ impl Modules {
             let name = CodeName::engine(&id);
             // Moved as a whole, so that its memory stays reserved.
             let compiled = compiled;
-            let stored = modules.cache.store(&name, &compiled.code, Facts::default());
+            let stored = modules
+                .cache
+                .store(&name, &compiled.code, CodeMetadata::default());
             stored.map_err(unavailable)?;
             modules.read_engine(&id)?.ok_or_else(|| {
                 ModuleError::Invalid("the engine exceeds the limits of an instance".into())
@@ -77,7 +79,7 @@ impl Modules {
                 Ok(Some(self.engines.insert(*id, ScriptEngine { module })))
             }
             Cached::Absent => Ok(None),
-            Cached::Damaged(why) | Cached::Unfit(why) => {
+            Cached::Damaged(why) | Cached::Incompatible(why) => {
                 self.metrics.cache_damaged.inc();
                 tracing::warn!(%name, why, "removed a compiled engine that cannot be used");
                 Ok(None)
@@ -87,7 +89,7 @@ impl Modules {
 
     /// Links compiled code; a script's state with its engine.
     pub(super) fn link(&self, compiled: &Compiled) -> Result<PreparedModule, String> {
-        let Some(description) = Description::of(&compiled.module) else {
+        let Some(description) = Description::from_module(&compiled.module) else {
             return PreparedModule::link(&self.linker, compiled);
         };
         let engine = self.read_engine(&description.engine);

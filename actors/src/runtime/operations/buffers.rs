@@ -23,7 +23,7 @@ pub(super) struct Buffers {
 }
 
 /// Counts a buffer until it is dropped.
-pub(crate) struct Held {
+pub(crate) struct BufferReservation {
     buffers: Arc<Buffers>,
     bytes: usize,
     _reserved: Option<Reservation>,
@@ -39,13 +39,13 @@ impl Buffers {
         }
     }
 
-    /// Takes note of the guest's linear memory.
+    /// Updates the limit of the buffers from the size of the guest's linear memory.
     pub(super) fn follow(&self, account: &MemoryAccount) {
         let room = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
         self.room.store(room.max(ROOM_MIN_BYTES), Ordering::Relaxed);
     }
 
-    pub(super) fn hold(self: &Arc<Self>, bytes: usize) -> Result<Held, Failed> {
+    pub(super) fn hold(self: &Arc<Self>, bytes: usize) -> Result<BufferReservation, Failed> {
         // The guest and its tasks share a thread.
         if self.used.load(Ordering::Relaxed) + bytes > self.room.load(Ordering::Relaxed) {
             metrics::rejected("memory");
@@ -60,7 +60,7 @@ impl Buffers {
             return Err(Failed("this node has no more memory for it now".into()));
         }
         self.used.fetch_add(bytes, Ordering::Relaxed);
-        Ok(Held {
+        Ok(BufferReservation {
             buffers: Arc::clone(self),
             bytes,
             _reserved: reserved,
@@ -68,7 +68,7 @@ impl Buffers {
     }
 }
 
-impl Drop for Held {
+impl Drop for BufferReservation {
     fn drop(&mut self) {
         self.buffers.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }

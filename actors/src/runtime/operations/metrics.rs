@@ -7,31 +7,19 @@ use prometheus::{IntGauge, Registry};
 
 static METRICS: OnceLock<Metrics> = OnceLock::new();
 
-pub(super) struct Metrics {
-    pub(super) open: IntGauge,
-    pub(super) queued: IntGauge,
-    rejected: Counters,
+orama_proto::metrics! {
+    pub(super) struct Metrics {
+        /// Asynchronous operations (fetches, WebSockets, SQL calls, invocations) that functions have open.
+        pub(super) open: IntGauge("orama_runtime_operations_open"),
+        /// Asynchronous operations that wait for one of their invocation's concurrency slots.
+        pub(super) queued: IntGauge("orama_runtime_operations_queued"),
+        /// Asynchronous operations that failed at a limit: too many open descriptors, or memory for buffers.
+        rejected: Counters("orama_runtime_operations_rejected_total", &[("limit", &["descriptors", "memory"])]),
+    }
 }
 
 pub(crate) fn register(registry: &Registry) -> Result<(), prometheus::Error> {
-    let metrics = Metrics {
-        open: IntGauge::new(
-            "orama_runtime_operations_open",
-            "Asynchronous operations (fetches, WebSockets, SQL calls, invocations) that functions have open.",
-        )?,
-        queued: IntGauge::new(
-            "orama_runtime_operations_queued",
-            "Asynchronous operations that wait for one of their invocation's concurrency slots.",
-        )?,
-        rejected: Counters::register(
-            registry,
-            "orama_runtime_operations_rejected_total",
-            "Asynchronous operations that failed at a limit: too many open descriptors, or memory for buffers.",
-            &[("limit", &["descriptors", "memory"])],
-        )?,
-    };
-    registry.register(Box::new(metrics.open.clone()))?;
-    registry.register(Box::new(metrics.queued.clone()))?;
+    let metrics = Metrics::register(registry)?;
     // Only tests have a second runtime in their process.
     METRICS.get_or_init(|| metrics);
     Ok(())
@@ -44,15 +32,15 @@ pub(super) fn rejected(limit: &str) {
 }
 
 /// Raises a gauge while it exists.
-pub(super) struct Counted(Option<&'static IntGauge>);
+pub(super) struct GaugeGuard(Option<&'static IntGauge>);
 
-impl Counted {
+impl GaugeGuard {
     pub(super) fn new(gauge: fn(&'static Metrics) -> &'static IntGauge) -> Self {
         Self(METRICS.get().map(gauge).inspect(|gauge| gauge.inc()))
     }
 }
 
-impl Drop for Counted {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         if let Some(gauge) = self.0 {
             gauge.dec();

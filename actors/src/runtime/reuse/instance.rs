@@ -20,7 +20,7 @@ use crate::runtime::run::{self, finish};
 use crate::runtime::warm_memory;
 
 /// An invocation's outcome, and either the memory of the instance that is now idle or why it has ended.
-type Served = (Outcome, Result<usize, Discard>);
+type InvocationEnd = (Outcome, Result<usize, Discard>);
 
 #[derive(Default)]
 pub(crate) struct Mailbox(Mutex<Mail>);
@@ -28,7 +28,7 @@ pub(crate) struct Mailbox(Mutex<Mail>);
 #[derive(Default)]
 struct Mail {
     call: Option<Call>,
-    served: Option<Served>,
+    served: Option<InvocationEnd>,
     is_idle: bool,
     /// Why the host ends the instance.
     stopped: Option<Discard>,
@@ -76,7 +76,7 @@ impl Reusable {
     }
 
     /// Runs the guest until its invocation has ended.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Served> {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<InvocationEnd> {
         // A command that ends leaves its outcome in the mailbox too.
         let _ = self.command.as_mut().poll(cx);
         let served = self.mailbox.0.lock().served.take();
@@ -84,7 +84,7 @@ impl Reusable {
     }
 
     /// Ends the instance during an invocation.
-    pub(super) fn stop(&mut self, reason: Discard) -> Served {
+    pub(super) fn stop(&mut self, reason: Discard) -> InvocationEnd {
         self.mailbox.0.lock().stopped = Some(reason);
         self.command = Box::pin(pending());
         match self.mailbox.0.lock().served.take() {
@@ -129,7 +129,7 @@ impl Drop for Command {
             mail.served = Some((outcome, Err(reason)));
         }
         drop(mail);
-        warm_memory::give_back(&mut self.store);
+        warm_memory::release_pages(&mut self.store);
     }
 }
 
@@ -144,7 +144,7 @@ pub(crate) async fn next_invocation(
         return Ok(0);
     };
     let code = code.cast_signed();
-    if let Some(reason) = obstacle(guest, code) {
+    if let Some(reason) = discard_reason(guest, code) {
         mailbox.0.lock().stopped = Some(reason);
         return Err(Stop::Exit(code).into());
     }
@@ -158,7 +158,7 @@ pub(crate) async fn next_invocation(
         let mut mail = mailbox.0.lock();
         (mail.served, mail.is_idle) = (Some(served), true);
     }
-    // No waker is needed, because whoever leaves a call polls the command.
+    // No waker is needed, because the invocation that posts a call also polls the command.
     let next = poll_fn(|_| {
         let call = mailbox.0.lock().call.take();
         call.map_or(Poll::Pending, Poll::Ready)
@@ -169,8 +169,8 @@ pub(crate) async fn next_invocation(
     Ok(1)
 }
 
-/// Why a guest that ends its invocation with this code gets no other.
-fn obstacle(guest: &Guest, code: i32) -> Option<Discard> {
+/// Why the instance cannot be reused after it ends an invocation with this code.
+fn discard_reason(guest: &Guest, code: i32) -> Option<Discard> {
     let http = guest.http_request.as_ref();
     if code != 0 && !EXPECTED_FAILURES.contains(&code) {
         Some(Discard::Failure)

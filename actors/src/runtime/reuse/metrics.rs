@@ -1,7 +1,7 @@
 //! Metrics of reusable instances.
 
 use orama_proto::metrics::Counters;
-use prometheus::{IntCounter, IntGauge, Registry};
+use prometheus::{IntCounter, IntGauge};
 
 /// Why a reusable instance ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,39 +38,16 @@ const REASONS: [&str; 11] = [
     "slots",
 ];
 
-pub(super) struct Metrics {
-    pub(super) idle: IntGauge,
-    pub(super) idle_bytes: IntGauge,
-    pub(super) reused: IntCounter,
-    pub(super) discarded: [IntCounter; REASONS.len()],
-}
-
-impl Metrics {
-    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let discarded = Counters::register(
-            registry,
-            "orama_runtime_instances_discarded_total",
-            "Instances of functions with `reuse: true` that ended, by reason.",
-            &[("reason", &REASONS)],
-        )?;
-        let metrics = Self {
-            idle: IntGauge::new(
-                "orama_runtime_idle_instances",
-                "Instances of functions with `reuse: true` that wait for an invocation.",
-            )?,
-            idle_bytes: IntGauge::new(
-                "orama_runtime_idle_memory_bytes",
-                "Part of the memory budget that idle instances hold until something else needs it.",
-            )?,
-            reused: IntCounter::new(
-                "orama_runtime_instances_reused_total",
-                "Invocations that ran in an instance that had served an earlier one.",
-            )?,
-            discarded: REASONS.map(|reason| discarded.with_label_values(&[reason])),
-        };
-        registry.register(Box::new(metrics.idle.clone()))?;
-        registry.register(Box::new(metrics.idle_bytes.clone()))?;
-        registry.register(Box::new(metrics.reused.clone()))?;
-        Ok(metrics)
+orama_proto::metrics! {
+    pub(super) struct Metrics {
+        /// Instances of functions with `reuse: true` that wait for an invocation.
+        pub(super) idle: IntGauge("orama_runtime_idle_instances"),
+        /// Part of the memory budget that idle instances hold until something else needs it.
+        pub(super) idle_bytes: IntGauge("orama_runtime_idle_memory_bytes"),
+        /// Invocations that ran in an instance that had served an earlier one.
+        pub(super) reused: IntCounter("orama_runtime_instances_reused_total"),
+        /// Instances of functions with `reuse: true` that ended, by reason.
+        _discarded: Counters("orama_runtime_instances_discarded_total", &[("reason", &REASONS)]),
+        pub(super) discarded: [IntCounter; REASONS.len()] = REASONS.map(|name| _discarded.with_label_values(&[name])),
     }
 }

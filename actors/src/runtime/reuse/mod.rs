@@ -18,13 +18,13 @@ use metrics::Discard;
 pub(super) use pool::IdlePool;
 
 /// Runs an invocation in an idle instance of `module`, or in a new one of `start`, which is that or its snapshot. If
-/// the future is dropped, the guest is stopped and its outcome so far goes into `left`.
+/// the future is dropped, the guest is stopped and its outcome so far goes into `partial`.
 pub(super) async fn run(
     pool: &IdlePool,
     module: &Arc<PreparedModule>,
     start: &Arc<PreparedModule>,
     call: Call,
-    left: &PartialOutcome,
+    partial: &PartialOutcome,
 ) -> Outcome {
     let (limit, memory) = (call.timeout(), call.memory.clone());
     let secrets = pool.secrets_version(&call.function.namespace);
@@ -42,12 +42,12 @@ pub(super) async fn run(
     let mut serving = Serving {
         instance: &mut instance,
         pool,
-        left: Some(left),
+        partial: Some(partial),
         http,
     };
     // A guest that computes is stopped by a tick, and one that waits by this timer.
     let served = timeout(limit, poll_fn(|cx| serving.instance.poll(cx))).await;
-    serving.left = None;
+    serving.partial = None;
     drop(serving);
     let (outcome, fate) = served.unwrap_or_else(|_| instance.stop(Discard::Timeout));
     match fate {
@@ -61,7 +61,7 @@ pub(super) async fn run(
 struct Serving<'a> {
     instance: &'a mut Reusable,
     pool: &'a IdlePool,
-    left: Option<&'a PartialOutcome>,
+    partial: Option<&'a PartialOutcome>,
     /// Set if the guest handles a disconnect itself.
     http: Option<Arc<HttpExchange>>,
 }
@@ -71,9 +71,9 @@ impl Drop for Serving<'_> {
         if let Some(http) = &self.http {
             http.set_survives(false);
         }
-        if let Some(left) = self.left {
+        if let Some(partial) = self.partial {
             let (outcome, _) = self.instance.stop(Discard::Cancelled);
-            *left.lock() = Some(outcome);
+            *partial.lock() = Some(outcome);
             self.pool.count(Discard::Cancelled);
         }
     }

@@ -124,7 +124,7 @@ impl IdlePool {
         Some(instance)
     }
 
-    /// Keeps an instance, with so many bytes of its last call's reservation.
+    /// Adds an idle instance, which keeps `bytes` of its last call's reservation.
     pub(super) fn put(&self, instance: Reusable, bytes: usize, memory: Option<&Reservation>) {
         self.metrics.idle.inc();
         self.metrics.idle_bytes.add(bytes as i64);
@@ -192,7 +192,7 @@ impl IdlePool {
                 }
                 !list.is_empty()
             });
-            // All memory is released first, because nobody can evict these any more.
+            // All reservations are released first, because these instances can no longer be evicted.
             let leave = |(idle, reason)| {
                 self.count(reason);
                 self.leave(idle)

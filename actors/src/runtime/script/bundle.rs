@@ -18,7 +18,7 @@ pub(crate) struct Bundle {
     pub(crate) code: Bytes,
     pub(crate) engine: ContentId,
     pub(super) release: String,
-    /// The engine's data, each piece with its address.
+    /// The engine's data segments, each with its address.
     pub(super) data: Vec<(usize, Bytes)>,
     pub(super) files: Bytes,
 }
@@ -31,7 +31,7 @@ pub(crate) fn is_script(wasm: &[u8]) -> bool {
 
 impl Bundle {
     /// `None` for a module without a script. This does not validate the code.
-    pub(crate) fn of(wasm: &Bytes) -> Result<Option<Self>, String> {
+    pub(crate) fn parse(wasm: &Bytes) -> Result<Option<Self>, String> {
         if !is_script(wasm) {
             return Ok(None);
         }
@@ -48,11 +48,11 @@ impl Bundle {
                 // The linker adds a start function that clears variables, which would undo the top level in each call.
                 Payload::DataCountSection { .. } | Payload::StartSection { .. } => {}
                 Payload::DataSection(section) => {
-                    for piece in section {
-                        let piece = piece.map_err(invalid)?;
-                        let at = address(&piece)
+                    for segment in section {
+                        let segment = segment.map_err(invalid)?;
+                        let at = address(&segment)
                             .ok_or("the data of a script's engine must have fixed addresses")?;
-                        data.push((at, wasm.slice_ref(piece.data)));
+                        data.push((at, wasm.slice_ref(segment.data)));
                     }
                 }
                 other => copy(&mut code, other.as_section(), wasm)?,
@@ -77,8 +77,8 @@ fn copy(to: &mut Module, section: Option<(u8, Range<usize>)>, wasm: &[u8]) -> Re
     Ok(())
 }
 
-fn address(piece: &Data<'_>) -> Option<usize> {
-    let DataKind::Active { offset_expr, .. } = &piece.kind else {
+fn address(segment: &Data<'_>) -> Option<usize> {
+    let DataKind::Active { offset_expr, .. } = &segment.kind else {
         return None;
     };
     match offset_expr.get_operators_reader().read() {

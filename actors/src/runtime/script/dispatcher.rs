@@ -1,8 +1,9 @@
 //! Routes an engine's calls of host functions through one import.
 //!
-//! An engine imports the memory of a state that is new in each call, so its imports cannot be resolved ahead, and
-//! resolving its sixty takes longer than a small script runs. A state's imports can be. So the state imports the host
-//! functions, and exports one function that calls them by their numbers. The engine is compiled to import only that.
+//! An engine imports the memory of a state that is new in each call, so its imports cannot be resolved in advance.
+//! Resolving all sixty takes longer than a small script runs. A state's imports can be resolved in advance. So the
+//! state imports the host functions, and exports one function that calls them by index. The engine imports only that
+//! function.
 
 use std::convert::Infallible;
 
@@ -13,9 +14,10 @@ use wasm_encoder::{
 };
 use wasmparser::{Parser, Payload, TypeRef};
 
-/// The name of the function. It takes a number and arguments, and these and its result have 64 bits.
+/// The dispatcher's export name. It takes an import's index and 64-bit arguments, and returns a 64-bit result.
 pub(super) const DISPATCHER: &str = "switchboard";
-/// Most functions that an engine may import. The dispatcher is compiled in the node's own process, without limits.
+/// The maximum number of functions that an engine may import. The dispatcher is compiled in the node's own process,
+/// without limits.
 const IMPORTS_MAX: usize = 256;
 
 type Rewritten<T> = Result<T, reencode::Error<Infallible>>;
@@ -47,8 +49,8 @@ pub(super) struct Sections {
 }
 
 impl Dispatcher {
-    /// For an engine that passed validation, so that it imports only host functions, which take and answer integers.
-    pub(crate) fn of(engine: &[u8]) -> Result<Self, String> {
+    /// The engine must have passed validation, so that it imports only host functions, which take and return integers.
+    pub(crate) fn for_engine(engine: &[u8]) -> Result<Self, String> {
         let found = Self::read(engine).map_err(|e| format!("the engine is not valid: {e}"))?;
         match found.imports.len() {
             ..=IMPORTS_MAX => Ok(found),
@@ -149,16 +151,16 @@ impl Dispatcher {
     /// The engine with two imports: its memory, then the dispatcher.
     pub(crate) fn connect(&self, engine: &[u8]) -> Result<Vec<u8>, String> {
         let mut module = Module::new();
-        let rewritten = Connected(self).parse_core_module(&mut module, Parser::new(0), engine);
+        let rewritten = Rewriter(self).parse_core_module(&mut module, Parser::new(0), engine);
         rewritten.map_err(|e| format!("the engine is not valid: {e}"))?;
         Ok(module.finish())
     }
 }
 
 /// Rewrites an engine. The dispatcher becomes function 0, and each import a function that calls it.
-struct Connected<'a>(&'a Dispatcher);
+struct Rewriter<'a>(&'a Dispatcher);
 
-impl Reencode for Connected<'_> {
+impl Reencode for Rewriter<'_> {
     type Error = Infallible;
 
     fn function_index(&mut self, index: u32) -> Rewritten<u32> {
@@ -253,7 +255,7 @@ mod tests {
     #[test]
     fn an_engine_reaches_each_host_function_through_one_import() {
         let (wasm, engine) = (wat::parse_str(ENGINE).unwrap(), Engine::default());
-        let switchboard = Dispatcher::of(&wasm).unwrap();
+        let dispatcher = Dispatcher::for_engine(&wasm).unwrap();
         let mut linker = Linker::new(&engine);
         let note = |mut caller: Caller<'_, Vec<i64>>, value: i64| caller.data_mut().push(value);
         let mix = |a: i32, b: i64, c: i32| i64::from(a) + b * i64::from(c);
@@ -263,12 +265,12 @@ mod tests {
 
         let mut store = Store::new(&engine, Vec::new());
         let module = |wasm: Vec<u8>| wasmtime::Module::new(&engine, wasm).unwrap();
-        let state = linker.instantiate(&mut store, &module(switchboard.module()));
+        let state = linker.instantiate(&mut store, &module(dispatcher.module()));
         let imports = [
             Extern::Memory(Memory::new(&mut store, MemoryType::new(1, None)).unwrap()),
             state.unwrap().get_export(&mut store, DISPATCHER).unwrap(),
         ];
-        let connected = module(switchboard.connect(&wasm).unwrap());
+        let connected = module(dispatcher.connect(&wasm).unwrap());
         let instance = Instance::new(&mut store, &connected, &imports).unwrap();
         let run = instance.get_typed_func::<(), ()>(&mut store, "run");
         run.unwrap().call(&mut store, ()).unwrap();
@@ -276,13 +278,15 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_with_too_many_imports_is_refused() {
+    fn engine_with_too_many_imports_is_rejected() {
         let engine = |imports| {
             let imports = r#"(import "env" "f" (func))"#.repeat(imports);
             wat::parse_str(format!("(module {imports})")).unwrap()
         };
-        assert!(Dispatcher::of(&engine(IMPORTS_MAX)).is_ok());
-        let refused = Dispatcher::of(&engine(IMPORTS_MAX + 1)).err().unwrap();
-        assert!(refused.contains("at most 256"), "{refused}");
+        assert!(Dispatcher::for_engine(&engine(IMPORTS_MAX)).is_ok());
+        let rejected = Dispatcher::for_engine(&engine(IMPORTS_MAX + 1))
+            .err()
+            .unwrap();
+        assert!(rejected.contains("at most 256"), "{rejected}");
     }
 }

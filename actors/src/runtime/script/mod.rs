@@ -30,11 +30,11 @@ pub(crate) struct ScriptEngine {
     pub(crate) module: Module,
 }
 
-/// What a prepared module has if it is a script.
+/// The script-specific part of a prepared module.
 pub(crate) struct Script {
     pub(crate) engine: Arc<ScriptEngine>,
     pub(crate) description: Description,
-    switchboard: ModuleExport,
+    dispatcher: ModuleExport,
 }
 
 impl Script {
@@ -47,7 +47,7 @@ impl Script {
         Some(Self {
             engine,
             description,
-            switchboard: state.get_export_index(DISPATCHER)?,
+            dispatcher: state.get_export_index(DISPATCHER)?,
         })
     }
 
@@ -58,12 +58,12 @@ impl Script {
         state: Instance,
         memory: Memory,
     ) -> wasmtime::Result<Instance> {
-        let switchboard = state.get_module_export(&mut *store, &self.switchboard);
-        let switchboard = switchboard.ok_or_else(|| wasmtime::Error::msg("no switchboard"))?;
-        let imports = [memory.into(), switchboard];
+        let dispatcher = state.get_module_export(&mut *store, &self.dispatcher);
+        let dispatcher = dispatcher.ok_or_else(|| wasmtime::Error::msg("no switchboard"))?;
+        let imports = [memory.into(), dispatcher];
         let instance = Instance::new_async(&mut *store, &self.engine.module, &imports).await?;
         store.data_mut().stacks.engine = Some(instance);
-        // Host functions would look for it in the instance that calls them, which is the state.
+        // Host functions would look for the allocator in the calling instance, which is the state and not the engine.
         if let Allocator::Export(export) = store.data().allocator {
             let found = instance.get_module_export(&mut *store, &export);
             if let Some(function) = found.and_then(Extern::into_func) {

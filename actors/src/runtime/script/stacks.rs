@@ -25,8 +25,8 @@ pub(crate) const FAMILY: &[Import] = &[Import::<()>::since(
 const CONTINUE: &str = "orama_continue";
 
 /// Without these limits, deep recursion could take the stacks that the pool needs to start instances.
-static OF_NODE: Semaphore = Semaphore::const_new(SPARE_STACKS as usize);
-static OF_NAMESPACE: LazyLock<KeyedSemaphore<Namespace>> =
+static NODE_PERMITS: Semaphore = Semaphore::const_new(SPARE_STACKS as usize);
+static NAMESPACE_PERMITS: LazyLock<KeyedSemaphore<Namespace>> =
     LazyLock::new(|| KeyedSemaphore::new(SPARE_STACKS as usize / 2));
 
 /// The additional stacks of one instance.
@@ -52,11 +52,12 @@ impl Stacks {
 async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<u32> {
     let guest = caller.data_mut();
     let in_use = guest.stacks.in_use;
-    let of_namespace = OF_NAMESPACE.of(&guest.function.namespace);
+    let namespace_permits = NAMESPACE_PERMITS.of(&guest.function.namespace);
     let (Some(engine), true) = (guest.stacks.engine, in_use < STACKS_PER_INSTANCE) else {
         return Ok(0);
     };
-    let (Ok(_own), Ok(_shared)) = (of_namespace.try_acquire(), OF_NODE.try_acquire()) else {
+    let (Ok(_own), Ok(_shared)) = (namespace_permits.try_acquire(), NODE_PERMITS.try_acquire())
+    else {
         tracing::debug!(namespace = %guest.function.namespace, "no stack is free for a deep recursion");
         return Ok(0);
     };

@@ -19,12 +19,12 @@ pub(crate) struct Description {
     pub(crate) release: String,
     /// Whether the script has a handler for HTTP requests.
     pub(crate) reads_request: bool,
-    /// Whether it has one for the frames of WebSockets.
+    /// Whether the script has a handler for WebSocket frames.
     pub(crate) serves_sockets: bool,
-    /// Whether it is known to have none for messages. Engines before release 0.2.13 do not say.
+    /// Whether the script is known to lack a message handler. Engines before release 0.2.13 do not report this.
     #[serde(default)]
     pub(crate) lacks_message_handler: bool,
-    /// The same for schedules.
+    /// Whether the script is known to lack a schedule handler.
     #[serde(default)]
     pub(crate) lacks_schedule_handler: bool,
     #[serde(default)]
@@ -32,9 +32,9 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    /// `None` unless the module is a script's state. No uploaded module passes for one: each exports another
-    /// function than the dispatcher.
-    pub(crate) fn of(module: &wasmtime::Module) -> Option<Self> {
+    /// Returns `None` unless the module is a script's state. An uploaded module cannot pose as a state, because it must
+    /// export a function other than the dispatcher.
+    pub(crate) fn from_module(module: &wasmtime::Module) -> Option<Self> {
         let mut functions = module
             .exports()
             .filter(|export| export.ty().func().is_some());
@@ -46,10 +46,10 @@ impl Description {
     }
 }
 
-/// Writes the module whose memory begins as this one.
+/// Encodes a state module with this initial memory.
 pub(super) fn module(
     memory: &[u8],
-    switchboard: &Dispatcher,
+    dispatcher: &Dispatcher,
     description: &Description,
 ) -> serde_json::Result<Vec<u8>> {
     let mut memories = MemorySection::new();
@@ -60,11 +60,11 @@ pub(super) fn module(
         shared: false,
         page_size_log2: None,
     });
-    let mut own = switchboard.sections();
+    let mut own = dispatcher.sections();
     let exports = &mut own.exports;
     exports.export("memory", ExportKind::Memory, 0);
     exports.export(&serde_json::to_string(description)?, ExportKind::Memory, 0);
-    // One piece, since wasmtime copies scattered data into each instance instead of mapping it.
+    // One segment, since wasmtime copies scattered data into each instance instead of mapping it.
     let first = memory.iter().position(|byte| *byte != 0).unwrap_or(0);
     let end = memory.iter().rposition(|byte| *byte != 0);
     let used = &memory[first..end.map_or(first, |last| last + 1)];

@@ -23,7 +23,7 @@ use crate::budget::Holder;
 
 /// How long reading a script and running its top level may take.
 const TIMEOUT_SECONDS: u32 = 20;
-/// The memory that they may take. The state is no larger.
+/// The memory limit of the top level, which also bounds the state's size.
 const MEMORY_MB: u32 = 128;
 /// The memory that is reserved at first. It is enough for most scripts, and grows for the others.
 const USUAL_MEMORY: usize = 8 * MIB;
@@ -33,7 +33,7 @@ const ENV_READS_MAX_BYTES: usize = 32 * KIB;
 /// How often the time is checked.
 const TICK: Duration = Duration::from_millis(50);
 
-/// The bits of what `orama_load` answers.
+/// The flags that `orama_load` returns.
 const READS_REQUEST: u32 = 1;
 const SERVES_SOCKETS: u32 = 2;
 const LACKS_MESSAGE_HANDLER: u32 = 256;
@@ -47,15 +47,15 @@ pub(crate) async fn state_after_top_level(
     imports: &Imports,
     budget: &Arc<Holder>,
 ) -> Result<Vec<u8>, ModuleError> {
-    let switchboard = Dispatcher::of(&bundle.code).map_err(ModuleError::Invalid)?;
+    let dispatcher = Dispatcher::for_engine(&bundle.code).map_err(ModuleError::Invalid)?;
     let reserved = tokio::time::timeout(MEMORY_TIMEOUT, budget.wait_for(USUAL_MEMORY)).await;
     let name = FunctionName::parse("script").map_err(unavailable)?;
-    let mut nobody = snapshot::nobody(&name).map_err(unavailable)?;
-    nobody.memory = Some(Arc::new(reserved.map_err(|_| ModuleError::NoMemory)?));
-    let spec = &mut Arc::make_mut(&mut nobody.function).spec;
+    let mut anonymous_call = snapshot::anonymous_call(&name).map_err(unavailable)?;
+    anonymous_call.memory = Some(Arc::new(reserved.map_err(|_| ModuleError::NoMemory)?));
+    let spec = &mut Arc::make_mut(&mut anonymous_call.function).spec;
     (spec.timeout_seconds, spec.memory_limit_mb) = (TIMEOUT_SECONDS, MEMORY_MB);
     let stdout = Stdout::Result(Output::default());
-    let guest = Guest::new(nobody, Allocator::None, stdout, Headroom::default());
+    let guest = Guest::new(anonymous_call, Allocator::None, stdout, Headroom::default());
     let limit = guest.deadline.after;
     let mut store = Store::new(code.engine(), guest);
     store.limiter(|guest| &mut guest.account);
@@ -63,12 +63,16 @@ pub(crate) async fn state_after_top_level(
     store.set_epoch_deadline(1);
 
     let ticks = tokio::spawn(tick(code.engine().clone()));
-    let loading = load(code, bundle, &switchboard, imports, &mut store);
+    let loading = load(code, bundle, &dispatcher, imports, &mut store);
     let loaded = tokio::time::timeout(limit, loading).await;
     ticks.abort();
     let (memory, handles) = match loaded.unwrap_or(Err(Failure::Timeout)) {
         Ok(loaded) => loaded,
-        Err(failure) => return Err(refusal(finish(store.data_mut(), Err(failure)).result.err())),
+        Err(failure) => {
+            return Err(module_error(
+                finish(store.data_mut(), Err(failure)).result.err(),
+            ));
+        }
     };
     let description = Description {
         engine: bundle.engine,
@@ -83,12 +87,12 @@ pub(crate) async fn state_after_top_level(
     // The module and its compiled form each hold the memory once more.
     let copies = store.data().account.keep(2 * memory.len());
     copies.map_err(|_| ModuleError::NoMemory)?;
-    let state = state::module(memory, &switchboard, &description).map_err(unavailable)?;
+    let state = state::module(memory, &dispatcher, &description).map_err(unavailable)?;
     // Its code is small and ours, so compiling it needs neither a process of its own nor limits.
     code.engine().precompile_module(&state).map_err(unavailable)
 }
 
-/// Moves the guests' clock, which stands still on a node that runs no call.
+/// Advances the epoch, because the ticker sleeps while no invocation runs.
 async fn tick(engine: Engine) {
     loop {
         tokio::time::sleep(TICK).await;
@@ -99,32 +103,32 @@ async fn tick(engine: Engine) {
 async fn load(
     code: &Module,
     bundle: &Bundle,
-    switchboard: &Dispatcher,
+    dispatcher: &Dispatcher,
     imports: &Imports,
     store: &mut Store<Guest>,
 ) -> Result<(Memory, u32), Failure> {
-    let switchboard = Module::new(code.engine(), switchboard.module());
-    let switchboard = switchboard.map_err(Failure::Instance)?;
-    // The state serves every function with these bytes, so it must have nothing of one of them.
+    let dispatcher = Module::new(code.engine(), dispatcher.module());
+    let dispatcher = dispatcher.map_err(Failure::Instance)?;
+    // All functions with this bundle share the state, so it must contain no function's data.
     let mut linker = Linker::new(code.engine());
     let linked = imports.for_top_level().link(&mut linker);
     linked
-        .and_then(|()| linker.define_unknown_imports_as_traps(&switchboard))
+        .and_then(|()| linker.define_unknown_imports_as_traps(&dispatcher))
         .map_err(Failure::Instance)?;
     let wanted = code.imports().find_map(|i| i.ty().memory().cloned());
-    let wanted = wanted.ok_or_else(|| wrong("it imports no memory"))?;
+    let wanted = wanted.ok_or_else(|| engine_failure("it imports no memory"))?;
     let memory = Memory::new(&mut *store, wanted).map_err(Failure::Instance)?;
     store.data_mut().memory = Some(memory);
     for (at, data) in &bundle.data {
         let written = memory.write(&mut *store, *at, data);
-        written.map_err(|_| wrong("its data is not within its memory"))?;
+        written.map_err(|_| engine_failure("its data is not within its memory"))?;
     }
-    let switchboard = linker.instantiate_async(&mut *store, &switchboard).await;
-    let switchboard = switchboard.map_err(Failure::Instance)?;
-    let switchboard = switchboard.get_export(&mut *store, DISPATCHER);
+    let dispatcher = linker.instantiate_async(&mut *store, &dispatcher).await;
+    let dispatcher = dispatcher.map_err(Failure::Instance)?;
+    let dispatcher = dispatcher.get_export(&mut *store, DISPATCHER);
     let imports = [
         memory.into(),
-        switchboard.ok_or_else(|| wrong("it has no host function dispatcher"))?,
+        dispatcher.ok_or_else(|| engine_failure("it has no host function dispatcher"))?,
     ];
     let instance = Instance::new_async(&mut *store, code, &imports).await;
     let instance = instance.map_err(Failure::Instance)?;
@@ -138,7 +142,7 @@ async fn load(
             .write(&mut *store, at as usize, &bundle.files)
             .is_err()
     {
-        return Err(wrong("it has no memory for the files"));
+        return Err(engine_failure("it has no memory for the files"));
     }
     // Engines before 0.2.13 do everything in `orama_load`.
     if let Ok(compile) = instance.get_typed_func::<(u32, u32), ()>(&mut *store, "orama_compile") {
@@ -164,11 +168,11 @@ fn env_reads(guest: &Guest) -> EnvReads {
     }
 }
 
-fn wrong(why: &str) -> Failure {
+fn engine_failure(why: &str) -> Failure {
     Failure::Run(wasmtime::Error::msg(format!("the engine fails: {why}")))
 }
 
-fn refusal(error: Option<GuestError>) -> ModuleError {
+fn module_error(error: Option<GuestError>) -> ModuleError {
     ModuleError::Invalid(match error {
         Some(GuestError::NodeMemory) => return ModuleError::NoMemory,
         Some(GuestError::Instance(why)) => return ModuleError::Unavailable(why),

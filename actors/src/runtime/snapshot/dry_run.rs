@@ -32,13 +32,13 @@ use crate::runtime::output::{LineStream, Output};
 use crate::runtime::prepared::{Mode, PreparedModule};
 use crate::runtime::warm_memory;
 
-/// Most ticks of the engine's clock during a run.
+/// The maximum number of ticks of the engine's clock during a run.
 const TICKS_MAX: u64 = 1000;
 /// How often the run tries to get an instance from the pool, and the pause between two tries. Calls may use all
 /// instances.
-const PLACE_TRIES: usize = 500;
-const PLACE_RETRY_DELAY: Duration = Duration::from_millis(20);
-/// Runs of which the shortest counts.
+const INSTANCE_ATTEMPTS: usize = 500;
+const INSTANCE_RETRY_DELAY: Duration = Duration::from_millis(20);
+/// The number of runs in a measurement, which reports the fastest.
 const TIMED_RUNS: usize = 5;
 /// The input of the guest.
 const INPUT: &[u8] = b"{}";
@@ -75,16 +75,16 @@ pub(crate) struct Script {
     pub(super) clock: u64,
     /// Determines the random bytes.
     pub(super) seed: u64,
-    /// What the guest has asked for so far.
-    pub(super) asked: StartUp,
+    /// The guest's clock reads and random draws so far.
+    pub(super) calls: StartUp,
 }
 
 impl Script {
     /// The random bytes for the guest's request with this number, counted from 1.
-    pub(super) fn random(&self, question: u32, bytes: &mut [u8]) {
+    pub(super) fn random(&self, draw: u32, bytes: &mut [u8]) {
         for (i, part) in (0_u64..).zip(bytes.chunks_mut(8)) {
-            let place = [u64::from(question), i].map(u64::to_le_bytes);
-            let drawn = xxh3_64_with_seed(&place.concat(), self.seed);
+            let position = [u64::from(draw), i].map(u64::to_le_bytes);
+            let drawn = xxh3_64_with_seed(&position.concat(), self.seed);
             part.copy_from_slice(&drawn.to_le_bytes()[..part.len()]);
         }
     }
@@ -133,7 +133,7 @@ pub(super) struct State {
 /// How a run ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum End {
-    /// Before the call of the import at this place of the module's list.
+    /// Before a call of the import with this index.
     Import(u32),
     /// The guest returned or exited.
     Done(i32),
@@ -146,7 +146,7 @@ pub(super) struct Run {
     pub(super) state: State,
     pub(super) output: Vec<u8>,
     pub(super) script: Script,
-    /// The functions that were running, the innermost first, if the engine keeps track of them.
+    /// The call stack, innermost frame first, if the engine tracks it.
     pub(super) frames: Vec<Frame>,
     /// The duration since the instance was created.
     pub(super) took: Duration,
@@ -156,7 +156,7 @@ pub(super) struct Run {
 #[error("reached an import")]
 struct Reached(u32);
 
-/// What the host functions of a run share.
+/// The state that the host functions of a run share.
 struct DryRunState {
     script: Script,
     frames: Result<Vec<Frame>, String>,
@@ -165,31 +165,31 @@ struct DryRunState {
 /// Ends a run at the call of an import.
 fn reached(
     caller: &mut Caller<'_, Guest>,
-    stage: &Mutex<DryRunState>,
+    shared: &Mutex<DryRunState>,
     import: u32,
 ) -> wasmtime::Error {
-    stage.lock().frames = frames(caller);
+    shared.lock().frames = frames(caller);
     Reached(import).into()
 }
 
 fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
-    let words = |e: wasmtime::Error| format!("{e:#}");
+    let describe = |e: wasmtime::Error| format!("{e:#}");
     let mut found = Vec::new();
     let mut next = caller.debug_exit_frames().next();
     while let Some(frame) = next {
-        let place = frame
+        let position = frame
             .wasm_function_index_and_pc(&mut *caller)
-            .map_err(words)?;
-        let (function, offset) = place.ok_or("a function is not the module's")?;
+            .map_err(describe)?;
+        let (function, offset) = position.ok_or("a function is not the module's")?;
         let (mut locals, mut operands) = (Vec::new(), Vec::new());
-        for index in 0..frame.num_locals(&mut *caller).map_err(words)? {
+        for index in 0..frame.num_locals(&mut *caller).map_err(describe)? {
             locals.push(Value::read(
-                &frame.local(&mut *caller, index).map_err(words)?,
+                &frame.local(&mut *caller, index).map_err(describe)?,
             )?);
         }
-        for index in 0..frame.num_stacks(&mut *caller).map_err(words)? {
+        for index in 0..frame.num_stacks(&mut *caller).map_err(describe)? {
             operands.push(Value::read(
-                &frame.stack(&mut *caller, index).map_err(words)?,
+                &frame.stack(&mut *caller, index).map_err(describe)?,
             )?);
         }
         found.push(Frame {
@@ -198,7 +198,7 @@ fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
             locals,
             operands,
         });
-        next = frame.parent(&mut *caller).map_err(words)?;
+        next = frame.parent(&mut *caller).map_err(describe)?;
     }
     Ok(found)
 }
@@ -213,7 +213,7 @@ pub(super) fn run_dry(
 ) -> Result<Run, String> {
     let mut store = store(module, name)?;
     let run = run(&mut store, module, linker, until, script);
-    warm_memory::give_back(&mut store);
+    warm_memory::release_pages(&mut store);
     run
 }
 
@@ -239,7 +239,12 @@ fn store(module: &PreparedModule, name: &FunctionName) -> Result<Store<Guest>, S
         Mode::Command { .. } => Stdout::Result(Output::default()),
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
     };
-    let mut guest = Guest::new(nobody(name)?, module.allocator(), stdout, module.headroom);
+    let mut guest = Guest::new(
+        anonymous_call(name)?,
+        module.allocator(),
+        stdout,
+        module.headroom,
+    );
     guest.becomes_snapshot = true;
     let mut store = Store::new(module.pre.module().engine(), guest);
     store.limiter(|guest| &mut guest.account);
@@ -253,14 +258,14 @@ fn run(
     until: Until,
     script: Script,
 ) -> Result<Run, String> {
-    let stage = Arc::new(Mutex::new(DryRunState {
+    let shared = Arc::new(Mutex::new(DryRunState {
         script,
         frames: Ok(Vec::new()),
     }));
-    let imports = imports(module, linker, store, until, &stage)?;
+    let imports = imports(module, linker, store, until, &shared)?;
 
-    let words = |e: wasmtime::Error| format!("{e:#}");
-    let (instance, began) = instance(store, module, &imports).map_err(words)?;
+    let describe = |e: wasmtime::Error| format!("{e:#}");
+    let (instance, began) = instance(store, module, &imports).map_err(describe)?;
     let memory = match instance.get_module_export(&mut *store, &module.memory) {
         Some(Extern::Memory(memory)) => memory,
         _ => return Err("it has no memory".into()),
@@ -276,7 +281,7 @@ fn run(
             _ if matches!(error.downcast_ref(), Some(Trap::Interrupt)) => {
                 return Err("it computes for more than a second before it calls the host".into());
             }
-            _ => End::Trap(words(error)),
+            _ => End::Trap(describe(error)),
         },
     };
     let mut globals = BTreeMap::new();
@@ -292,16 +297,16 @@ fn run(
         Stdout::Result(output) => std::mem::take(&mut output.bytes),
         Stdout::Log(_) => Vec::new(),
     };
-    let stage = &mut *stage.lock();
+    let shared = &mut *shared.lock();
     let memory = memory.data(&*store);
     Ok(Run {
-        frames: std::mem::replace(&mut stage.frames, Ok(Vec::new()))?,
-        script: stage.script,
+        frames: std::mem::replace(&mut shared.frames, Ok(Vec::new()))?,
+        script: shared.script,
         end,
         state: State {
             memory: match until {
                 Until::StartedUp(_) => memory.to_vec(),
-                // To be compared only, which needs no copy of what may be hundreds of megabytes.
+                // A hash is enough for comparing, and avoids copying up to hundreds of megabytes.
                 Until::LeavesWasi => xxh3_128(memory).to_le_bytes().to_vec(),
             },
             globals,
@@ -325,9 +330,9 @@ fn instance(
         store.set_epoch_deadline(TICKS_MAX);
         let began = Instant::now();
         match Instance::new(&mut *store, module.pre.module(), imports) {
-            Err(error) if error.is::<PoolConcurrencyLimitError>() && tries < PLACE_TRIES => {
+            Err(error) if error.is::<PoolConcurrencyLimitError>() && tries < INSTANCE_ATTEMPTS => {
                 tries += 1;
-                std::thread::sleep(PLACE_RETRY_DELAY);
+                std::thread::sleep(INSTANCE_RETRY_DELAY);
             }
             made => return made.map(|instance| (instance, began)),
         }
@@ -372,25 +377,25 @@ fn imports(
     linker: &Linker<Guest>,
     store: &mut Store<Guest>,
     until: Until,
-    stage: &Arc<Mutex<DryRunState>>,
+    shared: &Arc<Mutex<DryRunState>>,
 ) -> Result<Vec<Extern>, String> {
     let mut imports = Vec::new();
     for (index, import) in (0..).zip(module.pre.module().imports()) {
         let ExternType::Func(ty) = import.ty() else {
             return Err("it has an import that is not a function".into());
         };
-        let stage = stage.clone();
+        let shared = shared.clone();
         let function = match (import.module() == WASI, import.name()) {
             (true, "clock_time_get") => Func::wrap(
                 &mut *store,
                 move |mut caller: Caller<'_, Guest>, id: u32, _precision: u64, to: u32| {
-                    let asked = stage.lock().script.asked.clock_reads;
-                    let ends = matches!(until, Until::StartedUp(up) if asked >= up.clock_reads);
+                    let calls = shared.lock().script.calls.clock_reads;
+                    let ends = matches!(until, Until::StartedUp(start_up) if calls >= start_up.clock_reads);
                     if id == REALTIME && ends {
-                        return Err(reached(&mut caller, &stage, index));
+                        return Err(reached(&mut caller, &shared, index));
                     }
-                    let script = &mut stage.lock().script;
-                    script.asked.clock_reads += u32::from(id == REALTIME);
+                    let script = &mut shared.lock().script;
+                    script.calls.clock_reads += u32::from(id == REALTIME);
                     script.clock += CLOCK_STEP_NANOS;
                     let (mut memory, _) = split(&mut caller);
                     let written = memory.put_u64(to, script.clock);
@@ -400,15 +405,15 @@ fn imports(
             (true, "random_get") => Func::wrap(
                 &mut *store,
                 move |mut caller: Caller<'_, Guest>, to: u32, len: u32| {
-                    let asked = stage.lock().script.asked.draws;
-                    if matches!(until, Until::StartedUp(up) if asked >= up.draws) {
-                        return Err(reached(&mut caller, &stage, index));
+                    let calls = shared.lock().script.calls.draws;
+                    if matches!(until, Until::StartedUp(start_up) if calls >= start_up.draws) {
+                        return Err(reached(&mut caller, &shared, index));
                     }
-                    let script = &mut stage.lock().script;
-                    script.asked.draws += 1;
+                    let script = &mut shared.lock().script;
+                    script.calls.draws += 1;
                     let (mut memory, _) = split(&mut caller);
                     let bytes = memory.slice_mut(to, len).map_err(|_| outside())?;
-                    script.random(script.asked.draws, bytes);
+                    script.random(script.calls.draws, bytes);
                     Ok(0_u32)
                 },
             ),
@@ -419,7 +424,7 @@ fn imports(
                 }
             }
             _ => Func::new(&mut *store, ty, move |mut caller, _, _| {
-                Err(reached(&mut caller, &stage, index))
+                Err(reached(&mut caller, &shared, index))
             }),
         };
         imports.push(function.into());
@@ -428,7 +433,7 @@ fn imports(
 }
 
 impl Until {
-    /// Whether the run may call a WASI function. Functions that wait are refused, since they would block the
+    /// Whether the run may call a WASI function. Functions that wait are rejected, since they would block the
     /// thread.
     fn may_call(self, name: &str) -> bool {
         self == Self::LeavesWasi && name != "poll_oneoff"
@@ -440,7 +445,7 @@ fn outside() -> wasmtime::Error {
 }
 
 /// A call without a caller. The run ends before anything needs one.
-pub(crate) fn nobody(name: &FunctionName) -> Result<Call, String> {
+pub(crate) fn anonymous_call(name: &FunctionName) -> Result<Call, String> {
     let spec = FunctionSpec {
         memory_limit_mb: MEMORY_MAX_MB,
         ..FunctionSpec::default()

@@ -1,26 +1,25 @@
 //! Resumes a standard Go program at the call of an import.
 //!
-//! Go's compiler keeps every value that outlives a call on a stack of its own in linear memory, because a
-//! goroutine may be put away at any call: WebAssembly's own frames can be dropped and a loop (`wasm_pc_f_loop`)
-//! goes on with the function whose place is noted on that stack. Each import is called by a small function without
-//! branches, which finds its arguments on the stack too. So, with the memory and the globals of a guest that is
-//! calling an import, calling that small function again and then the loop is all it takes to go on from there.
+//! A goroutine may be suspended at any call, so Go keeps every value that outlives a call on its own stack in linear
+//! memory. The WebAssembly frames can be dropped, and a loop (`wasm_pc_f_loop`) resumes the function that this stack
+//! names. Each import is called by a small wrapper without branches, which also reads its arguments from that stack. So
+//! restoring the memory and globals, calling the wrapper again, and then entering the loop resumes the guest.
 
 use wasm_encoder::Instruction;
 use wasmparser::{FunctionBody, Operator, Parser, Payload};
 
-use super::image::{Added, Functions};
+use super::image::{Additions, Functions};
 
-/// Longest function that calls an import and does nothing else, bytes.
+/// The maximum size of an import's wrapper, in bytes.
 const CALLER_BYTES: usize = 400;
-/// Instructions of `_start`, at most.
+/// The maximum number of instructions in `_start`.
 const START_LENGTH: usize = 12;
 
-/// What goes on from the call of the import with this index.
+/// Builds a `_start` that resumes at the call of the import with this index.
 ///
 /// # Errors
-/// The reason in words, when the program was built in an unexpected way.
-pub(super) fn resumption(wasm: &[u8], import: u32) -> Result<Added, String> {
+/// The program's code has an unexpected shape.
+pub(super) fn resumption(wasm: &[u8], import: u32) -> Result<Additions, String> {
     let (mut start, mut bodies) = (None, Vec::new());
     for payload in Parser::new(0).parse_all(wasm) {
         match payload.map_err(|e| e.to_string())? {
@@ -49,13 +48,13 @@ pub(super) fn resumption(wasm: &[u8], import: u32) -> Result<Added, String> {
         return Err("this Go release calls imports in an unsupported way".into());
     };
     let instructions = [
-        // The place within the function to begin at; what it answers says nothing here.
+        // The argument is the wrapper's resume point. Its result is not needed.
         Instruction::I32Const(0),
         Instruction::Call(caller),
         Instruction::Drop,
         Instruction::Call(run_loop),
     ];
-    Ok(Added::entry("_start", &functions, &instructions))
+    Ok(Additions::entry("_start", &functions, &instructions))
 }
 
 /// `_start` sets the stack, calls the runtime's first function, then the loop.

@@ -11,13 +11,13 @@ use wasmparser::{BinaryReaderError, Operator, Parser, Payload, TypeRef};
 use super::dry_run::{State, Value};
 use crate::runtime::headroom::PAGE;
 
-/// Size of the parts of the memory that are written or left out as a whole.
-const PIECE: usize = 4096;
+/// Memory is scanned in chunks of this size, and all-zero chunks are omitted.
+const CHUNK_BYTES: usize = 4096;
 /// An image that spans more is not mapped but copied at every start (see the engine's settings).
 const IMAGE_MAX_BYTES: usize = 16 * MIB;
 
 /// Types and functions that are added to a module.
-pub(super) struct Added {
+pub(super) struct Additions {
     /// The export by which the module is entered. It is the last of the new functions.
     entry: &'static str,
     /// Each with its parameters and results.
@@ -26,7 +26,7 @@ pub(super) struct Added {
     pub(super) functions: Vec<(u32, Function)>,
 }
 
-impl Added {
+impl Additions {
     pub(super) fn new(entry: &'static str) -> Self {
         Self {
             entry,
@@ -126,7 +126,7 @@ pub(crate) fn expose_globals(wasm: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Writes the module whose instances begin in this state.
-pub(super) fn freeze(wasm: &[u8], state: &State, added: &Added) -> Result<Vec<u8>, String> {
+pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Vec<u8>, String> {
     let data = data(&state.memory)?;
     let functions = Functions::read(wasm)?;
     let mut module = Module::new();
@@ -214,7 +214,7 @@ pub(super) fn freeze(wasm: &[u8], state: &State, added: &Added) -> Result<Vec<u8
                     check(&operator.map_err(unreadable)?)?;
                 }
             }
-            // What these did at the start is in the image.
+            // The image already contains the effects of these sections.
             Payload::StartSection { .. } | Payload::DataSection(_) => {}
             Payload::CustomSection(_) => {}
             _ => copy(&mut module, &payload, wasm),
@@ -288,11 +288,11 @@ impl Functions {
 /// The parts of a memory that are not empty.
 fn data(memory: &[u8]) -> Result<DataSection, String> {
     let mut parts: Vec<std::ops::Range<usize>> = Vec::new();
-    for (start, piece) in (0..).step_by(PIECE).zip(memory.chunks(PIECE)) {
-        if piece.iter().all(|byte| *byte == 0) {
+    for (start, chunk) in (0..).step_by(CHUNK_BYTES).zip(memory.chunks(CHUNK_BYTES)) {
+        if chunk.iter().all(|byte| *byte == 0) {
             continue;
         }
-        let end = start + piece.len();
+        let end = start + chunk.len();
         match parts.last_mut() {
             Some(last) if last.end == start => last.end = end,
             _ => parts.push(start..end),
@@ -315,7 +315,7 @@ fn data(memory: &[u8]) -> Result<DataSection, String> {
     Ok(section)
 }
 
-/// Refuses instructions that would behave differently in the new module: its tables begin as declared, and it
+/// Rejects instructions that would behave differently in the new module: its tables begin as declared, and it
 /// has no passive data.
 fn check(operator: &Operator<'_>) -> Result<(), String> {
     match operator {
@@ -339,7 +339,7 @@ fn copy(module: &mut Module, payload: &Payload<'_>, wasm: &[u8]) {
     }
 }
 
-/// What follows a number in LEB128.
+/// Skips a leading LEB128 number.
 fn after_number(bytes: &[u8]) -> &[u8] {
     let last = bytes.iter().position(|byte| byte & 0x80 == 0);
     bytes.get(last.map_or(0, |at| at + 1)..).unwrap_or_default()

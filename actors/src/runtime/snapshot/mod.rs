@@ -13,17 +13,17 @@ use orama_proto::FunctionName;
 use serde::{Deserialize, Serialize};
 use wasmtime::{Linker, Module};
 
-use super::cache::{Compiled, Facts};
+use super::cache::{CodeMetadata, Compiled};
 use super::engine;
 use super::guest::{Guest, MONOTONIC_START_NANOS};
 use super::headroom::Headroom;
 use super::import::{ImportTable, Imports};
 use super::prepared::{Mode, PreparedModule};
 use super::ticker::Ticker;
-pub(crate) use dry_run::nobody;
+pub(crate) use dry_run::anonymous_call;
 use dry_run::{End, Run, Script, Until, run_dry, shortest_run};
 pub(crate) use image::expose_globals;
-use image::{Added, Functions};
+use image::{Additions, Functions};
 use origin::Origin;
 pub(crate) use origin::StartUp;
 use random::RandomState;
@@ -37,26 +37,26 @@ const WORTHWHILE_START_UP: Duration = match cfg!(debug_assertions) {
 };
 const SURELY_WORTHWHILE_START_UP: Duration = Duration::from_millis(20);
 
-/// A script from its beginning.
+/// The initial clock and random state of a dry run.
 fn script(seed: u64) -> Script {
     Script {
         clock: MONOTONIC_START_NANOS,
         seed,
-        asked: StartUp::PLAIN,
+        calls: StartUp::PLAIN,
     }
 }
 
-/// What instances of a snapshot need besides their module.
+/// The data that instances of a snapshot need besides their module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Resumed {
+pub(crate) struct ResumeState {
     /// The guest's clock and random numbers up to the snapshot.
     script: Script,
     /// The random numbers that must differ between instances.
     pub(crate) random: RandomState,
 }
 
-impl Resumed {
-    /// The value of the guest's monotonic clock in nanoseconds, from which it goes on.
+impl ResumeState {
+    /// The value of the guest's monotonic clock in nanoseconds, from which it continues.
     pub(crate) fn clock(&self) -> u64 {
         self.script.clock
     }
@@ -65,7 +65,7 @@ impl Resumed {
 /// A snapshot that is not compiled yet.
 pub(crate) struct Snapshot {
     pub(crate) wasm: Vec<u8>,
-    pub(crate) facts: Facts,
+    pub(crate) metadata: CodeMetadata,
 }
 
 /// Takes a snapshot of a guest at the end of its start-up. `wasm` is what `plain` was compiled from. This
@@ -77,40 +77,50 @@ pub(crate) fn take(
     name: &FunctionName,
     suspend: impl Fn(StartUp, u64) -> Result<Vec<Frame>, String>,
 ) -> Result<Snapshot, String> {
-    let origin = Origin::of(wasm);
+    let origin = Origin::detect(wasm);
     // Random numbers of the start-up stay in the snapshot, so each snapshot gets a random seed. Test nodes
     // that share machine code need equal snapshots.
     let seed = match super::compiler::test_wrapper() {
         Some(_) => 1,
         None => getrandom::u64().map_err(|e| e.to_string())?,
     };
-    let mut refused = String::new();
-    for up in origin.start_ups() {
-        let start = |seed| run_dry(plain, linker, name, Until::StartedUp(*up), script(seed));
+    let mut reason = String::new();
+    for start_up in origin.start_ups() {
+        let start = |seed| {
+            run_dry(
+                plain,
+                linker,
+                name,
+                Until::StartedUp(*start_up),
+                script(seed),
+            )
+        };
         let (first, other) = (start(seed)?, start(!seed)?);
         let mut took = first.took.min(other.took);
         if took < SURELY_WORTHWHILE_START_UP {
             // These two runs had page faults, and their time is not reliable on a busy node.
-            took = start_time(plain, linker, name, *up)?;
+            took = start_time(plain, linker, name, *start_up)?;
         }
         if took < WORTHWHILE_START_UP {
-            if refused.is_empty() {
-                refused = format!("its start-up takes {} µs only", took.as_micros());
+            if reason.is_empty() {
+                reason = format!("its start-up takes {} µs only", took.as_micros());
             }
             break;
         }
-        let random = match first.script.asked.draws {
+        let random = match first.script.calls.draws {
             0 => Ok(RandomState::default()),
             _ => RandomState::find(origin, wasm, &first, &other),
         };
         let added = match (&plain.mode, &first.end) {
             (Mode::Command { .. }, End::Import(import)) => match origin {
-                Origin::StockGo => go::resumption(wasm, *import),
-                _ => suspend(*up, seed).and_then(|frames| resume::copies(wasm, &frames)),
+                Origin::StandardGo => go::resumption(wasm, *import),
+                _ => suspend(*start_up, seed).and_then(|frames| resume::copies(wasm, &frames)),
             },
-            (Mode::Reactor { .. }, End::Done(0)) => {
-                Ok(Added::entry("_initialize", &Functions::read(wasm)?, &[]))
-            }
+            (Mode::Reactor { .. }, End::Done(0)) => Ok(Additions::entry(
+                "_initialize",
+                &Functions::read(wasm)?,
+                &[],
+            )),
             (Mode::Reactor { .. }, End::Import(_)) => {
                 Err("it calls a host function while it initialises".into())
             }
@@ -118,10 +128,10 @@ pub(crate) fn take(
         };
         match random.and_then(|random| Ok((random, added?))) {
             Ok((random, added)) => return snapshot(plain, wasm, &first, random, &added),
-            Err(why) => refused = why,
+            Err(why) => reason = why,
         }
     }
-    Err(refused)
+    Err(reason)
 }
 
 fn snapshot(
@@ -129,13 +139,13 @@ fn snapshot(
     wasm: &[u8],
     run: &Run,
     random: RandomState,
-    added: &Added,
+    added: &Additions,
 ) -> Result<Snapshot, String> {
     let grown = run.state.memory.len() > plain.initial_memory_bytes();
     Ok(Snapshot {
         wasm: image::freeze(wasm, &run.state, added)?,
-        facts: Facts {
-            resumed: Some(Box::new(Resumed {
+        metadata: CodeMetadata {
+            resumed: Some(Box::new(ResumeState {
                 script: run.script,
                 random,
             })),
@@ -148,30 +158,36 @@ fn snapshot(
     })
 }
 
-/// Runs a program to the end of its start-up and returns the functions that are running then, the innermost
-/// first. The module is compiled again for this, by an engine that keeps track of them, so this runs in a
-/// process of its own.
+/// Runs a program to the end of its start-up and returns its call stack, innermost frame first. This recompiles the
+/// module with an engine that tracks frames, so it runs in a child process.
 pub(crate) fn suspend(
     wasm: &[u8],
     name: &FunctionName,
-    up: StartUp,
+    start_up: StartUp,
     seed: u64,
 ) -> Result<Vec<Frame>, String> {
-    let words = |e: wasmtime::Error| format!("{e:#}");
-    let engine = engine::observing().map_err(words)?;
-    let module = Module::new(&engine, wasm).map_err(words)?;
+    let describe = |e: wasmtime::Error| format!("{e:#}");
+    let engine = engine::observing().map_err(describe)?;
+    let module = Module::new(&engine, wasm).map_err(describe)?;
     let mut linker = Linker::new(&engine);
     let imports = Imports::new(ImportTable::default());
-    imports.link(&mut linker).map_err(words)?;
+    imports.link(&mut linker).map_err(describe)?;
     // None of these functions is ever called.
     linker
         .define_unknown_imports_as_traps(&module)
-        .map_err(words)?;
-    let facts = Facts::default();
-    let module = PreparedModule::link(&linker, &Compiled { module, facts })?;
+        .map_err(describe)?;
+    let metadata = CodeMetadata::default();
+    let module = PreparedModule::link(&linker, &Compiled { module, metadata })?;
     let ticker = Ticker::start(&engine).map_err(|e| e.to_string())?;
     let _running = ticker.enter();
-    Ok(run_dry(&module, &linker, name, Until::StartedUp(up), script(seed))?.frames)
+    Ok(run_dry(
+        &module,
+        &linker,
+        name,
+        Until::StartedUp(start_up),
+        script(seed),
+    )?
+    .frames)
 }
 
 /// Measures how long it takes until a guest's own work begins.
@@ -179,9 +195,9 @@ pub(crate) fn start_time(
     module: &PreparedModule,
     linker: &Linker<Guest>,
     name: &FunctionName,
-    up: StartUp,
+    start_up: StartUp,
 ) -> Result<Duration, String> {
-    shortest_run(module, linker, name, Until::StartedUp(up), script(1))
+    shortest_run(module, linker, name, Until::StartedUp(start_up), script(1))
 }
 
 /// Runs the guest from its beginning and from its snapshot, and compares the two results completely.

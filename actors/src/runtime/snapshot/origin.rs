@@ -1,4 +1,4 @@
-//! Detects which compiler made a module, and knows what its programs ask the host during their start-up.
+//! Detects which compiler built a module, and lists the host calls that belong to its start-up.
 
 use serde::{Deserialize, Serialize};
 use wasmparser::{Parser, Payload};
@@ -8,7 +8,7 @@ use crate::runtime::headroom::GO_SECTION;
 /// A known compiler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    StockGo,
+    StandardGo,
     TinyGo,
     Other,
 }
@@ -16,7 +16,7 @@ pub(super) enum Origin {
 /// Calls to the host that belong to the start-up, although their results differ from call to call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StartUp {
-    /// Requests for random bytes. They are allowed only where the numbers made from them can be renewed.
+    /// Requests for random bytes. They are allowed only if the generators that they seed can be reseeded.
     pub(super) draws: u32,
     /// Reads of the time of day.
     pub(super) clock_reads: u32,
@@ -31,14 +31,14 @@ impl StartUp {
 }
 
 impl Origin {
-    pub(super) fn of(wasm: &[u8]) -> Self {
+    pub(super) fn detect(wasm: &[u8]) -> Self {
         for payload in Parser::new(0).parse_all(wasm).map_while(Result::ok) {
             let Payload::CustomSection(section) = payload else {
                 continue;
             };
             let names = |maker: &[u8]| section.data().windows(maker.len()).any(|w| w == maker);
             match section.name() {
-                GO_SECTION => return Self::StockGo,
+                GO_SECTION => return Self::StandardGo,
                 "producers" if names(b"TinyGo") => return Self::TinyGo,
                 _ => {}
             }
@@ -46,11 +46,11 @@ impl Origin {
         Self::Other
     }
 
-    /// The ways to find the end of the start-up, the one that gets farthest first.
+    /// The candidate ends of the start-up, latest first.
     pub(super) fn start_ups(self) -> &'static [StartUp] {
         match self {
             // Go seeds its random numbers.
-            Self::StockGo => &[StartUp {
+            Self::StandardGo => &[StartUp {
                 draws: 1,
                 clock_reads: 0,
             }],

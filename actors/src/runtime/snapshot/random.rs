@@ -1,9 +1,9 @@
-//! The random numbers of a language's runtime: found in an image of its memory, and renewed for each start.
+//! Finds a language runtime's random number generators in a memory image, and reseeds them for each instance.
 //!
-//! Stock Go and TinyGo ask the host for 32 random bytes once, and seed generators of their own from them: for
-//! `math/rand`, for the order of maps, for the choice of `select`, and in TinyGo's case, by wasi-libc's `arc4random`, for
-//! `crypto/rand` too. A snapshot would repeat them in every instance. So the generators' states are looked for in the
-//! image, where they prove themselves by numbers that only they can have made, and every start gives them fresh seeds.
+//! Standard Go and TinyGo request 32 random bytes once, and seed their own generators with them: for `math/rand`, map
+//! order and `select`, and in TinyGo also for `crypto/rand`, through wasi-libc's `arc4random`. A snapshot would repeat
+//! their output in every instance. So we locate each generator's state in the image, verify it by recomputing its
+//! output, and reseed it at every start.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::iter::successors;
@@ -22,23 +22,23 @@ const USED: usize = SEED + 32;
 const FILLED: usize = USED + 4;
 const BLOCK: usize = FILLED + 4;
 const STATE_BYTES: usize = BLOCK + 8;
-/// What may follow it: the cheap generators of a thread, which are 32 and 64 bits wide.
+/// The number of words after the state that may hold a thread's cheap 32-bit and 64-bit generators.
 const NEIGHBOURS: usize = 4;
-/// Go has one for the process and one for the thread.
+/// Go has one generator for the process and one for the thread.
 const STATES: usize = 2;
 
-/// wasi-libc's generator (ChaCha20): two words, which say whether it has a key and how many of its bytes are used; the
-/// key; the bytes.
+/// The layout of wasi-libc's generator (ChaCha20): a word for "has a key", a word for the bytes used, the key, and the
+/// buffer.
 const KEY: usize = 8;
 const KEY_BYTES: usize = 32;
 const RESERVE: u32 = 512;
-/// What TinyGo takes for its own generators. Whoever has taken more has drawn random numbers in `init()`, `crypto/rand` perhaps.
+/// The bytes that TinyGo draws to seed its own generators. Any more were drawn in `init()`, perhaps by `crypto/rand`.
 const SEED_BYTES: u32 = 8;
 
 /// How many numbers TinyGo may have drawn for maps that were made during the start-up.
 const SMALL_NUMBERS: usize = 4096;
 
-/// Where in a guest's memory random numbers come from.
+/// The addresses of the generators in a guest's memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RandomState {
     /// Go's generators.
@@ -62,19 +62,24 @@ impl RandomState {
     ) -> Result<Self, String> {
         let (image, other) = (&run.state.memory, &other.state.memory);
         match origin {
-            Origin::StockGo => Self::of_go(image, other),
-            Origin::TinyGo => Self::of_tinygo(wasm, image, other, &run.script),
+            Origin::StandardGo => Self::find_in_go(image, other),
+            Origin::TinyGo => Self::find_in_tinygo(wasm, image, other, &run.script),
             Origin::Other => Err("it draws random numbers while it starts up".into()),
         }
     }
 
-    fn of_tinygo(wasm: &[u8], image: &[u8], other: &[u8], script: &Script) -> Result<Self, String> {
+    fn find_in_tinygo(
+        wasm: &[u8],
+        image: &[u8],
+        other: &[u8],
+        script: &Script,
+    ) -> Result<Self, String> {
         let unknown = "this TinyGo release has an unsupported random number generator";
         let mut given = [0; KEY_BYTES];
         script.random(1, &mut given);
-        // The first block of what the given key makes is the next key, the second begins with TinyGo's seed.
+        // The first output block is the next key. The second begins with TinyGo's seed.
         let [key, bytes] = libc_blocks(&given);
-        let found = places(image, &key[..KEY_BYTES]);
+        let found = addresses(image, &key[..KEY_BYTES]);
         let [at] = found[..] else {
             return Err(unknown.into());
         };
@@ -85,9 +90,9 @@ impl RandomState {
         if word(image, state + 4) != Some(SEED_BYTES) {
             return Err("it draws random numbers while it starts up".into());
         }
-        // TinyGo's own two generators begin with what comes next: one of 64 bits for `math/rand`, one of 32 for the order
-        // of maps. They are where the program's code makes a variable's next value, and has a number that only they can
-        // have made. Programs that never use a generator do not have it.
+        // That seed starts TinyGo's two generators: a 64-bit one for `math/rand`, and a 32-bit one for map order. Each
+        // is a global variable that the code updates, and whose value follows from the seed. A program that never uses
+        // a generator does not contain it.
         let seed = long(&bytes, 0) | 1;
         let follow: HashSet<u32> = successors(Some(seed as u32), |x| Some(xorshift(*x)))
             .take(SMALL_NUMBERS)
@@ -95,10 +100,10 @@ impl RandomState {
         let libc = state..state + KEY + KEY_BYTES + RESERVE as usize;
         let (words, longs) = variables(wasm)?;
         let differs = |at: usize| word(image, at) != word(other, at) && !libc.contains(&at);
-        let changed = |places: BTreeSet<u32>, last: usize| -> Vec<u32> {
-            // A count that depends on chance differs in its lower half only.
+        let changed = |addresses: BTreeSet<u32>, last: usize| -> Vec<u32> {
+            // A counter that depends on random values differs only in its lower half.
             let differs = |at: &u32| differs(*at as usize) && differs(*at as usize + last);
-            places.into_iter().filter(differs).collect()
+            addresses.into_iter().filter(differs).collect()
         };
         let (words, longs) = (changed(words, 0), changed(longs, 4));
         let small = |at: &u32| word(image, *at as usize).is_some_and(|x| follow.contains(&x));
@@ -111,7 +116,7 @@ impl RandomState {
         })
     }
 
-    fn of_go(image: &[u8], other: &[u8]) -> Result<Self, String> {
+    fn find_in_go(image: &[u8], other: &[u8]) -> Result<Self, String> {
         let generators: Vec<usize> = (0..image.len().saturating_sub(STATE_BYTES))
             .step_by(8)
             .filter(|at| is_generator(image, *at))
@@ -126,8 +131,8 @@ impl RandomState {
         for at in &generators {
             let after = (0..NEIGHBOURS).map(|i| at + STATE_BYTES + 4 * i);
             let differs = |at: &usize| word(image, *at) != word(other, *at);
-            // The thread's own come right after its state, the first of them at once. What follows the process's
-            // state is none: a flag that is the same in both images.
+            // The thread's cheap generators directly follow its state. The process's state is followed by a flag
+            // instead, which is the same in both images.
             if differs(&(at + STATE_BYTES)) {
                 words.extend(after.filter(differs));
             }
@@ -141,11 +146,11 @@ impl RandomState {
     }
 
     /// Gives every generator a new random state.
-    pub(crate) fn renew(&self, memory: &mut [u8]) {
-        let mut drawn = rand::rng();
+    pub(crate) fn reseed(&self, memory: &mut [u8]) {
+        let mut rng = rand::rng();
         for at in &self.generators {
             if let Some(state) = memory.get_mut(*at as usize..*at as usize + STATE_BYTES) {
-                drawn.fill_bytes(&mut state[SEED..USED]);
+                rng.fill_bytes(&mut state[SEED..USED]);
                 // All numbers of the buffer are used, so that the next comes from the new seed.
                 let used = u32::try_from(NUMBERS).unwrap_or_default().to_le_bytes();
                 state[USED..FILLED].copy_from_slice(&used);
@@ -157,18 +162,18 @@ impl RandomState {
             && let Some(state) = memory.get_mut(at..at + KEY + KEY_BYTES)
         {
             state[4..KEY].copy_from_slice(&RESERVE.to_le_bytes());
-            drawn.fill_bytes(&mut state[KEY..]);
+            rng.fill_bytes(&mut state[KEY..]);
         }
         if let Some(at) = self.tinygo.map(|at| at as usize)
             && let Some(seed) = memory.get_mut(at..at + 8)
         {
-            drawn.fill_bytes(seed);
+            rng.fill_bytes(seed);
             seed[0] |= 1;
         }
         for at in &self.words {
             if let Some(word) = memory.get_mut(*at as usize..*at as usize + 4) {
-                drawn.fill_bytes(word);
-                // TinyGo's must not be 0.
+                rng.fill_bytes(word);
+                // TinyGo's generator must not be 0.
                 word[0] |= 1;
             }
         }
@@ -187,11 +192,11 @@ fn long(image: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes.unwrap_or_default())
 }
 
-/// Whether a state lies here: its buffer is what its seed and its block number give.
+/// Whether a generator's state is at this address: its buffer must follow from its seed and block number.
 fn is_generator(image: &[u8], at: usize) -> bool {
     let counter = |by| word(image, at + by).unwrap_or(u32::MAX);
     let (used, filled, block) = (counter(USED), counter(FILLED), counter(BLOCK));
-    // The cheap test first: nearly no place passes it.
+    // The cheap test comes first, and excludes nearly every address.
     if used > filled || !(28..=32).contains(&filled) || block > 12 || block % 4 != 0 {
         return false;
     }
@@ -199,8 +204,8 @@ fn is_generator(image: &[u8], at: usize) -> bool {
     if seed == [0; 4] {
         return false;
     }
-    let made = chacha8(seed, block);
-    (0..NUMBERS).all(|i| long(image, at + 8 * i) == made[i])
+    let output = chacha8(seed, block);
+    (0..NUMBERS).all(|i| long(image, at + 8 * i) == output[i])
 }
 
 const CONSTANTS: [u32; 4] = [0x6170_7865, 0x3320_646e, 0x7962_2d32, 0x6b20_6574];
@@ -228,8 +233,8 @@ fn double_round(x: &mut [u32; 16]) {
     }
 }
 
-/// The first two blocks that wasi-libc makes of a key. Unlike ChaCha20's own, the second goes on from the state that the
-/// first has left.
+/// The first two blocks that wasi-libc derives from a key. Unlike in standard ChaCha20, the second continues from the
+/// state after the first.
 fn libc_blocks(key: &[u8; KEY_BYTES]) -> [[u8; 64]; 2] {
     let mut x = [0; 16];
     x[..4].copy_from_slice(&CONSTANTS);
@@ -255,7 +260,7 @@ fn xorshift(mut x: u32) -> u32 {
     x ^ x << 9
 }
 
-/// The one of these places that is the generator; `None` when that cannot be told.
+/// Picks the generator among these addresses. Returns `None` if that is ambiguous.
 fn only(changed: Vec<u32>, is_generator: impl Fn(&u32) -> bool) -> Option<Option<u32>> {
     let found: Vec<u32> = changed.iter().copied().filter(is_generator).collect();
     match found[..] {
@@ -265,8 +270,8 @@ fn only(changed: Vec<u32>, is_generator: impl Fn(&u32) -> bool) -> Option<Option
     }
 }
 
-/// The global variables of which a module's code makes their next value, by their places in memory: those of 32 bits
-/// and those of 64. Such a function has the variable's address twice, for reading and for writing it, in any order.
+/// The addresses of the 32-bit and of the 64-bit global variables that a module's code updates. An updating function
+/// contains the address twice, for the load and the store, in any order.
 fn variables(wasm: &[u8]) -> Result<(BTreeSet<u32>, BTreeSet<u32>), String> {
     let unreadable = |e: wasmparser::BinaryReaderError| e.to_string();
     let (mut words, mut longs) = (BTreeSet::new(), BTreeSet::new());
@@ -294,22 +299,22 @@ fn variables(wasm: &[u8]) -> Result<(BTreeSet<u32>, BTreeSet<u32>), String> {
         }
         for (base, offset, is_long) in loads {
             if constants.get(&base).is_some_and(|count| *count > 1) {
-                let places = if is_long { &mut longs } else { &mut words };
-                places.extend(u32::try_from(offset).map(|offset| offset.wrapping_add(base)));
+                let addresses = if is_long { &mut longs } else { &mut words };
+                addresses.extend(u32::try_from(offset).map(|offset| offset.wrapping_add(base)));
             }
         }
     }
     Ok((words, longs))
 }
 
-/// Where these bytes lie, on whole words.
-fn places(image: &[u8], bytes: &[u8]) -> Vec<usize> {
+/// The word-aligned addresses at which these bytes occur.
+fn addresses(image: &[u8], bytes: &[u8]) -> Vec<usize> {
     let all = (0..image.len()).step_by(4);
     all.filter(|at| image[*at..].starts_with(bytes)).collect()
 }
 
-/// Four blocks of ChaCha8 side by side, as Go's `internal/chacha8rand` lays them out: its counter is 32 bits, the
-/// nonce is zero, and of the beginning only the key is added at the end.
+/// Four interleaved ChaCha8 blocks, as in Go's `internal/chacha8rand`: the counter has 32 bits, the nonce is zero, and
+/// only the key is added back after the rounds.
 fn chacha8(seed: [u64; 4], counter: u32) -> [u64; NUMBERS] {
     let key: [u32; 8] = std::array::from_fn(|i| (seed[i / 2] >> (32 * (i % 2))) as u32);
     let blocks: [[u32; 16]; 4] = std::array::from_fn(|lane| {
@@ -351,9 +356,9 @@ mod tests {
     }
 
     #[test]
-    fn the_numbers_are_those_of_go() {
-        let made = chacha8(seed(SEED_OF_GO), 0);
-        assert_eq!(made[..2], [0xb773_b606_3d46_16a5, 0x1160_af22_a66a_bc3c]);
+    fn chacha8_output_matches_go() {
+        let output = chacha8(seed(SEED_OF_GO), 0);
+        assert_eq!(output[..2], [0xb773_b606_3d46_16a5, 0x1160_af22_a66a_bc3c]);
     }
 
     #[test]
@@ -362,9 +367,9 @@ mod tests {
         assert_eq!(block[..8], [0x76, 0xb8, 0xe0, 0xad, 0xa0, 0xf1, 0x3d, 0x90]);
     }
 
-    /// A program that makes the next value of the variable at 1024, and an image of its memory.
+    /// Uses a program that updates the variable at 1024, and an image of its memory.
     #[test]
-    fn generators_of_tinygo_are_found_and_renewed() {
+    fn tinygo_generators_are_found_and_reseeded() {
         let wasm = wat::parse_str(
             "(module (memory 1) (func (local $state i32)
                (local.set $state (i32.load (i32.const 1024)))
@@ -375,7 +380,7 @@ mod tests {
         let script = |seed| Script {
             clock: 0,
             seed,
-            asked: StartUp::PLAIN,
+            calls: StartUp::PLAIN,
         };
         let image = |seed, used: u32, draws| {
             let mut given = [0; 32];
@@ -394,53 +399,53 @@ mod tests {
             image
         };
         let (first, other) = (image(1, 8, 3), image(2, 8, 3));
-        let found = RandomState::of_tinygo(&wasm, &first, &other, &script(1)).unwrap();
+        let found = RandomState::find_in_tinygo(&wasm, &first, &other, &script(1)).unwrap();
         assert_eq!((found.libc, found.tinygo), (Some(64), Some(1032)));
         assert_eq!(found.words, [1024]);
 
-        let mut renewed = first.clone();
-        found.renew(&mut renewed);
-        assert_eq!(word(&renewed, 68), Some(RESERVE));
+        let mut reseeded = first.clone();
+        found.reseed(&mut reseeded);
+        assert_eq!(word(&reseeded, 68), Some(RESERVE));
         for changed in [72..104, 1024..1028, 1032..1040] {
-            assert_ne!(renewed[changed.clone()], first[changed]);
+            assert_ne!(reseeded[changed.clone()], first[changed]);
         }
-        assert_eq!(renewed[1040..], first[1040..]);
+        assert_eq!(reseeded[1040..], first[1040..]);
 
-        // Whoever drew more, or has drawn for maps without end, begins earlier.
+        // Detection fails after extra draws, or after too many draws for maps.
         for (used, draws) in [(16, 3), (8, SMALL_NUMBERS)] {
             let (first, other) = (image(1, used, draws), image(2, used, draws));
-            assert!(RandomState::of_tinygo(&wasm, &first, &other, &script(1)).is_err());
+            assert!(RandomState::find_in_tinygo(&wasm, &first, &other, &script(1)).is_err());
         }
     }
 
     #[test]
-    fn states_are_found_and_renewed() {
+    fn go_generators_are_found_and_reseeded() {
         let image = |cheap, fill: u8| {
             let process = state(SEED_OF_GO, 4, 1);
             let thread = state(&[fill; 32], 0, cheap);
             [vec![0; 64], process, vec![0xff; 40], thread].concat()
         };
         let first = image(0xabc, 7);
-        let found = RandomState::of_go(&first, &image(0xdef, 8)).unwrap();
+        let found = RandomState::find_in_go(&first, &image(0xdef, 8)).unwrap();
         let thread = 64 + STATE_BYTES as u32 + 24 + 40;
         assert_eq!(found.generators, [64, thread]);
         assert_eq!(found.words, [thread + STATE_BYTES as u32]);
 
-        let mut renewed = first.clone();
-        found.renew(&mut renewed);
+        let mut reseeded = first.clone();
+        found.reseed(&mut reseeded);
         for at in &found.generators {
             let at = *at as usize;
-            assert_ne!(renewed[at + SEED..at + USED], first[at + SEED..at + USED]);
-            let counters = [USED, FILLED, BLOCK].map(|by| word(&renewed, at + by).unwrap());
+            assert_ne!(reseeded[at + SEED..at + USED], first[at + SEED..at + USED]);
+            let counters = [USED, FILLED, BLOCK].map(|by| word(&reseeded, at + by).unwrap());
             assert_eq!(counters, [32, 32, 0]);
         }
-        // Nothing else has changed: neither the process's flag nor what is between them.
+        // The process's flag and the bytes between the states are unchanged.
         assert_eq!(
-            renewed[64 + STATE_BYTES..][..64],
+            reseeded[64 + STATE_BYTES..][..64],
             first[64 + STATE_BYTES..][..64]
         );
 
         let one = &first[..64 + STATE_BYTES + 24];
-        assert!(RandomState::of_go(one, one).is_err());
+        assert!(RandomState::find_in_go(one, one).is_err());
     }
 }

@@ -1,7 +1,7 @@
 //! Resumes functions in the middle, where a guest was calling an import.
 //!
-//! WebAssembly has no way to make frames. So every function that was under way gets a copy, whose locals begin with
-//! the values that they had, and which passes over everything that had been done already:
+//! WebAssembly cannot construct stack frames. So each function on the call stack gets a copy, which restores its locals
+//! and skips the instructions that already ran:
 //!
 //! ```text
 //! original                        copy
@@ -9,12 +9,12 @@
 //! A                               if resuming { the operands that A had left } else { A }
 //! loop                            loop
 //!   B                               if resuming { the operands that B had left } else { B }
-//!   call f      ← was under way     if resuming { resuming = false; call f's copy } else { call f }
+//!   call f      ← was executing     if resuming { resuming = false; call f's copy } else { call f }
 //!   C                               C
 //! end                             end
 //! ```
 //!
-//! From there on a copy does what its original does, at the same speed. No other function is changed.
+//! After resuming, a copy behaves like its original, at the same speed. No other function is changed.
 
 use serde::{Deserialize, Serialize};
 use wasm_encoder::{Function, Ieee32, Ieee64, Instruction, ValType};
@@ -24,7 +24,7 @@ use wasmparser::{
 };
 
 use super::dry_run::Value;
-use super::image::{Added, Functions};
+use super::image::{Additions, Functions};
 
 /// A function that was running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,14 +40,15 @@ pub(crate) struct Frame {
 }
 
 /// The copies of functions that continue these frames, the innermost first.
-pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Added, String> {
+pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Additions, String> {
     let functions = Functions::read(wasm)?;
-    let mut added = Added::new("_start");
+    let mut added = Additions::new("_start");
     let mut bodies: Vec<Option<(u32, Function)>> = frames.iter().map(|_| None).collect();
     let mut validator = Validator::new_with_features(WasmFeatures::all());
     for payload in Parser::new(0).parse_all(wasm) {
-        let payload = payload.map_err(words)?;
-        let ValidPayload::Func(function, body) = validator.payload(&payload).map_err(words)? else {
+        let payload = payload.map_err(describe)?;
+        let ValidPayload::Func(function, body) = validator.payload(&payload).map_err(describe)?
+        else {
             continue;
         };
         let index = function.index - functions.imports();
@@ -55,15 +56,15 @@ pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Added, String> {
             if frame.function != index {
                 continue;
             }
-            let place = CallSite::find(&function, &body, frame)?;
-            if depth == 0 && frame.operands.len() != place.operands.len() {
+            let site = CallSite::find(&function, &body, frame)?;
+            if depth == 0 && frame.operands.len() != site.operands.len() {
                 return Err("the arguments of the import are not known".into());
             }
             // A copy calls the copy of the frame within it.
             let inner = depth
                 .checked_sub(1)
                 .map(|inner| functions.next_index() + inner as u32);
-            let copy = place.copy(frame, inner, &functions, &mut added)?;
+            let copy = site.copy(frame, inner, &functions, &mut added)?;
             let results = functions.signature(function.ty)?.results().to_vec();
             let ty = added.function_type(&functions, &[], &value_types(&results)?);
             bodies[depth] = Some((ty, copy));
@@ -105,14 +106,14 @@ impl<'a> CallSite<'a> {
         let mut offsets = Vec::new();
         for operator in body
             .get_operators_reader()
-            .map_err(words)?
+            .map_err(describe)?
             .into_iter_with_offsets()
         {
-            let (operator, offset) = operator.map_err(words)?;
+            let (operator, offset) = operator.map_err(describe)?;
             operators.push(operator);
             offsets.push(offset);
         }
-        // A frame that is within a call stands at the instruction after it.
+        // A calling frame's offset points at the instruction after the call.
         let after = offsets
             .iter()
             .position(|offset| *offset == frame.offset as usize);
@@ -134,14 +135,14 @@ impl<'a> CallSite<'a> {
         };
         let mut validator = function.into_validator(Default::default());
         let mut reader = body.get_binary_reader();
-        validator.read_locals(&mut reader).map_err(words)?;
+        validator.read_locals(&mut reader).map_err(describe)?;
         let mut levels = vec![Level {
             opener: None,
             first: 0,
             height: 0,
         }];
         for (at, operator) in operators[..call].iter().enumerate() {
-            validator.op(offsets[at], operator).map_err(words)?;
+            validator.op(offsets[at], operator).map_err(describe)?;
             match operator {
                 Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. } => {
                     levels.push(Level {
@@ -180,7 +181,7 @@ impl<'a> CallSite<'a> {
         frame: &Frame,
         inner: Option<u32>,
         functions: &Functions,
-        added: &mut Added,
+        added: &mut Additions,
     ) -> Result<Function, String> {
         let resuming = self.locals.len() as u32;
         let locals = self.locals.iter().chain([&ValType::I32]).map(|ty| (1, *ty));
@@ -201,7 +202,7 @@ impl<'a> CallSite<'a> {
                 Some(next) => next,
                 None => (self.call, self.operands.len()),
             };
-            // What a condition takes from the stack says into which of its arms the call has gone.
+            // The condition of an `if` must select the arm that contains the call.
             let condition = matches!(self.operators[end], Operator::If { .. })
                 .then(|| next.is_some_and(|next| next.first == end + 1));
             let mut left = self.operands[level.height..height].to_vec();
@@ -212,7 +213,7 @@ impl<'a> CallSite<'a> {
             copy.instruction(&Instruction::LocalGet(resuming));
             copy.instruction(&Instruction::If(added.block_type(functions, &[], &left)));
             for at in level.height..height {
-                // What the call has taken is gone; its place is filled and dropped again.
+                // The call has consumed its arguments. Zeros replace them, and are dropped later.
                 let value = frame.operands.get(at).copied();
                 let value = value.or_else(|| Value::zero(self.operands[at]));
                 copy.instruction(&constant(&value.ok_or("an operand is not a number")?));
@@ -254,7 +255,7 @@ impl<'a> CallSite<'a> {
         inner: Option<u32>,
         resuming: u32,
         functions: &Functions,
-        added: &mut Added,
+        added: &mut Additions,
         copy: &mut Function,
     ) -> Result<(), String> {
         let done = |copy: &mut Function| {
@@ -351,6 +352,6 @@ fn constant(value: &Value) -> Instruction<'static> {
     }
 }
 
-fn words(e: wasmparser::BinaryReaderError) -> String {
+fn describe(e: wasmparser::BinaryReaderError) -> String {
     e.to_string()
 }

@@ -44,12 +44,12 @@ async fn stdin_goes_to_stdout() {
 }
 
 #[tokio::test]
-async fn exit_codes() {
+async fn nonzero_exit_reports_the_code_and_last_output() {
     let node = Node::new();
-    let say = "(call $say (i32.const 1) (i32.const 100) (i32.const 9))";
-    let zero = writer(&format!("{say} (call $exit (i32.const 0)) unreachable"));
+    let print = "(call $say (i32.const 1) (i32.const 100) (i32.const 9))";
+    let zero = writer(&format!("{print} (call $exit (i32.const 0)) unreachable"));
     assert_eq!(node.run(&zero, b"").await.result.unwrap(), "to stdout");
-    let three = writer(&format!("{say} (call $exit (i32.const 3))"));
+    let three = writer(&format!("{print} (call $exit (i32.const 3))"));
     let outcome = node.run(&three, b"").await;
     let error = outcome.result.unwrap_err();
     assert_eq!(
@@ -65,7 +65,7 @@ async fn exit_codes() {
     );
     assert_eq!(outcome.output_size, 9);
     let stderr = writer(&format!(
-        "{say} (call $say (i32.const 2) (i32.const 200) (i32.const 21)) (call $exit (i32.const -1))"
+        "{print} (call $say (i32.const 2) (i32.const 200) (i32.const 21)) (call $exit (i32.const -1))"
     ));
     let outcome = node.run(&stderr, b"").await;
     assert_eq!(
@@ -82,7 +82,7 @@ async fn exit_codes() {
 }
 
 #[tokio::test]
-async fn traps_say_why() {
+async fn trap_errors_include_the_reason() {
     let node = Node::new();
     for (body, reason) in [
         ("unreachable", "unreachable code reached"),
@@ -112,13 +112,13 @@ async fn traps_say_why() {
         Err(GuestError::Trap(text)) => assert!(text.starts_with("stack overflow"), "{text}"),
         other => panic!("{other:?}"),
     }
-    // The next one is unharmed.
+    // The next invocation is unaffected.
     assert_eq!(node.run(ECHO, b"x").await.result.unwrap(), "x");
 }
 
 /// TinyGo writes a panic to stdout, after whatever the function has written there, and traps.
 #[tokio::test]
-async fn a_panic_on_stdout_is_told() {
+async fn panic_on_stdout_is_logged_and_reported() {
     let node = Node::new();
     let guest = |before: &str| {
         format!(
@@ -143,7 +143,7 @@ async fn a_panic_on_stdout_is_told() {
             "the function trapped: unreachable code reached, as after a panic or an abort: panic: boom"
         );
     }
-    // A function that ends well may write the same.
+    // The same text from a successful function is ordinary output.
     let fine = guest("").replace("unreachable", "");
     let outcome = node.run(&fine, b"").await;
     assert_eq!(outcome.result.unwrap(), "panic: boom\n");
@@ -151,13 +151,13 @@ async fn a_panic_on_stdout_is_told() {
 }
 
 #[tokio::test]
-async fn memory_over_the_limit_is_refused_and_told() {
+async fn exceeding_the_memory_limit_is_reported() {
     let node = Node::new();
     let spec = FunctionSpec {
         memory_limit_mb: 2,
         ..FunctionSpec::default()
     };
-    // Grows to the limit, is refused one page more, then goes on or gives up.
+    // Grows to the limit, fails to get one more page, and then continues or traps.
     let guest = |then: &str| {
         format!(
             r#"(module (memory (export "memory") 1)
@@ -185,7 +185,7 @@ async fn memory_over_the_limit_is_refused_and_told() {
             other => panic!("{other:?}"),
         }
     }
-    // A declared minimum over the limit is refused at deploy, and at a run all the same.
+    // A declared minimum above the limit is rejected at deploy, and also at run time.
     let big = node
         .prepare(r#"(module (memory (export "memory") 33) (func (export "_start")))"#)
         .await;
@@ -201,7 +201,7 @@ async fn memory_over_the_limit_is_refused_and_told() {
         matches!(outcome.result, Err(GuestError::Memory { .. })),
         "{outcome:?}"
     );
-    // A maximum of the module's own is not our limit.
+    // Reaching the module's own maximum is not a memory limit error.
     let own = r#"(module (memory (export "memory") 1 2)
         (func (export "_start") (drop (memory.grow (i32.const 5))) unreachable))"#;
     assert!(matches!(
@@ -212,7 +212,7 @@ async fn memory_over_the_limit_is_refused_and_told() {
 
 /// TinyGo's heap ends where the memory ends at its start.
 #[tokio::test]
-async fn who_asks_for_its_memory_has_more_of_it_from_the_start() {
+async fn module_that_reads_memory_size_gets_headroom() {
     let node = Node::new();
     let guest = |then: &str| {
         format!(
@@ -223,13 +223,13 @@ async fn who_asks_for_its_memory_has_more_of_it_from_the_start() {
     };
     let outcome = node.run(&guest(""), b"").await;
     assert_eq!(outcome.result.unwrap(), "8");
-    assert_eq!(outcome.memory_peak, 2 * 65536, "what it declared");
-    // Growing, it has come to use what it was given. All of it is within the limit.
+    assert_eq!(outcome.memory_peak, 2 * 65536, "the declared size");
+    // Once the guest grows its memory, the headroom counts against the limit.
     let spec = FunctionSpec {
         memory_limit_mb: 1,
         ..FunctionSpec::default()
     };
-    for (pages, refused) in [(8, false), (9, true)] {
+    for (pages, rejected) in [(8, false), (9, true)] {
         let grow = format!("(drop (memory.grow (i32.const {pages})))");
         let module = node.prepare(&guest(&grow)).await;
         module.check(&spec).unwrap();
@@ -237,7 +237,7 @@ async fn who_asks_for_its_memory_has_more_of_it_from_the_start() {
         call.function = Arc::new(version(spec.clone()));
         let outcome = node.runtime.run(&module, call).await;
         assert_eq!(outcome.result.unwrap(), "8");
-        let peak = if refused { 2 } else { 16 };
+        let peak = if rejected { 2 } else { 16 };
         assert_eq!(outcome.memory_peak, peak * 65536);
     }
 }
@@ -282,7 +282,7 @@ async fn the_log_is_limited() {
 }
 
 #[tokio::test]
-async fn no_instance_is_told_from_a_failing_guest() {
+async fn exhausted_pool_is_reported_as_an_instance_error() {
     let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 1, 100);
     let slow = node.prepare(&sleeper(200)).await;
     let echo = node.prepare(ECHO).await;

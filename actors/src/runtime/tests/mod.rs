@@ -8,8 +8,8 @@ mod slices;
 mod snapshot;
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use orama_proto::api::push::{DeviceResult, Notification, Provider, PushReport};
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
@@ -19,21 +19,17 @@ use zeroize::Zeroizing;
 
 use super::import::Imports;
 use super::{
-    BoxFuture, Call, Compiler, ImportTable, Outcome, PreparedModule, Runtime, RuntimeOptions,
-    SlowLane,
+    Call, Compiler, ImportTable, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane,
 };
-use crate::auth::EndUsers;
 use crate::budget::MemoryBudget;
-use crate::cache::CacheStore;
 use crate::database::SqlStore;
-use crate::events::{Functions, Messages};
 use crate::hostfn::CallerContext;
+use crate::hostfn::tests::cache::FakeCache;
+use crate::hostfn::tests::fake_database::FakeDatabase;
 use crate::outbound;
 use crate::platform::HostServices;
 use crate::push::PushSender;
 use crate::secrets::SecretStore;
-use crate::sockets::SocketClients;
-use crate::storage::FileStore;
 
 /// A runtime with a directory of its own.
 pub(crate) struct Node {
@@ -49,7 +45,7 @@ impl Node {
     }
 
     pub(crate) fn with(dir: Arc<tempfile::TempDir>, instances: u32, loaded: usize) -> Self {
-        Self::make(dir, instances, loaded, Arc::new(Nothing))
+        Self::make(dir, instances, loaded, Arc::<FakeDatabase>::default())
     }
 
     /// Uses the given databases.
@@ -154,98 +150,28 @@ pub(crate) fn version(spec: FunctionSpec) -> FunctionVersion {
 
 /// All host functions, with small fakes behind them.
 fn host_functions(sql: Arc<dyn SqlStore>) -> ImportTable {
-    crate::platform::host_functions(HostServices {
-        secrets: Arc::new(Secrets),
-        sql,
-        messages: Arc::new(Nothing),
-        functions: Arc::new(Nothing),
-        outbound: Arc::new(outbound::tests::client()),
-        cache: Arc::<Pairs>::default(),
-        files: Arc::new(Nothing),
-        end_users: Arc::new(Nothing),
-        push: Arc::new(Phones),
-        clients: Arc::new(Nothing),
-    })
+    HostServices::imports_without_node(Arc::new(outbound::tests::client()))
+        .with_fake(crate::secrets::host::FAMILY, Arc::new(Secrets))
+        .with_fake(crate::database::host::FAMILY, sql)
+        .with_fake(crate::cache::host::FAMILY, Arc::<FakeCache>::default())
+        .with_fake(crate::push::host::FAMILY, Arc::new(FakePush))
 }
 
 pub(crate) fn imports() -> Imports {
-    Imports::new(host_functions(Arc::new(Nothing)))
+    Imports::new(host_functions(Arc::<FakeDatabase>::default()))
 }
 
-/// The cache of one namespace.
-#[derive(Default)]
-struct Pairs(parking_lot::Mutex<std::collections::HashMap<String, Bytes>>);
+/// Fakes the devices of a few users. Ada's device id is the notification's title.
+struct FakePush;
 
-impl CacheStore for Pairs {
-    fn get<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        key: &'a str,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, String>> {
-        assert_eq!(namespace.as_str(), "tenant");
-        let found = self.0.lock().get(key).cloned();
-        Box::pin(async move { Ok(found) })
-    }
-
-    fn set<'a>(
-        &'a self,
-        _: &'a Namespace,
-        key: &'a str,
-        value: Bytes,
-        lives: Option<Duration>,
-        if_absent: bool,
-    ) -> BoxFuture<'a, Result<bool, String>> {
-        assert!(lives.is_none_or(|lives| lives == Duration::from_secs(7)));
-        let mut pairs = self.0.lock();
-        let sets = !if_absent || !pairs.contains_key(key);
-        if sets {
-            pairs.insert(key.into(), value);
-        }
-        Box::pin(async move { Ok(sets) })
-    }
-
-    fn add<'a>(
-        &'a self,
-        _: &'a Namespace,
-        key: &'a str,
-        by: i64,
-        lives: Option<Duration>,
-    ) -> BoxFuture<'a, Result<i64, String>> {
-        assert!(lives.is_none_or(|lives| lives == Duration::from_secs(7)));
-        let mut pairs = self.0.lock();
-        let text = pairs
-            .get(key)
-            .map(|value| String::from_utf8_lossy(value).into_owned());
-        let sum = text
-            .unwrap_or("0".into())
-            .parse()
-            .map(|value: i64| value + by);
-        if let Ok(sum) = &sum {
-            pairs.insert(key.into(), sum.to_string().into());
-        }
-        Box::pin(async move { sum.map_err(|_| "no number".into()) })
-    }
-}
-
-struct Nothing;
-
-impl SqlStore for Nothing {}
-impl FileStore for Nothing {}
-impl EndUsers for Nothing {}
-impl SocketClients for Nothing {}
-impl Messages for Nothing {}
-impl Functions for Nothing {}
-
-/// The devices of a few users. Those of ada depend on the notification's title.
-struct Phones;
-
-impl PushSender for Phones {
-    fn push<'a>(
-        &'a self,
-        context: &'a CallerContext,
-        user: &'a str,
-        notification: &'a Notification,
-    ) -> BoxFuture<'a, Result<PushReport, String>> {
+#[async_trait]
+impl PushSender for FakePush {
+    async fn push(
+        &self,
+        context: &CallerContext,
+        user: &str,
+        notification: &Notification,
+    ) -> Result<PushReport, String> {
         assert_eq!(context.namespace().as_str(), "tenant");
         let report = |device: &str, problem: Option<&str>| PushReport {
             ok: problem.is_none(),
@@ -263,7 +189,7 @@ impl PushSender for Phones {
             }],
             error: None,
         };
-        let answer = match user {
+        match user {
             "ada" => Ok(report(&notification.title, None)),
             "bob" => Ok(report("phone", Some("the service is down"))),
             "nobody" => Ok(PushReport {
@@ -272,28 +198,26 @@ impl PushSender for Phones {
                 ..PushReport::default()
             }),
             _ => Err("the database does not answer".into()),
-        };
-        Box::pin(async { answer })
+        }
     }
 }
 
 struct Secrets;
 
+#[async_trait]
 impl SecretStore for Secrets {
-    fn secret<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        name: &'a SecretName,
-    ) -> BoxFuture<'a, Result<Option<Zeroizing<Vec<u8>>>, String>> {
+    async fn secret(
+        &self,
+        namespace: &Namespace,
+        name: &SecretName,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
         assert_eq!(namespace.as_str(), "tenant");
-        Box::pin(async move {
-            match name.as_str() {
-                "TOKEN" => Ok(Some(Zeroizing::new(b"s3cret".to_vec()))),
-                "SEALED" => Err("the vault is sealed".into()),
-                "NEVER" => std::future::pending().await,
-                _ => Ok(None),
-            }
-        })
+        match name.as_str() {
+            "TOKEN" => Ok(Some(Zeroizing::new(b"s3cret".to_vec()))),
+            "SEALED" => Err("the vault is sealed".into()),
+            "NEVER" => std::future::pending().await,
+            _ => Ok(None),
+        }
     }
 }
 

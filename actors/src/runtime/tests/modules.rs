@@ -90,7 +90,7 @@ async fn damaged_files_are_compiled_again() {
             "x"
         );
     }
-    // A write that did not come to its end is no damage.
+    // An interrupted write does not count as corruption.
     let dir = node.dir.clone();
     fs::remove_file(files(&node, "check").remove(0)).unwrap();
     let left = files(&node, "cwasm").remove(0).with_extension("cwasm.tmp");
@@ -119,7 +119,7 @@ async fn other_engines_directories_are_removed() {
 }
 
 #[tokio::test]
-async fn memory_is_bounded_and_sweeping_keeps_what_is_wanted() {
+async fn loaded_modules_are_bounded_and_sweep_keeps_listed_ones() {
     let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 16, 2);
     let mut cids = Vec::new();
     for i in 0..3 {
@@ -130,13 +130,13 @@ async fn memory_is_bounded_and_sweeping_keeps_what_is_wanted() {
         let cid = ContentId::of(&wasm);
         node.runtime.prepare(cid, wasm).await.unwrap();
         cids.push(cid);
-        // Later than the first by the runtime's own clock.
+        // Advances the runtime's clock, so that the next module is more recently used.
         node.run(&sleeper(5), b"").await;
         if i == 1 {
             break;
         }
     }
-    // The sleeper is one of the two.
+    // The sleeper is one of the two loaded modules.
     let loaded = cids
         .iter()
         .filter(|cid| node.runtime.loaded(cid).is_some())
@@ -183,13 +183,13 @@ async fn only_scripts_in_memory_keep_their_states_on_disk() {
 }
 
 #[tokio::test]
-async fn a_refused_module_leaves_nothing() {
+async fn rejected_module_leaves_no_files() {
     let node = Node::new();
     let bad_body = wat::parse_str(
         r#"(module (memory (export "memory") 1) (func (export "_start") (drop (i32.const 7))))"#,
     )
     .unwrap();
-    // A body that pops what is not there: found by the compiler, not by the first look.
+    // A function body that pops an empty stack passes validation, and fails in the compiler.
     let at = bad_body
         .windows(3)
         .rposition(|w| w == [0x41, 7, 0x1a])
@@ -206,7 +206,7 @@ async fn a_refused_module_leaves_nothing() {
         assert!(matches!(error, ModuleError::Invalid(_)), "{error:?}");
     }
     assert_eq!(node.counter(COMPILED), 0);
-    // More globals than the pool has room for: known only once it is compiled.
+    // Too many globals for the pool are detected only after compiling.
     let globals = "(global i64 (i64.const 0))".repeat(300_000);
     let wat =
         format!(r#"(module {globals} (memory (export "memory") 1) (func (export "_start")))"#);

@@ -47,7 +47,7 @@ async fn handle_gets_the_input_and_gives_the_output() {
 }
 
 #[tokio::test]
-async fn there_is_no_caller_while_it_initialises() {
+async fn reactor_has_no_caller_during_initialization() {
     let node = Node::new();
     let guest = reactor(
         "(if (i64.ne (i64.or (call $id) (call $wallet)) (i64.const 0)) (then unreachable))",
@@ -60,11 +60,11 @@ async fn there_is_no_caller_while_it_initialises() {
 #[tokio::test]
 async fn stdout_of_a_reactor_goes_to_the_log() {
     let node = Node::new();
-    let say = "(i32.store (i32.const 0) (i32.const 100)) (i32.store (i32.const 4) (i32.const 4))
+    let print = "(i32.store (i32.const 0) (i32.const 100)) (i32.store (i32.const 4) (i32.const 4))
         (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))";
     let guest = reactor(
         "",
-        &format!("{say} {ECHO_RESULT}"),
+        &format!("{print} {ECHO_RESULT}"),
         r#"(data (i32.const 100) "text")"#,
     );
     let outcome = node.run(&guest, b"x").await;
@@ -73,13 +73,13 @@ async fn stdout_of_a_reactor_goes_to_the_log() {
 }
 
 #[tokio::test]
-async fn a_panic_on_stdout_is_told() {
+async fn panic_on_stdout_is_logged_and_reported() {
     let node = Node::new();
-    let say = "(i32.store (i32.const 0) (i32.const 100)) (i32.store (i32.const 4) (i32.const 19))
+    let print = "(i32.store (i32.const 0) (i32.const 100)) (i32.store (i32.const 4) (i32.const 19))
         (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))";
     let guest = reactor(
         "",
-        &format!("{say} unreachable"),
+        &format!("{print} unreachable"),
         r#"(data (i32.const 100) "text\0apanic: boom\0a\0a\0a")"#,
     );
     let outcome = node.run(&guest, b"x").await;
@@ -90,7 +90,7 @@ async fn a_panic_on_stdout_is_told() {
 }
 
 #[tokio::test]
-async fn bad_results_and_failures() {
+async fn invalid_reactor_results_and_traps_are_reported() {
     let node = Node::new();
     let outside = reactor("", "(i64.const 0x00000010_ffffffff)", "");
     match node.run(&outside, b"x").await.result {
@@ -126,7 +126,7 @@ async fn bad_results_and_failures() {
 }
 
 #[tokio::test]
-async fn initialising_has_its_own_limit() {
+async fn initialization_has_its_own_timeout() {
     let node = Node::new();
     let module = node
         .prepare(&reactor("(loop $l (br $l))", ECHO_RESULT, ""))

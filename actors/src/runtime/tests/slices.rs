@@ -21,7 +21,7 @@ fn timed_out(outcome: &Outcome) {
 }
 
 #[tokio::test]
-async fn a_loop_and_a_sleep_run_out_of_time() {
+async fn computing_and_waiting_guests_time_out() {
     let node = Node::new();
     let spin = node.prepare(LOOP).await;
     let sleep = node.prepare(&sleeper(60_000)).await;
@@ -44,7 +44,7 @@ async fn a_loop_and_a_sleep_run_out_of_time() {
 }
 
 #[tokio::test]
-async fn sleepers_wait_together() {
+async fn guests_sleep_concurrently() {
     let node = Node::new();
     let module = node.prepare(&sleeper(300)).await;
     let started = Instant::now();
@@ -61,30 +61,30 @@ async fn sleepers_wait_together() {
 }
 
 #[tokio::test]
-async fn loops_do_not_stop_an_echo() {
+async fn busy_loops_do_not_starve_short_invocations() {
     let node = Node::new();
     let spin = node.prepare(LOOP).await;
     let echo = node.prepare(ECHO).await;
     let loops = futures::future::join_all((0..4).map(|_| node.runtime.run(&spin, node.call(b""))));
-    // Counted from here: echoes that had to wait for the loops' end come too late.
+    // An echo that waited for the loops to time out would miss this deadline.
     let end = Instant::now() + TIMEOUT / 2;
     let echoes = async {
         let mut slowest = Duration::ZERO;
         let mut done = 0;
         while Instant::now() < end {
-            let asked = Instant::now();
-            // As a request would: after the thread has been given up once.
+            let started = Instant::now();
+            // Yields first, as a new request would.
             tokio::task::yield_now().await;
             let outcome = node.runtime.run(&echo, node.call(b"x")).await;
             assert_eq!(outcome.result.unwrap(), "x");
-            slowest = slowest.max(asked.elapsed());
+            slowest = slowest.max(started.elapsed());
             done += 1;
         }
         (done, slowest)
     };
     let (loops, (done, slowest)) = tokio::join!(loops, echoes);
     loops.iter().for_each(timed_out);
-    // One slice of one loop lies between two echoes; a busy machine adds its own.
+    // Two echoes are one slice apart, plus any delay on a busy machine.
     assert!(done > 20, "{done} echoes, slowest {slowest:?}");
     assert!(slowest < Duration::from_millis(500), "{slowest:?}");
 }
@@ -156,7 +156,7 @@ async fn a_long_guest_takes_the_slow_lane_again_after_a_wait() {
         while node.lane.turn.available_permits() == 1 {
             tokio::task::yield_now().await;
         }
-        // Free whenever this task runs: the guest sleeps.
+        // If the permit is free on many consecutive checks, the guest is asleep.
         let mut free = 0;
         while free < 20 {
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -167,9 +167,9 @@ async fn a_long_guest_takes_the_slow_lane_again_after_a_wait() {
             };
         }
         let held = node.lane.turn.acquire().await.unwrap();
-        assert!(!ended.get(), "the guest was to be asleep");
+        assert!(!ended.get(), "the guest should still be asleep");
         tokio::time::sleep(Duration::from_millis(1_300)).await;
-        assert!(!ended.get(), "it went on without the lane");
+        assert!(!ended.get(), "it resumed without the lane");
         drop(held);
     };
     let (outcome, ()) = tokio::join!(guest, watch);
@@ -178,9 +178,9 @@ async fn a_long_guest_takes_the_slow_lane_again_after_a_wait() {
 }
 
 #[tokio::test]
-async fn an_instance_that_waits_for_its_client_has_no_turn() {
+async fn idle_websocket_instance_releases_the_slow_lane() {
     let node = Node::new();
-    // As long as a tenth of a second, and alive for as long as its client.
+    // `ws_open` computes for 100 ms, and the instance then stays alive.
     let module = r#"(module
         (import "wasi_snapshot_preview1" "clock_time_get" (func $time (param i32 i64 i32) (result i32)))
         (memory (export "memory") 1)

@@ -31,7 +31,7 @@ fn counter(from: u32, end: &str, more: &str) -> String {
     )
 }
 
-/// Makes the snapshot that the first call of a function orders. Returns how the function starts from then on.
+/// Creates the snapshot that a function's first call requests. Returns how the function starts afterwards.
 async fn settled(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
     let wasm = Bytes::from(wat::parse_str(wat).unwrap());
     let module = node.prepare(wat).await;
@@ -50,7 +50,7 @@ async fn settled(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
 }
 
 #[tokio::test]
-async fn a_reactor_begins_after_its_initialisation() {
+async fn reactor_snapshot_starts_after_initialization() {
     let node = Node::new();
     let (module, start) = settled(&node, &counter(0, "", "")).await;
     let Start::Snapshot(snapshot, _) = start else {
@@ -63,7 +63,7 @@ async fn a_reactor_begins_after_its_initialisation() {
         assert_eq!(outcome.result.unwrap(), "0");
         assert_eq!(outcome.memory_peak, 64 * 1024);
     }
-    // A version that may have less memory than the snapshot has starts plainly.
+    // A version whose memory limit is below the snapshot's size starts from the beginning.
     let mut function = (*node.call(b"").function).clone();
     assert!(module.starts.call(&function).0.is_some());
     function.spec.memory_limit_mb = 0;
@@ -71,7 +71,7 @@ async fn a_reactor_begins_after_its_initialisation() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_right_has_no_snapshot() {
+async fn unsupported_guests_run_without_a_snapshot() {
     for (end, more, why) in [
         (
             "(call $log (i32.const 0) (i32.const 1))",
@@ -116,15 +116,15 @@ async fn what_cannot_be_right_has_no_snapshot() {
 }
 
 #[tokio::test]
-async fn what_fails_for_now_is_tried_again() {
+async fn transient_snapshot_failure_is_retried() {
     let node = Node::new();
     let module = node.prepare(&counter(0, "", "")).await;
     let function = node.call(b"").function;
     let program = Program::from(&*function);
-    let nobody_has_it = async { Err("nobody has it".into()) };
+    let missing_blob = async { Err("nobody has it".into()) };
     let start = node
         .runtime
-        .take_snapshot(&module, &program, nobody_has_it)
+        .take_snapshot(&module, &program, missing_blob)
         .await;
     assert!(matches!(start, Start::Plain(_)), "{start:?}");
     let mut calls = 1;
@@ -134,8 +134,7 @@ async fn what_fails_for_now_is_tried_again() {
     assert_eq!(calls, 100_000);
 }
 
-/// A command that computes for a while within everything that a copy of its functions must handle, then reads
-/// its input, and returns that and the result.
+/// A command that computes inside every construct that resuming must handle. It then outputs its input and the result.
 const NESTED: &str = r#"(module
   (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
@@ -183,14 +182,14 @@ const NESTED: &str = r#"(module
     (drop (call $write (i32.const 1) (i32.const 64) (i32.const 1) (i32.const 72)))))"#;
 
 #[tokio::test]
-async fn a_command_goes_on_in_the_middle_of_its_functions() {
+async fn command_resumes_inside_nested_calls() {
     let node = Node::new();
     let (module, start) = settled(&node, NESTED).await;
     assert!(matches!(start, Start::Snapshot(..)), "{start:?}");
     for input in [&b"12345678"[..], b"abcdefgh"] {
         let outcome = node.runtime.run(&module, node.call(input)).await;
-        let answer = outcome.result.unwrap();
-        // 40 and 2 from below, 3 and 7 from the call.
-        assert_eq!((&answer[..8], answer[8]), (input, 52));
+        let output = outcome.result.unwrap();
+        // `$deep` contributes 40 + 2 and 3, and its caller 7.
+        assert_eq!((&output[..8], output[8]), (input, 52));
     }
 }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use wasmparser::types::{EntityType, TypesRef};
 
 use super::super::import::WasmType::{self, I32, I64};
-use super::{fits, kind, shown_signature, shown_type, signature};
+use super::{fits, format_signature, format_type, kind, signature};
 
 struct Exports<'a> {
     types: TypesRef<'a>,
@@ -15,7 +15,7 @@ struct Exports<'a> {
 
 /// `needs_allocator` names an import that returns bytes to the guest.
 pub(super) fn check(types: TypesRef<'_>, needs_allocator: Option<&str>) -> Result<(), String> {
-    let exports = Exports::of(types);
+    let exports = Exports::new(types);
     if !exports.has("memory") {
         return Err("the module does not export its memory as `memory`".into());
     }
@@ -34,14 +34,14 @@ pub(super) fn check(types: TypesRef<'_>, needs_allocator: Option<&str>) -> Resul
 
 /// The engine of a script is a command that is loaded first.
 pub(super) fn check_engine(types: TypesRef<'_>) -> Result<(), String> {
-    let exports = Exports::of(types);
+    let exports = Exports::new(types);
     exports.function("orama_alloc", &[I32], &[I32])?;
     exports.function("orama_load", &[I32, I32], &[I32])?;
     exports.function("_start", &[], &[])
 }
 
 impl<'a> Exports<'a> {
-    fn of(types: TypesRef<'a>) -> Self {
+    fn new(types: TypesRef<'a>) -> Self {
         let by_name = types.core_exports().into_iter().flatten().collect();
         Self { types, by_name }
     }
@@ -83,7 +83,7 @@ impl<'a> Exports<'a> {
         }
     }
 
-    /// One of the two must be usable, even if the first has a wrong type.
+    /// Either `orama_alloc` or `malloc` must have the right type.
     fn allocator(&self, import: &str) -> Result<(), String> {
         let names = ["orama_alloc", "malloc"];
         let tried = names.map(|name| self.function(name, &[I32], &[I32]));
@@ -113,12 +113,12 @@ impl<'a> Exports<'a> {
         let Some(entity) = self.by_name.get(name) else {
             return Err(format!("the module does not export `{name}`"));
         };
-        let wanted = shown_signature(params, results);
+        let wanted = format_signature(params, results);
         match signature(self.types, entity) {
             Some(ty) if fits(ty, params, results) => Ok(()),
             Some(ty) => Err(format!(
                 "the module's export `{name}` has type {}, it must have {wanted}",
-                shown_type(ty)
+                format_type(ty)
             )),
             None => Err(format!(
                 "the module's export `{name}` is a {}, it must be a function {wanted}",

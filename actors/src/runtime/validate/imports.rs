@@ -4,21 +4,21 @@ use orama_proto::manifest::nearest;
 use wasmparser::types::{EntityType, TypesRef};
 
 use super::super::import::{Imports, Signature};
-use super::{Kind, fits, kind, shown, shown_signature, shown_type, signature};
+use super::{Kind, escape_name, fits, format_signature, format_type, kind, signature};
 
-/// Most errors in one message, so that the author can fix them together.
-const MOST_FAULTS: usize = 5;
+/// The maximum number of errors in one message, so that the author can fix them together.
+const ERRORS_MAX: usize = 5;
 
 /// Returns an imported function that needs the guest's allocator, as `module.name`.
 pub(super) fn check(
     types: TypesRef<'_>,
     imports: &Imports,
-    of: Kind,
+    module_kind: Kind,
 ) -> Result<Option<String>, String> {
     let mut needs_allocator = None;
     let mut faults = Vec::new();
     for (module, name, entity) in types.core_imports().into_iter().flatten() {
-        if of == Kind::Engine && matches!(entity, EntityType::Memory(_)) {
+        if module_kind == Kind::Engine && matches!(entity, EntityType::Memory(_)) {
             continue;
         }
         match known(imports, types, module, name, &entity) {
@@ -26,7 +26,7 @@ pub(super) fn check(
                 needs_allocator.get_or_insert_with(|| format!("{module}.{name}"));
             }
             Ok(_) => {}
-            Err(fault) if faults.len() < MOST_FAULTS => faults.push(fault),
+            Err(fault) if faults.len() < ERRORS_MAX => faults.push(fault),
             Err(_) => {}
         }
     }
@@ -47,21 +47,21 @@ fn known(
     name: &str,
     entity: &EntityType,
 ) -> Result<&'static Signature, String> {
-    let (module_text, name_text) = (shown(module), shown(name));
-    let what = kind(entity);
+    let (module_text, name_text) = (escape_name(module), escape_name(name));
+    let entity_kind = kind(entity);
     let Some(functions) = imports.functions(module) else {
         let hint = match module {
             "wasi_unstable" => " (compile for wasi_snapshot_preview1)",
             _ => "",
         };
         return Err(format!(
-            "module[{module_text}] not instantiated: {what} {module_text}.{name_text} is imported, \
+            "module[{module_text}] not instantiated: {entity_kind} {module_text}.{name_text} is imported, \
              but only env, host, orama and wasi_snapshot_preview1 exist{hint}"
         ));
     };
     let Some(ty) = signature(types, entity) else {
         return Err(format!(
-            "{module_text}.{name_text} is imported as a {what}, only functions can be imported"
+            "{module_text}.{name_text} is imported as a {entity_kind}, only functions can be imported"
         ));
     };
     let Some(import) = functions.iter().find(|import| import.name == name) else {
@@ -77,8 +77,8 @@ fn known(
     if !fits(ty, import.params, import.results) {
         return Err(format!(
             "{module_text}.{name_text} is imported with type {}, its type is {}",
-            shown_type(ty),
-            shown_signature(import.params, import.results)
+            format_type(ty),
+            format_signature(import.params, import.results)
         ));
     }
     Ok(import)

@@ -28,7 +28,7 @@ pub(crate) fn check(wasm: &[u8], known: &Imports) -> Result<(), String> {
     check_as(Kind::Function, wasm, known)
 }
 
-/// The same for the engine of a script.
+/// Like [`check`], for the engine of a script.
 pub(crate) fn check_engine(wasm: &[u8], known: &Imports) -> Result<(), String> {
     check_as(Kind::Engine, wasm, known)
 }
@@ -43,7 +43,7 @@ enum Kind {
 
 fn check_as(kind: Kind, wasm: &[u8], known: &Imports) -> Result<(), String> {
     header(wasm)?;
-    // Memories are checked by hand, with words of their own, before the validator's terse ones.
+    // These features are enabled so that `Shape::check` rejects them, with clearer messages than the validator's.
     let features = FEATURES
         .union(WasmFeatures::MULTI_MEMORY)
         .union(WasmFeatures::MEMORY64)
@@ -204,7 +204,7 @@ fn fits(ty: &FuncType, params: &[WasmType], results: &[WasmType]) -> bool {
 }
 
 /// For example `(i32, i32) -> (i64)`.
-fn shown_type(ty: &FuncType) -> String {
+fn format_type(ty: &FuncType) -> String {
     let list = |types: &[wasmparser::ValType]| {
         let names: Vec<_> = types.iter().map(ToString::to_string).collect();
         names.join(", ")
@@ -212,7 +212,7 @@ fn shown_type(ty: &FuncType) -> String {
     format!("({}) -> ({})", list(ty.params()), list(ty.results()))
 }
 
-fn shown_signature(params: &[WasmType], results: &[WasmType]) -> String {
+fn format_signature(params: &[WasmType], results: &[WasmType]) -> String {
     let list = |types: &[WasmType]| {
         let names: Vec<_> = types.iter().map(|ty| ty.as_str()).collect();
         names.join(", ")
@@ -221,14 +221,14 @@ fn shown_signature(params: &[WasmType], results: &[WasmType]) -> String {
 }
 
 /// Shortens and escapes a name from a module for a message.
-fn shown(name: &str) -> String {
-    const MOST: usize = 100;
+fn escape_name(name: &str) -> String {
+    const CHARS_MAX: usize = 100;
     let mut text: String = name
         .chars()
-        .take(MOST)
+        .take(CHARS_MAX)
         .flat_map(char::escape_debug)
         .collect();
-    if name.chars().nth(MOST).is_some() {
+    if name.chars().nth(CHARS_MAX).is_some() {
         text.push('…');
     }
     text

@@ -13,7 +13,7 @@ fn check(wasm: &[u8]) -> Result<(), String> {
 }
 
 #[track_caller]
-fn refused(wat: &str, parts: &[&str]) {
+fn assert_rejected(wat: &str, parts: &[&str]) {
     let wasm = wat::parse_str(wat).unwrap();
     let message = check(&wasm).unwrap_err();
     for part in parts {
@@ -24,12 +24,12 @@ fn refused(wat: &str, parts: &[&str]) {
 const START: &str = r#"(memory (export "memory") 1) (func (export "_start"))"#;
 
 #[test]
-fn accepted() {
+fn valid_modules_are_accepted() {
     for wat in [
         format!("(module {START})"),
         r#"(module (memory (export "memory") 1) (func (export "_initialize")) (func (export "handle") (param i32 i32) (result i64) (i64.const 0)))"#.into(),
         format!(r#"(module (import "env" "get_request_id" (func (result i64))) {START} (func (export "malloc") (param i32) (result i32) (i32.const 0)))"#),
-        // The declared maximum is the module's own business.
+        // Any declared maximum is allowed.
         r#"(module (memory (export "memory") 1 65536) (func (export "_start")))"#.into(),
     ] {
         check(&wat::parse_str(wat).unwrap()).unwrap();
@@ -37,7 +37,7 @@ fn accepted() {
 }
 
 #[test]
-fn not_a_module() {
+fn invalid_headers_and_oversized_modules_are_rejected() {
     for (bytes, part) in [
         (&b""[..], "not a WebAssembly module"),
         (b"\0as", "not a WebAssembly module"),
@@ -63,11 +63,11 @@ fn not_a_module() {
 }
 
 #[test]
-fn any_cut_is_refused_without_panic() {
+fn truncated_or_corrupt_modules_cause_no_panic() {
     let wasm = wat::parse_str(crate::runtime::tests::ECHO).unwrap();
     check(&wasm).unwrap();
     for end in 0..wasm.len() {
-        // Cuts between sections of what is not needed may be modules too.
+        // A module that is truncated before an optional section may still be valid.
         let _ = check(&wasm[..end]);
     }
     for at in 0..wasm.len() {
@@ -80,14 +80,14 @@ fn any_cut_is_refused_without_panic() {
 }
 
 #[test]
-fn imports() {
-    refused(
+fn invalid_imports_are_rejected() {
+    assert_rejected(
         &format!(r#"(module (import "foo" "bar" (func)) {START})"#),
         &[
             "failed to instantiate module: module[foo] not instantiated: function foo.bar is imported, but only env, host, orama and wasi_snapshot_preview1 exist",
         ],
     );
-    refused(
+    assert_rejected(
         &format!(r#"(module (import "wasi_unstable" "fd_write" (func)) {START})"#),
         &[
             "module[wasi_unstable] not instantiated",
@@ -95,86 +95,86 @@ fn imports() {
         ],
     );
     for module in ["env", "host", "orama"] {
-        refused(
+        assert_rejected(
             &format!(r#"(module (import "{module}" "not_there" (func)) {START})"#),
             &[&format!(
                 "{module}.not_there is not a host function of this node"
             )],
         );
-        refused(
+        assert_rejected(
             &format!(r#"(module (import "{module}" "get_secrets" (func)) {START})"#),
             &["did you mean get_secret?"],
         );
     }
-    refused(
+    assert_rejected(
         &format!(r#"(module (import "wasi_snapshot_preview1" "fd_wirte" (func)) {START})"#),
         &[
             "wasi_snapshot_preview1.fd_wirte is not a host function of this node; did you mean fd_write?",
         ],
     );
-    refused(
+    assert_rejected(
         &format!(r#"(module (import "env" "log_info" (func (param i32) (result i64))) {START})"#),
         &["env.log_info is imported with type (i32) -> (i64), its type is (i32, i32) -> ()"],
     );
-    refused(
+    assert_rejected(
         r#"(module (import "env" "memory" (memory 1)) (export "memory" (memory 0)) (func (export "_start")))"#,
         &["env.memory is imported as a memory, only functions can be imported"],
     );
-    refused(
+    assert_rejected(
         &format!(r#"(module (import "a" "b" (func)) (import "env" "nope" (func)) {START})"#),
         &[
             "module[a] not instantiated",
             "env.nope is not a host function",
         ],
     );
-    refused(
+    assert_rejected(
         &format!(r#"(module (import "a\n\1b" "b" (func)) {START})"#),
         &[r"module[a\n\u{1b}] not instantiated"],
     );
 }
 
 #[test]
-fn exports() {
-    refused(
+fn missing_or_mistyped_exports_are_rejected() {
+    assert_rejected(
         r#"(module (func (export "_start")))"#,
         &["does not export its memory"],
     );
-    refused(
+    assert_rejected(
         r#"(module (func (export "memory")) (func (export "_start")))"#,
         &["export `memory` is a function, it must be a memory"],
     );
-    refused(
+    assert_rejected(
         r#"(module (memory (export "memory") 1))"#,
         &["neither `_start`", "nor `_initialize` and `handle`"],
     );
-    refused(
+    assert_rejected(
         r#"(module (memory (export "memory") 1) (func (export "_start") (param i32)))"#,
         &["export `_start` has type (i32) -> (), it must have () -> ()"],
     );
-    refused(
+    assert_rejected(
         r#"(module (memory (export "memory") 1) (global (export "_start") i32 (i32.const 0)))"#,
         &["export `_start` is a global, it must be a function"],
     );
     let handle = r#"(func (export "handle") (param i32 i32) (result i64) (i64.const 0))"#;
-    refused(
+    assert_rejected(
         &format!(r#"(module (memory (export "memory") 1) {handle})"#),
         &["exports `handle` but neither", "_initialize"],
     );
-    refused(
+    assert_rejected(
         r#"(module (memory (export "memory") 1) (func (export "_initialize")))"#,
         &["a reactor needs `handle`"],
     );
-    refused(
+    assert_rejected(
         r#"(module (memory (export "memory") 1) (func (export "_initialize")) (func (export "handle")))"#,
         &["export `handle` has type () -> (), it must have (i32, i32) -> (i64)"],
     );
-    refused(
+    assert_rejected(
         &format!(
             r#"(module (import "orama" "get_env" (func (param i32 i32) (result i64))) {START})"#
         ),
         &["orama.get_env returns bytes", "`orama_alloc` or `malloc`"],
     );
-    refused(
+    assert_rejected(
         &format!(
             r#"(module (import "env" "get_request_id" (func (result i64))) {START} (func (export "malloc") (param i64)))"#
         ),
@@ -183,29 +183,29 @@ fn exports() {
 }
 
 #[test]
-fn memories_and_tables() {
+fn unsupported_memories_and_tables_are_rejected() {
     let module = |items: &str| format!(r#"(module {items} (func (export "_start")))"#);
-    refused(
+    assert_rejected(
         &module(r#"(memory (export "memory") 4097)"#),
         &["at least 257 MB of memory (4097 pages)", "256 MB"],
     );
-    refused(
+    assert_rejected(
         &module(r#"(memory (export "memory") 1) (memory 1)"#),
         &["2 memories"],
     );
-    refused(
+    assert_rejected(
         &module(r#"(memory (export "memory") i64 1)"#),
         &["64-bit memory"],
     );
-    refused(
+    assert_rejected(
         &module(r#"(memory (export "memory") 1 1 shared)"#),
         &["shared memory"],
     );
-    refused(
+    assert_rejected(
         &module(r#"(memory (export "memory") 1) (table 65537 funcref)"#),
         &["a table of 65537 elements, the limit is 65536"],
     );
-    refused(
+    assert_rejected(
         &module(r#"(memory (export "memory") 1) (table 1 funcref) (table 1 funcref)"#),
         &["2 tables"],
     );

@@ -13,11 +13,11 @@ impl Errno {
     pub(crate) const FAULT: Self = Self(21);
     /// An argument is not valid.
     pub(crate) const INVAL: Self = Self(28);
-    /// The machine failed.
+    /// An I/O error occurred on the host.
     pub(crate) const IO: Self = Self(29);
-    /// The descriptor is no directory.
+    /// The descriptor is not a directory.
     pub(crate) const NOTDIR: Self = Self(54);
-    /// The descriptor is no socket.
+    /// The descriptor is not a socket.
     pub(crate) const NOTSOCK: Self = Self(57);
     /// The call is not supported.
     pub(crate) const NOTSUP: Self = Self(58);

@@ -4,31 +4,31 @@ use orama_proto::limits::MIB;
 use wasmtime::Caller;
 
 use super::stdio::Stream;
-use super::{Errno, Refusal, answer};
+use super::{Errno, WasiError, to_errno};
 use crate::runtime::guest::{Guest, Stdout};
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
 use crate::runtime::operations;
 
 pub(super) const TABLE: &[Import] = &[
-    import!(fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = |c, fd, iovs, n, to| answer(self::read(c, fd, iovs, n, to))),
-    import!(fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| answer(write(c, fd, iovs, n, to))),
-    import!(fd_close(fd: u32) -> u32 = |c, fd| answer(close(c, fd))),
-    import!(fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| answer(fdstat(c, fd, to))),
-    import!(fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| answer(set_flags(c, fd, flags))),
-    import!(fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| answer(filestat(c, fd, to))),
-    import!(fd_prestat_get(fd: u32, prestat: u32) -> u32 = |_, _, _| answer(no_preopen())),
-    import!(fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| answer(no_preopen())),
-    import!(fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| answer(seek(c, fd, whence))),
-    import!(fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| answer(seek(c, fd, 1))),
+    import!(fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = |c, fd, iovs, n, to| to_errno(self::read(c, fd, iovs, n, to))),
+    import!(fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| to_errno(write(c, fd, iovs, n, to))),
+    import!(fd_close(fd: u32) -> u32 = |c, fd| to_errno(close(c, fd))),
+    import!(fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(fdstat(c, fd, to))),
+    import!(fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| to_errno(set_flags(c, fd, flags))),
+    import!(fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(filestat(c, fd, to))),
+    import!(fd_prestat_get(fd: u32, prestat: u32) -> u32 = |_, _, _| to_errno(no_preopen())),
+    import!(fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| to_errno(no_preopen())),
+    import!(fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| to_errno(seek(c, fd, whence))),
+    import!(fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| to_errno(seek(c, fd, 1))),
 ];
 
 /// The flag of a descriptor whose reads fail with `EAGAIN` instead of waiting.
 const NONBLOCK: u8 = 4;
-/// Most buffers of one read or write.
+/// The maximum number of buffers of one read or write.
 const IOVS_MAX: u32 = 1024;
-/// Most bytes of stderr that one call accepts. The guest writes the rest in the next call, and other tasks of
-/// the thread can run in between.
+/// The maximum number of bytes of stderr that one call accepts. The guest writes the rest in the next call, and other
+/// tasks of the thread can run in between.
 const STDERR_CALL_MAX: usize = MIB;
 
 /// Reads entry `i` of an array of pointers and lengths.
@@ -49,7 +49,7 @@ fn total(memory: &GuestMemory<'_>, iovs: u32, count: u32) -> Result<usize, Errno
         memory.check(ptr, len)?;
         total += len as usize;
     }
-    // The answer is a u32.
+    // The byte count must fit into a u32.
     if total > u32::MAX as usize {
         return Err(Errno::INVAL);
     }
@@ -84,7 +84,7 @@ fn read(
         return Err(Errno::BADF);
     }
     total(&memory, iovs, count)?;
-    // Before anything is consumed.
+    // Checked before any input is consumed.
     memory.check(read, 4)?;
     let mut taken = 0;
     if let Some(operation) = guest.operations.get(fd) {
@@ -98,13 +98,13 @@ fn read(
     }
     for i in 0..count {
         let rest = guest.stdin.get(guest.stdin_read..).unwrap_or_default();
-        // Read here and not before: an earlier buffer may lie over this entry.
+        // The entry is read again, because an earlier buffer may have overwritten it.
         let (ptr, len) = iovec(&memory, iovs, i)?;
-        let piece = &rest[..rest.len().min(len as usize)];
-        memory.write(ptr, piece)?;
-        guest.stdin_read += piece.len();
-        taken += piece.len();
-        if piece.len() == rest.len() {
+        let chunk = &rest[..rest.len().min(len as usize)];
+        memory.write(ptr, chunk)?;
+        guest.stdin_read += chunk.len();
+        taken += chunk.len();
+        if chunk.len() == rest.len() {
             break;
         }
     }
@@ -117,7 +117,7 @@ fn write(
     iovs: u32,
     count: u32,
     written: u32,
-) -> Result<(), Refusal> {
+) -> Result<(), WasiError> {
     let (mut memory, guest) = split(caller);
     let stream = guest.stdio.get(fd)?;
     if stream == Stream::In {
@@ -135,17 +135,17 @@ fn write(
             }
             total
         }
-        (Stream::Out, Stdout::Log(lines)) => text(&memory, iovs, count, |piece| {
-            lines.write(piece, &mut guest.log)
+        (Stream::Out, Stdout::Log(lines)) => text(&memory, iovs, count, |chunk| {
+            lines.write(chunk, &mut guest.log)
         })?,
-        _ => text(&memory, iovs, count, |piece| {
-            guest.stderr.write(piece, &mut guest.log);
+        _ => text(&memory, iovs, count, |chunk| {
+            guest.stderr.write(chunk, &mut guest.log);
         })?,
     };
     Ok(memory.put_u32(written, u32::try_from(taken).unwrap_or(u32::MAX))?)
 }
 
-/// Passes the buffers to `sink`, up to the limit of one call. Returns how many bytes that were.
+/// Passes the buffers to `sink`, up to the limit of one call. Returns the number of bytes.
 fn text(
     memory: &GuestMemory<'_>,
     iovs: u32,
@@ -155,10 +155,10 @@ fn text(
     let mut taken = 0;
     for i in 0..count {
         let (ptr, len) = iovec(memory, iovs, i)?;
-        let piece = memory.read(ptr, len)?;
-        let piece = &piece[..piece.len().min(STDERR_CALL_MAX - taken)];
-        sink(piece);
-        taken += piece.len();
+        let chunk = memory.read(ptr, len)?;
+        let chunk = &chunk[..chunk.len().min(STDERR_CALL_MAX - taken)];
+        sink(chunk);
+        taken += chunk.len();
     }
     Ok(taken)
 }

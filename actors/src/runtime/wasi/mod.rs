@@ -30,20 +30,20 @@ pub(crate) const FAMILIES: &[&[Import]] = &[
 
 /// Why a call failed.
 #[derive(Debug, PartialEq, Eq)]
-enum Refusal {
+enum WasiError {
     /// The guest gets this error number.
     Errno(Errno),
     /// The guest is stopped.
     Stop(Stop),
 }
 
-impl From<Errno> for Refusal {
+impl From<Errno> for WasiError {
     fn from(errno: Errno) -> Self {
         Self::Errno(errno)
     }
 }
 
-impl From<Fault> for Refusal {
+impl From<Fault> for WasiError {
     fn from(_: Fault) -> Self {
         Self::Errno(Errno::FAULT)
     }
@@ -55,17 +55,17 @@ impl From<Fault> for Errno {
     }
 }
 
-impl From<Stop> for Refusal {
+impl From<Stop> for WasiError {
     fn from(stop: Stop) -> Self {
         Self::Stop(stop)
     }
 }
 
 /// Converts a result for the guest.
-fn answer(result: Result<(), impl Into<Refusal>>) -> Result<u32, wasmtime::Error> {
+fn to_errno(result: Result<(), impl Into<WasiError>>) -> Result<u32, wasmtime::Error> {
     match result.map_err(Into::into) {
         Ok(()) => Ok(u32::from(Errno::SUCCESS.0)),
-        Err(Refusal::Errno(errno)) => Ok(u32::from(errno.0)),
-        Err(Refusal::Stop(stop)) => Err(stop.into()),
+        Err(WasiError::Errno(errno)) => Ok(u32::from(errno.0)),
+        Err(WasiError::Stop(stop)) => Err(stop.into()),
     }
 }

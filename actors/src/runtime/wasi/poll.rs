@@ -7,7 +7,7 @@ use wasmtime::Caller;
 
 use super::clock::Clock;
 use super::stdio::Stream;
-use super::{Errno, answer};
+use super::{Errno, to_errno};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
@@ -17,7 +17,7 @@ pub(super) const TABLE: &[Import] = &[
     import!(async poll_oneoff(subscriptions: u32, events: u32, count: u32, stored: u32) -> u32 = poll_oneoff),
 ];
 
-/// Most subscriptions of one call.
+/// The maximum number of subscriptions of one call.
 const SUBSCRIPTIONS_MAX: u32 = 1024;
 const SUBSCRIPTION_BYTES: u32 = 48;
 const EVENT_BYTES: u32 = 32;
@@ -58,7 +58,7 @@ async fn poll_oneoff(
 ) -> Result<u32, wasmtime::Error> {
     let subscriptions = match subscribe(&mut caller, subscriptions, events, count, stored) {
         Ok(subscriptions) => subscriptions,
-        Err(errno) => return answer(Err(errno)),
+        Err(errno) => return to_errno(Err(errno)),
     };
     let mut wait = subscriptions
         .iter()
@@ -78,7 +78,7 @@ async fn poll_oneoff(
             wait = 0;
         }
     }
-    answer(report(&mut caller, &subscriptions, wait, events, stored))
+    to_errno(report(&mut caller, &subscriptions, wait, events, stored))
 }
 
 impl Subscription {

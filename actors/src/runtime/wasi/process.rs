@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use wasmtime::Caller;
 
-use super::{Errno, answer};
+use super::{Errno, to_errno};
 use crate::runtime::Stop;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
@@ -12,23 +12,23 @@ use crate::runtime::memory::split;
 use crate::runtime::slices;
 
 pub(super) const TABLE: &[Import] = &[
-    import!(args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| answer(args_get(c, argv, buffer))),
-    import!(args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| answer(args_sizes_get(c, count, size))),
-    import!(environ_get(environ: u32, buffer: u32) -> u32 = |c, environ, buffer| answer(environ_get(c, environ, buffer))),
-    import!(environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| answer(environ_sizes_get(c, count, size))),
+    import!(args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(args_get(c, argv, buffer))),
+    import!(args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(args_sizes_get(c, count, size))),
+    import!(environ_get(environ: u32, buffer: u32) -> u32 = |c, environ, buffer| to_errno(environ_get(c, environ, buffer))),
+    import!(environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(environ_sizes_get(c, count, size))),
     import!(proc_exit(code: u32) = exit),
-    import!(proc_raise(signal: u32) -> u32 = |_, _| answer(Err(Errno::NOTSUP))),
+    import!(proc_raise(signal: u32) -> u32 = |_, _| to_errno(Err(Errno::NOTSUP))),
     import!(async random_get(buffer: u32, len: u32) -> u32 = random_get),
-    // The thread is shared at every tick, whether a guest asks for it or not.
-    import!(sched_yield() -> u32 = |_| answer(Ok::<_, Errno>(()))),
+    // Does nothing, because every guest yields at each tick anyway.
+    import!(sched_yield() -> u32 = |_| to_errno(Ok::<_, Errno>(()))),
 ];
 
 /// Random bytes that are generated before other tasks may run.
 const RANDOM_CHUNK: u32 = 64 * 1024;
 
-/// The environment of a program whose start-up becomes a snapshot. It tells the program that what it prepares now is
-/// done once, and not in each call. Otherwise there is no environment: a function's variables are read with `get_env`.
-const OF_A_SNAPSHOT: &[u8] = b"ORAMA_SNAPSHOT=1";
+/// The environment while a snapshot is taken. It signals that initialisation now runs once, and not in each call.
+/// Otherwise the environment is empty: a function reads its variables with `get_env`.
+const SNAPSHOT_ENV: &[u8] = b"ORAMA_SNAPSHOT=1";
 
 /// The only argument is the function's name.
 fn args_get(caller: &mut Caller<'_, Guest>, argv: u32, buffer: u32) -> Result<(), Errno> {
@@ -45,7 +45,7 @@ fn put_text(
 ) -> Result<(), Errno> {
     let (mut memory, _) = split(caller);
     let end = u32::try_from(text.len()).map_err(|_| Errno::INVAL)?;
-    // Both or nothing.
+    // Both ranges are checked before anything is written.
     memory.check(list, 4)?;
     memory.check(buffer, end + 1)?;
     memory.put_u32(list, buffer)?;
@@ -55,14 +55,14 @@ fn put_text(
 
 fn environ_get(caller: &mut Caller<'_, Guest>, environ: u32, buffer: u32) -> Result<(), Errno> {
     match caller.data().becomes_snapshot {
-        true => put_text(caller, environ, buffer, OF_A_SNAPSHOT),
+        true => put_text(caller, environ, buffer, SNAPSHOT_ENV),
         false => Ok(()),
     }
 }
 
 fn environ_sizes_get(caller: &mut Caller<'_, Guest>, count: u32, size: u32) -> Result<(), Errno> {
     match caller.data().becomes_snapshot {
-        true => put_sizes(caller, count, size, 1, OF_A_SNAPSHOT.len() as u32 + 1),
+        true => put_sizes(caller, count, size, 1, SNAPSHOT_ENV.len() as u32 + 1),
         false => put_sizes(caller, count, size, 0, 0),
     }
 }
@@ -96,7 +96,7 @@ async fn random_get(
 ) -> Result<u32, wasmtime::Error> {
     let (memory, _) = split(&mut caller);
     if memory.check(buffer, len).is_err() {
-        return answer(Err(Errno::FAULT));
+        return to_errno(Err(Errno::FAULT));
     }
     let mut done = 0;
     while done < len {
@@ -104,15 +104,15 @@ async fn random_get(
         let (mut memory, _) = split(&mut caller);
         // The range was checked as a whole, and memory does not shrink.
         let Ok(bytes) = memory.slice_mut(buffer.wrapping_add(done), chunk) else {
-            return answer(Err(Errno::FAULT));
+            return to_errno(Err(Errno::FAULT));
         };
         if getrandom::fill(bytes).is_err() {
-            return answer(Err(Errno::IO));
+            return to_errno(Err(Errno::IO));
         }
         done += chunk;
         if done < len {
             slices::wait(&mut caller, tokio::task::yield_now()).await;
         }
     }
-    answer(Ok::<_, Errno>(()))
+    to_errno(Ok::<_, Errno>(()))
 }

@@ -5,7 +5,7 @@
 
 use wasmtime::Caller;
 
-use super::{Errno, answer};
+use super::{Errno, to_errno};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 
@@ -14,7 +14,7 @@ macro_rules! on {
     ($name:ident($fd:ident: u32 $(, $arg:ident: $ty:ident)*) => $errno:ident) => {
         import!($name($fd: u32 $(, $arg: $ty)*) -> u32 = |caller, fd $(, $arg)*| {
             $(let _: $ty = $arg;)*
-            refuse(caller, fd, Errno::$errno)
+            fail(caller, fd, Errno::$errno)
         })
     };
 }
@@ -40,7 +40,7 @@ pub(super) const TABLE: &[Import] = &[
     on!(path_remove_directory(fd: u32, path: u32, len: u32) => NOTDIR),
     on!(path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32) => NOTDIR),
     // Its descriptor is the third argument.
-    import!(path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32) -> u32 = |caller, _, _, fd, _, _| refuse(caller, fd, Errno::NOTDIR)),
+    import!(path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32) -> u32 = |caller, _, _, fd, _, _| fail(caller, fd, Errno::NOTDIR)),
     on!(path_unlink_file(fd: u32, path: u32, len: u32) => NOTDIR),
     on!(sock_accept(fd: u32, flags: u32, accepted: u32) => NOTSOCK),
     on!(sock_recv(fd: u32, iovs: u32, count: u32, flags: u32, read: u32, out_flags: u32) => NOTSOCK),
@@ -48,13 +48,13 @@ pub(super) const TABLE: &[Import] = &[
     on!(sock_shutdown(fd: u32, how: u32) => NOTSOCK),
 ];
 
-fn refuse(caller: &mut Caller<'_, Guest>, fd: u32, errno: Errno) -> Result<u32, wasmtime::Error> {
-    answer(caller.data().stdio.get(fd).and(Err(errno)))
+fn fail(caller: &mut Caller<'_, Guest>, fd: u32, errno: Errno) -> Result<u32, wasmtime::Error> {
+    to_errno(caller.data().stdio.get(fd).and(Err(errno)))
 }
 
 fn renumber(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<u32, wasmtime::Error> {
     let stdio = &caller.data().stdio;
-    answer(
+    to_errno(
         stdio
             .get(fd)
             .and_then(|_| stdio.get(to))

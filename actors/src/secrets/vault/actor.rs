@@ -1,4 +1,4 @@
-//! The vault of one namespace: an actor that keeps its data key in the clear, for a short time only.
+//! The vault of one namespace: an actor that briefly caches its unwrapped data key.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,10 +14,10 @@ use super::VaultError;
 use super::envelope::{self, DataKey, Purpose};
 use super::master::MasterKeys;
 
-/// Most messages in the queue of one vault. Further senders wait.
+/// The maximum number of messages in the queue of one vault. Further senders wait.
 pub(super) const MAILBOX: usize = 256;
 
-/// The state of a vault that the handle can read without asking it.
+/// The state of a vault that the handle can read without sending a message.
 #[derive(Debug, Default)]
 pub(super) struct Stats {
     pub(super) waiting: AtomicU64,
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_key_goes_and_a_used_one_stays() {
+    fn data_key_expires_only_when_idle() {
         let masters = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let entry = entry(&masters);
         let (idle, start) = (Duration::from_secs(60), Instant::now());
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn another_wrapping_is_unwrapped_anew() {
+    fn changed_wrapped_key_is_unwrapped_again() {
         let masters = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let (first, second) = (entry(&masters), entry(&masters));
         let mut slot = KeySlot::default();

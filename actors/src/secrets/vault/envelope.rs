@@ -1,7 +1,7 @@
 //! Envelope encryption: master keys wrap data keys, and data keys seal values.
 //!
-//! The namespace, name and version that a ciphertext belongs to are part of its associated data, each with its
-//! length in front. So it cannot be decrypted when it was moved to another one.
+//! A ciphertext's namespace, name and version are length-prefixed parts of its associated data. So it cannot be
+//! decrypted in any other context.
 
 use aes_gcm::Aes256Gcm;
 use chacha20poly1305::XChaCha20Poly1305;
@@ -38,6 +38,7 @@ impl Purpose<'_> {
         }
     }
     /// The key's description for the operator.
+    // RENAME what description
     pub(crate) fn what(self) -> String {
         match self {
             Self::DataKey(namespace) => format!("the data key of namespace {namespace:?}"),
@@ -58,7 +59,7 @@ fn bind(parts: &[&[u8]]) -> Vec<u8> {
 /// Wraps a key with the active master key.
 ///
 /// # Errors
-/// [`VaultError::Unavailable`] when the cipher refuses, which it does for absurd lengths only.
+/// [`VaultError::Unavailable`] if the input is too long for the cipher.
 pub(crate) fn wrap(
     masters: &MasterKeys,
     purpose: Purpose<'_>,
@@ -85,7 +86,7 @@ pub(crate) fn wrap(
 /// Opens a wrapped key with whichever master key wrapped it.
 ///
 /// # Errors
-/// [`VaultError::MasterKey`] when none of them did, or the key is damaged.
+/// [`VaultError::MasterKey`] if no master key decrypts it, or if it is corrupt.
 pub(crate) fn unwrap_key<const N: usize>(
     masters: &MasterKeys,
     purpose: Purpose<'_>,
@@ -100,7 +101,7 @@ pub(crate) fn unwrap_key<const N: usize>(
         })
 }
 
-/// The id of the master key that wrapped a key, as the operator calls it now.
+/// The currently configured id of the master key that wrapped a key.
 pub(crate) fn wrapped_by<'m>(
     masters: &'m MasterKeys,
     purpose: Purpose<'_>,
@@ -129,7 +130,7 @@ fn opened<'m>(
         })
 }
 
-fn value_bound(namespace: &Namespace, name: &SecretName, version: u64) -> Vec<u8> {
+fn value_aad(namespace: &Namespace, name: &SecretName, version: u64) -> Vec<u8> {
     bind(&[
         b"secret",
         namespace.as_str().as_bytes(),
@@ -141,7 +142,7 @@ fn value_bound(namespace: &Namespace, name: &SecretName, version: u64) -> Vec<u8
 /// Encrypts a secret with its namespace's data key.
 ///
 /// # Errors
-/// [`VaultError::Unavailable`] when the cipher refuses, which it does for absurd lengths only.
+/// [`VaultError::Unavailable`] if the input is too long for the cipher.
 pub(crate) fn seal(
     key: &DataKey,
     namespace: &Namespace,
@@ -155,7 +156,7 @@ pub(crate) fn seal(
             &nonce.into(),
             Payload {
                 msg: value,
-                aad: &value_bound(namespace, name, version),
+                aad: &value_aad(namespace, name, version),
             },
         )
         .map_err(|_| VaultError::Unavailable(format!("secret {name:?} cannot be sealed")))?;
@@ -167,7 +168,7 @@ pub(crate) fn seal(
 }
 
 /// # Errors
-/// [`VaultError::Damaged`] when it was sealed for another place, under another key, or changed.
+/// [`VaultError::Damaged`] if the value was modified, or sealed with another namespace, name or key.
 pub(crate) fn open(
     key: &DataKey,
     namespace: &Namespace,
@@ -181,7 +182,7 @@ pub(crate) fn open(
             &nonce.into(),
             Payload {
                 msg: &sealed.ciphertext,
-                aad: &value_bound(namespace, name, sealed.version),
+                aad: &value_aad(namespace, name, sealed.version),
             },
         )
         .map(Zeroizing::new)
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_opens_only_where_it_was_sealed() {
+    fn ciphertext_is_bound_to_namespace_name_and_version() {
         let key = new_data_key();
         let (ns_a, ns_b) = (ns("aa"), ns("ab"));
         let sealed = seal(&key, &ns_a, &name("TOKEN"), b"value").unwrap();
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_cannot_slide_into_each_other() {
+    fn associated_data_fields_are_length_prefixed() {
         assert_ne!(bind(&[b"ab", b"c"]), bind(&[b"a", b"bc"]));
         let key = new_data_key();
         let sealed = seal(&key, &ns("ab"), &name("cd"), b"v").unwrap();
@@ -281,7 +282,7 @@ mod tests {
             unwrap_key::<32>(&masters("a"), Purpose::DataKey(&ns_a), &wrapped),
             Err(VaultError::MasterKey { .. })
         ));
-        // Of the wrong length: a record of another kind.
+        // A key of the wrong length belongs to another kind of record.
         assert!(unwrap_key::<64>(&masters_a, Purpose::DataKey(&ns_a), &wrapped).is_err());
         let mut flipped = wrapped.clone();
         flipped.ciphertext[0] ^= 1;

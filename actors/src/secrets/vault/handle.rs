@@ -23,7 +23,7 @@ use super::master::MasterKeys;
 pub(crate) struct VaultOptions {
     /// A data key is zeroized when it was not used for this long.
     pub(crate) idle: Duration,
-    /// Most vaults at once. The one that was not used for the longest time is ended for a new one.
+    /// The maximum number of running vaults. The least recently used vault is evicted.
     pub(crate) max_live: usize,
     /// The timeout for a vault's response.
     pub(crate) response_timeout: Duration,
@@ -39,34 +39,22 @@ impl Default for VaultOptions {
     }
 }
 
-struct Metrics {
-    live: IntGauge,
-    operations: Counters,
-}
-
-impl Metrics {
-    fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let metrics = Self {
-            live: IntGauge::new("orama_vaults_live", "Vault actors alive on this node.")?,
-            operations: Counters::register(
-                registry,
-                "orama_vault_operations_total",
-                "Secret decryptions and encryptions, by result.",
-                &[
-                    ("operation", &["open", "seal"]),
-                    ("result", &["ok", "error"]),
-                ],
-            )?,
-        };
-        registry.register(Box::new(metrics.live.clone()))?;
-        Ok(metrics)
+orama_proto::metrics! {
+    struct Metrics {
+        /// Vault actors alive on this node.
+        live: IntGauge("orama_vaults_live"),
+        /// Secret decryptions and encryptions, by result.
+        operations: Counters(
+            "orama_vault_operations_total",
+            &[("operation", &["open", "seal"]), ("result", &["ok", "error"])],
+        ),
     }
 }
 
 struct RunningVault {
     addr: Addr<Vault>,
     stats: Arc<Stats>,
-    /// A counter value of the last use, for finding the vault that was not used for the longest time.
+    /// The tick of the last use, for LRU eviction.
     used: u64,
 }
 
@@ -125,7 +113,7 @@ impl Vaults {
         sealed: &Arc<SealedValue>,
     ) -> Result<Zeroizing<Vec<u8>>, VaultError> {
         let result = self
-            .ask(entry, || Decrypt {
+            .call(entry, || Decrypt {
                 entry: Arc::clone(entry),
                 name: name.clone(),
                 sealed: Arc::clone(sealed),
@@ -143,7 +131,7 @@ impl Vaults {
         value: &Zeroizing<Vec<u8>>,
     ) -> Result<SealedValue, VaultError> {
         let result = self
-            .ask(entry, || Encrypt {
+            .call(entry, || Encrypt {
                 entry: Arc::clone(entry),
                 name: name.clone(),
                 value: value.clone(),
@@ -207,7 +195,7 @@ impl Vaults {
             .inc();
     }
 
-    async fn ask<M, T>(
+    async fn call<M, T>(
         &self,
         entry: &NamespaceEntry,
         message: impl Fn() -> M,
@@ -221,12 +209,12 @@ impl Vaults {
         for _ in 0..2 {
             let (addr, stats) = self.vault(&entry.name);
             let waiting = WaitingCaller::new(stats);
-            let answer = addr
+            let response = addr
                 .send(message())
                 .timeout(self.0.options.response_timeout)
                 .await;
             drop(waiting);
-            match answer {
+            match response {
                 Ok(result) => return result,
                 Err(MailboxError::Timeout) => break,
                 Err(MailboxError::Closed) => {}
@@ -320,7 +308,7 @@ mod tests {
     }
 
     #[actix::test]
-    async fn values_come_back_and_stay_in_their_namespace() {
+    async fn secrets_decrypt_only_in_their_namespace() {
         let vaults = setup(VaultOptions::default());
         let (a, b) = (entry(&vaults, "aa"), entry(&vaults, "bb"));
         let value = Zeroizing::new(b"s3cret".to_vec());
@@ -379,7 +367,7 @@ mod tests {
     }
 
     #[actix::test]
-    async fn stopped_vaults_answer_instead_of_hanging() {
+    async fn stopped_vaults_return_an_error() {
         let vaults = setup(VaultOptions::default());
         let a = entry(&vaults, "aa");
         vaults.stop();

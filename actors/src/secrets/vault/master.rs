@@ -13,9 +13,9 @@ use super::random;
 
 /// The length of every symmetric key here, in bytes.
 pub(crate) const KEY_BYTES: usize = 32;
-/// Most master keys at once; a rotation needs two.
+/// The maximum number of master keys at once; a rotation needs two.
 const MASTER_KEYS_MAX: usize = 16;
-/// Longest id of a master key, in characters.
+/// The longest id of a master key, in characters.
 const ID_MAX_CHARS: usize = 32;
 
 /// Reads base64 with or without padding, since tools write both.
@@ -44,17 +44,17 @@ impl MasterKeys {
     /// Every key must be 32 bytes, every id unique. The first is active.
     ///
     /// # Errors
-    /// [`VaultError::MasterKeyFormat`], which names the entry by its place and never quotes it.
+    /// [`VaultError::MasterKeyFormat`], which names the entry by its position and never quotes it.
     pub fn parse(text: &str) -> Result<Self, VaultError> {
-        let wrong = |place: usize, why: &str| {
-            VaultError::MasterKeyFormat(format!("key {} {why}", place + 1))
+        let wrong = |index: usize, why: &str| {
+            VaultError::MasterKeyFormat(format!("key {} {why}", index + 1))
         };
         let mut keys: Vec<MasterKey> = Vec::new();
-        for (place, entry) in text.trim().split(',').map(str::trim).enumerate() {
+        for (index, entry) in text.trim().split(',').map(str::trim).enumerate() {
             if entry.is_empty() {
-                return Err(wrong(place, "is empty"));
+                return Err(wrong(index, "is empty"));
             }
-            if place == MASTER_KEYS_MAX {
+            if index == MASTER_KEYS_MAX {
                 return Err(VaultError::MasterKeyFormat(format!(
                     "more than {MASTER_KEYS_MAX} keys"
                 )));
@@ -66,10 +66,10 @@ impl MasterKeys {
             let bytes = BASE64
                 .decode(encoded)
                 .map(Zeroizing::new)
-                .map_err(|_| wrong(place, "is not base64"))?;
+                .map_err(|_| wrong(index, "is not base64"))?;
             let Ok(array) = <[u8; KEY_BYTES]>::try_from(bytes.as_slice()) else {
                 let why = format!("has {} bytes, it must have {KEY_BYTES}", bytes.len());
-                return Err(wrong(place, &why));
+                return Err(wrong(index, &why));
             };
             let key = Zeroizing::new(array);
             let id = match id {
@@ -78,12 +78,12 @@ impl MasterKeys {
                     let why = format!(
                         "has an id that is not 1 to {ID_MAX_CHARS} letters, digits, '_', '.' or '-'"
                     );
-                    return Err(wrong(place, &why));
+                    return Err(wrong(index, &why));
                 }
                 None => derived_id(key.as_slice()),
             };
             if keys.iter().any(|k| k.id == id) {
-                return Err(wrong(place, &format!("has the id {id:?} of another one")));
+                return Err(wrong(index, &format!("has the id {id:?} of another one")));
             }
             keys.push(MasterKey { id, key });
         }
@@ -108,8 +108,8 @@ impl MasterKeys {
         &self.active
     }
 
-    /// All keys, those first that go by this id. The others follow because an id is only what somebody called a key:
-    /// last year's `new` is this year's `old`.
+    /// All keys, starting with any that match this id. The others follow because the operator may rename a key: last
+    /// year's `new` is this year's `old`.
     pub(crate) fn by_likelihood(&self, id: &str) -> impl Iterator<Item = &MasterKey> {
         let all = || std::iter::once(&*self.active).chain(self.older.iter());
         let called = move |key: &&MasterKey| key.id == id || derived_id(key.key.as_slice()) == id;
@@ -157,7 +157,7 @@ mod tests {
     const ONES: &str = "/////////////////////////////////////////w8=";
 
     #[test]
-    fn pairs_are_read_and_the_first_is_active() {
+    fn first_listed_master_key_is_active() {
         let keys = MasterKeys::parse(&format!(" new:{ONES} , old:{ZERO}\n")).unwrap();
         assert_eq!(keys.active().id, "new");
         let ids = |id| {
@@ -171,12 +171,12 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_key_is_named_after_itself() {
+    fn bare_key_derives_its_id_from_its_hash() {
         // sha256 of 32 zero bytes begins 66687aad.
         for text in [ZERO, ZERO.trim_end_matches('=')] {
             assert_eq!(MasterKeys::parse(text).unwrap().active().id, "66687aad");
         }
-        // Also when it is given with another name later.
+        // The derived id still matches after the key gets an explicit id.
         let named = MasterKeys::parse(&format!("new:{ONES},old:{ZERO}")).unwrap();
         assert_eq!(named.by_likelihood("66687aad").next().unwrap().id, "old");
         let mixed = MasterKeys::parse(&format!("k2:{ONES},{ZERO}")).unwrap();
@@ -194,12 +194,12 @@ mod tests {
     }
 
     #[test]
-    fn bad_texts_are_refused_without_quoting_them() {
+    fn invalid_keys_are_rejected_without_being_quoted() {
         let many = (0..17)
             .map(|i| format!("k{i}:{ZERO}"))
             .collect::<Vec<_>>()
             .join(",");
-        for (text, says) in [
+        for (text, expected) in [
             ("", "empty"),
             ("a:", "0 bytes"),
             ("c2VjcmV0", "6 bytes"),
@@ -212,7 +212,7 @@ mod tests {
             (&many, "more than 16"),
         ] {
             let error = MasterKeys::parse(text).unwrap_err().to_string();
-            assert!(error.contains(says), "{error}");
+            assert!(error.contains(expected), "{error}");
             assert!(!error.contains("c2VjcmV0") && !error.contains("se cret"));
         }
     }

@@ -20,7 +20,7 @@ pub enum VaultError {
     /// The text of the master keys is wrong. The error never contains a key.
     #[error("ORAMA_MASTER_KEY: {0}")]
     MasterKeyFormat(String),
-    /// None of the given master keys opens something.
+    /// No configured master key decrypts a wrapped key.
     #[error(
         "{what} is sealed with a master key that was called {key_id:?}, and no given key opens it: add that key to ORAMA_MASTER_KEY, by any name. If it is there, the data is damaged"
     )]

@@ -2,8 +2,8 @@
 
 /// Fills `buffer` from the operating system's generator.
 ///
-/// The generator fails only while a machine starts up and has no entropy yet. There is no alternative and
-/// nobody to report to, so this tries again until it succeeds.
+/// The generator fails only during boot, before the machine has entropy. There is no fallback, so this retries until it
+/// succeeds.
 pub(crate) fn fill(buffer: &mut [u8]) {
     while getrandom::fill(buffer).is_err() {
         std::thread::yield_now();

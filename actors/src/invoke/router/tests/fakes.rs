@@ -1,11 +1,11 @@
-//! What an invoker needs in these tests: functions, modules on disk, and host functions that block until the
-//! test lets them go on.
+//! Fakes for an invoker: a function catalog, a blob store, and a secret store that blocks until the test releases it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use orama_cluster::BlobError;
 use orama_proto::function::{FunctionStatus, FunctionVersion};
@@ -14,8 +14,6 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
-use crate::database::SqlStore;
-use crate::events::Messages;
 use crate::invoke::worker::{Blobs, Catalog};
 use crate::runtime::BoxFuture;
 use crate::secrets::SecretStore;
@@ -75,7 +73,7 @@ impl Catalog for Shared {
     }
 }
 
-/// Where the guests of a node wait until the test lets them go on.
+/// Blocks a node's guests until the test opens it.
 pub(super) struct Gate {
     pub(super) waiting: AtomicUsize,
     pub(super) open: Semaphore,
@@ -89,26 +87,16 @@ impl Gate {
 
 pub(super) struct Services(pub(super) Arc<Gate>);
 
-impl SqlStore for Services {}
-impl crate::cache::CacheStore for Services {}
-impl crate::storage::FileStore for Services {}
-impl crate::sockets::SocketClients for Services {}
-impl Messages for Services {}
-impl crate::events::Functions for Services {}
-impl crate::auth::EndUsers for Services {}
-impl crate::push::PushSender for Services {}
-
+#[async_trait]
 impl SecretStore for Services {
-    fn secret<'a>(
-        &'a self,
-        _: &'a Namespace,
-        _: &'a SecretName,
-    ) -> BoxFuture<'a, Result<Option<Zeroizing<Vec<u8>>>, String>> {
-        Box::pin(async move {
-            self.0.waiting.fetch_add(1, Ordering::SeqCst);
-            self.0.open.acquire().await.unwrap().forget();
-            Ok(None)
-        })
+    async fn secret(
+        &self,
+        _: &Namespace,
+        _: &SecretName,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+        self.0.waiting.fetch_add(1, Ordering::SeqCst);
+        self.0.open.acquire().await.unwrap().forget();
+        Ok(None)
     }
 }
 

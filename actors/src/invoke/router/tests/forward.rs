@@ -1,4 +1,4 @@
-//! Tests of invocations that find no room and run on another node.
+//! Tests of invocations that find no free slot and run on another node.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -10,12 +10,12 @@ use orama_proto::{ErrorCode, NodeId};
 use super::super::metrics::{ReceivedResult, SentResult};
 use super::*;
 
-fn out(node: &Node, how: SentResult) -> u64 {
-    node.router.0.shared.metrics.count_out(how)
+fn out(node: &Node, outcome: SentResult) -> u64 {
+    node.router.0.shared.metrics.count_out(outcome)
 }
 
-fn taken(node: &Node, how: ReceivedResult) -> u64 {
-    node.router.0.shared.metrics.count_in(how)
+fn received(node: &Node, outcome: ReceivedResult) -> u64 {
+    node.router.0.shared.metrics.count_in(outcome)
 }
 
 fn head(function: &FunctionVersion) -> ForwardedInvoke {
@@ -34,7 +34,7 @@ fn head(function: &FunctionVersion) -> ForwardedInvoke {
     }
 }
 
-/// A call by a node that does not belong to the test.
+/// Sends an RPC from a node outside the test cluster.
 async fn call(to: &Node, body: Bytes) -> Result<Bytes, CallError> {
     let deadline = Instant::now() + Duration::from_secs(20);
     let (links, way) = (Arc::clone(&to.net.links), (NodeId(99), to.id));
@@ -48,17 +48,17 @@ async fn send(to: &Node, head: &ForwardedInvoke) -> Result<ForwardResponse, Call
     Ok(ForwardResponse::decode(&reply).unwrap().0)
 }
 
-async fn refused(to: &Node, head: &ForwardedInvoke) -> NotStarted {
+async fn rejected(to: &Node, head: &ForwardedInvoke) -> NotStarted {
     match send(to, head).await {
         Ok(ForwardResponse::NotStarted(why)) => why,
-        other => panic!("it was taken: {other:?}"),
+        other => panic!("it was accepted: {other:?}"),
     }
 }
 
 #[actix::test]
-async fn what_finds_no_place_runs_on_the_other_node_as_it_would_have_here() {
+async fn invocation_without_a_local_slot_runs_on_a_peer() {
     let (a, b, function) = pair().await;
-    // A newer version: the one that was asked for runs, not the newest.
+    // The peer must run the requested version, even though it has a newer one.
     let newer = version(
         &b.disk,
         "(module (memory (export \"memory\") 1) (func (export \"_start\")))",
@@ -82,7 +82,10 @@ async fn what_finds_no_place_runs_on_the_other_node_as_it_would_have_here() {
     assert_eq!((&record.request_id, record.version), (&request_id, 2));
     assert_eq!((&*record.caller_wallet, record.input_size), ("0xabc", 5));
     assert_eq!(
-        (out(&a, SentResult::Done), taken(&b, ReceivedResult::Done)),
+        (
+            out(&a, SentResult::Done),
+            received(&b, ReceivedResult::Done)
+        ),
         (1, 1)
     );
     let names: Vec<_> = b
@@ -97,13 +100,13 @@ async fn what_finds_no_place_runs_on_the_other_node_as_it_would_have_here() {
     a.idle().await;
     b.idle().await;
     let here = a.invoker.invoke(invoke(&function)).await.unwrap();
-    assert_eq!(&*here.node, "a", "with a free place nothing is forwarded");
-    // Both of its own, and none of what ran elsewhere.
+    assert_eq!(&*here.node, "a", "with a free slot nothing is forwarded");
+    // Node a has records of its two local invocations, but not of the forwarded one.
     assert_eq!(a.records(&function).await.len(), 2);
 }
 
 #[actix::test]
-async fn an_error_is_the_same_as_if_it_had_run_here() {
+async fn forwarded_error_equals_the_local_error() {
     let (a, b, function) = pair().await;
     let failing = version(
         &a.disk,
@@ -128,11 +131,11 @@ async fn an_error_is_the_same_as_if_it_had_run_here() {
 }
 
 #[actix::test]
-async fn attempts_and_their_records_belong_to_the_node_that_runs_it() {
+async fn peer_retries_and_records_a_forwarded_invocation() {
     let (a, b, function) = pair().await;
     let spec = FunctionSpec {
         retry_count: 2,
-        // Not a value the API allows: tests shall not wait.
+        // The API does not allow 0, but it keeps the test fast.
         retry_delay_seconds: 0,
         ..FunctionSpec::default()
     };
@@ -158,7 +161,7 @@ async fn attempts_and_their_records_belong_to_the_node_that_runs_it() {
 }
 
 #[actix::test]
-async fn a_caller_that_goes_away_stops_the_guest_elsewhere() {
+async fn caller_disconnect_stops_the_forwarded_guest() {
     let (a, b, function) = pair().await;
     a.fill(&function).await;
     let call = a.spawn(invoke(&function));
@@ -166,7 +169,7 @@ async fn a_caller_that_goes_away_stops_the_guest_elsewhere() {
     assert_eq!(b.invoker.admission.load(), (1, 0));
     call.abort();
     b.idle().await;
-    until(|| taken(&b, ReceivedResult::Cancelled) == 1).await;
+    until(|| received(&b, ReceivedResult::Cancelled) == 1).await;
     let records = b.records(&function).await;
     assert_eq!(
         records[0].error_message,
@@ -175,7 +178,7 @@ async fn a_caller_that_goes_away_stops_the_guest_elsewhere() {
 }
 
 #[actix::test]
-async fn what_was_forwarded_is_not_forwarded_again() {
+async fn invocation_is_forwarded_at_most_once() {
     let (a, b, function) = pair().await;
     let mut far = head(&function);
     far.hops = 2;
@@ -184,19 +187,19 @@ async fn what_was_forwarded_is_not_forwarded_again() {
         matches!(declined, Err(CallError::Declined { .. })),
         "{declined:?}"
     );
-    assert_eq!(taken(&b, ReceivedResult::Hops), 1);
+    assert_eq!(received(&b, ReceivedResult::Hops), 1);
     // b has no slot, and sees that a has one.
     b.fill(&function).await;
     b.sees(&a, 0).await;
-    assert_eq!(refused(&b, &head(&function)).await, NotStarted::Busy);
+    assert_eq!(rejected(&b, &head(&function)).await, NotStarted::Busy);
     assert_eq!(
-        out(&b, SentResult::Done) + taken(&a, ReceivedResult::Done),
+        out(&b, SentResult::Done) + received(&a, ReceivedResult::Done),
         0
     );
 }
 
 #[actix::test]
-async fn a_node_that_does_not_have_the_very_version_is_not_ready() {
+async fn peer_without_the_exact_version_is_not_ready() {
     let (_a, b, function) = pair().await;
     let another = |change: fn(&mut ForwardedInvoke)| {
         let mut head = head(&function);
@@ -209,15 +212,15 @@ async fn a_node_that_does_not_have_the_very_version_is_not_ready() {
         another(|h| h.wasm_cid = ContentId::of(b"other")),
     ];
     for head in &wrong {
-        assert_eq!(refused(&b, head).await, NotStarted::NotReady);
+        assert_eq!(rejected(&b, head).await, NotStarted::NotReady);
     }
-    assert_eq!(taken(&b, ReceivedResult::NotReady), 3);
+    assert_eq!(received(&b, ReceivedResult::NotReady), 3);
     let garbled = Bytes::from_static(b"\xff\xff\xff\xff\xff");
-    let answer = call(&b, garbled).await;
-    assert!(matches!(answer, Err(CallError::Declined { .. })));
+    let response = call(&b, garbled).await;
+    assert!(matches!(response, Err(CallError::Declined { .. })));
     assert_eq!(
         (
-            taken(&b, ReceivedResult::Malformed),
+            received(&b, ReceivedResult::Malformed),
             b.invoker.admission.load()
         ),
         (1, (0, 0))
@@ -225,7 +228,7 @@ async fn a_node_that_does_not_have_the_very_version_is_not_ready() {
 }
 
 #[actix::test]
-async fn a_module_that_is_not_loaded_is_loaded_for_the_next_time() {
+async fn peer_loads_a_missing_module_for_later_invocations() {
     let (net, disk) = (Net::default(), Disk::default());
     let function = gated(&disk, FunctionSpec::default());
     let a = Node::start(&net, 1, "a", 1, &disk);
@@ -235,17 +238,17 @@ async fn a_module_that_is_not_loaded_is_loaded_for_the_next_time() {
     a.sees(&b, 0).await;
     a.fill(&function).await;
     let waiting = a.spawn(invoke(&function));
-    until(|| taken(&b, ReceivedResult::NotReady) == 1).await;
-    // It waits here, and is answered here.
+    until(|| received(&b, ReceivedResult::NotReady) == 1).await;
+    // The invocation is queued on a, and runs there.
     until(|| a.invoker.admission.load() == (1, 1)).await;
     until(|| b.invoker.runtime.loaded(&function.wasm_cid).is_some()).await;
     until(|| b.router.0.shared.loading.lock().is_empty()).await;
     b.gate.open();
-    // Once b's next report is here it is asked again.
+    // Node b becomes eligible again with its next report.
     until(|| {
-        let members = a.router.0.shared.board.members();
-        let what = (&function.wasm_cid, &function.namespace);
-        members[0].eligible(Some(what), Instant::now()).is_some()
+        let members = a.router.0.shared.peer_loads.members();
+        let target = (&function.wasm_cid, &function.namespace);
+        members[0].eligible(Some(target), Instant::now()).is_some()
     })
     .await;
     let completed = a.invoker.invoke(invoke(&function)).await.unwrap();
@@ -255,7 +258,7 @@ async fn a_module_that_is_not_loaded_is_loaded_for_the_next_time() {
 }
 
 #[actix::test]
-async fn a_namespaces_own_limit_overflows_and_does_not_stand_for_the_node() {
+async fn namespace_limit_on_a_peer_does_not_block_other_namespaces() {
     let (net, disk) = (Net::default(), Disk::default());
     let function = gated(&disk, FunctionSpec::default());
     let a = Node::with_limits(&net, 1, "a", (4, 1), &disk);
@@ -266,11 +269,11 @@ async fn a_namespaces_own_limit_overflows_and_does_not_stand_for_the_node() {
     }
     a.sees(&b, 1).await;
     let waiting = a.spawn(invoke(&function));
-    // b has slots, but none for this namespace: it says so, and is asked once.
+    // Node b has free slots, but none for this namespace, so it is tried only once.
     until(|| a.invoker.admission.load() == (1, 1)).await;
     assert_eq!(out(&a, SentResult::NamespaceBusy), 1);
-    assert_eq!(taken(&b, ReceivedResult::NamespaceBusy), 1);
-    // Others go there as before.
+    assert_eq!(received(&b, ReceivedResult::NamespaceBusy), 1);
+    // Other namespaces are still forwarded to b.
     let mut other = (*function).clone();
     other.namespace = Namespace::parse("other").unwrap();
     let other = Arc::new(other);
@@ -283,7 +286,7 @@ async fn a_namespaces_own_limit_overflows_and_does_not_stand_for_the_node() {
     b.gate.open();
     a.sees(&b, 0).await;
     let completed = a.invoker.invoke(invoke(&other)).await.unwrap();
-    assert_eq!(&*completed.node, "b", "with its one place here taken");
+    assert_eq!(&*completed.node, "b", "its only local slot is in use");
     a.gate.open();
     for call in [waiting, first] {
         assert_eq!(&*call.await.unwrap().unwrap().node, "a");
@@ -291,7 +294,7 @@ async fn a_namespaces_own_limit_overflows_and_does_not_stand_for_the_node() {
 }
 
 #[actix::test]
-async fn who_drains_says_so_at_once_and_takes_nothing() {
+async fn draining_node_reports_closed_and_rejects_forwarding() {
     let (a, b, function) = pair().await;
     b.invoker.admission.close();
     let closed = |node: &Node| {
@@ -299,21 +302,21 @@ async fn who_drains_says_so_at_once_and_takes_nothing() {
         loads.iter().any(|(id, load)| *id == b.id && load.closed)
     };
     until(|| closed(&a)).await;
-    assert_eq!(refused(&b, &head(&function)).await, NotStarted::Draining);
+    assert_eq!(rejected(&b, &head(&function)).await, NotStarted::Draining);
     a.fill(&function).await;
     let waiting = a.spawn(invoke(&function));
     until(|| a.invoker.admission.load() == (1, 1)).await;
     assert_eq!(
         out(&a, SentResult::Draining) + out(&a, SentResult::Done),
         0,
-        "it was not even asked"
+        "a draining peer is not tried"
     );
     a.gate.open();
     assert_eq!(&*waiting.await.unwrap().unwrap().node, "a");
 }
 
 #[actix::test]
-async fn a_member_that_is_not_active_is_closed_to_its_peers_alone() {
+async fn inactive_member_rejects_only_forwarded_invocations() {
     let (a, b, function) = pair().await;
     b.net.members.lock().get_mut(&b.id).unwrap().active = false;
     let closed = || {
@@ -321,14 +324,14 @@ async fn a_member_that_is_not_active_is_closed_to_its_peers_alone() {
         loads.iter().any(|(id, load)| *id == b.id && load.closed)
     };
     until(closed).await;
-    assert_eq!(refused(&b, &head(&function)).await, NotStarted::Draining);
+    assert_eq!(rejected(&b, &head(&function)).await, NotStarted::Draining);
     b.gate.open();
     let own = b.invoker.invoke(invoke(&function)).await.unwrap();
     assert_eq!(&*own.node, "b");
 }
 
 #[actix::test]
-async fn what_a_node_has_no_module_for_runs_where_it_is_loaded() {
+async fn invocation_is_forwarded_to_a_peer_that_has_the_module() {
     let (a, b, _) = pair().await;
     let newer = version(
         &b.disk,
@@ -337,20 +340,16 @@ async fn what_a_node_has_no_module_for_runs_where_it_is_loaded() {
         FunctionSpec::default(),
     );
     b.deploy(&newer).await;
-    // `a` knows the version as soon as it is published, and nobody can give it the module.
+    // Node a knows the version, but cannot fetch its module.
     a.functions.known.lock().push(Arc::clone(&newer));
     let module = a.disk.0.lock().remove(&newer.wasm_cid).unwrap();
     assert_eq!(&*a.invoker.invoke(invoke(&newer)).await.unwrap().node, "b");
-    // With nobody who has room it waits for the module, and says why it cannot be had.
+    // If no peer has a free slot, the invocation waits for the module and reports the load error.
     a.net.fail(&[&b], super::Fate::Busy);
     let error = a.invoker.invoke(invoke(&newer)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::FunctionUnavailable);
-    assert_eq!(
-        a.invoker.admission.load(),
-        (0, 0),
-        "its place is free again"
-    );
-    // Once the module is here, so is the invocation.
+    assert_eq!(a.invoker.admission.load(), (0, 0), "its slot is free again");
+    // Once the module is available, the invocation runs locally.
     a.disk.0.lock().insert(newer.wasm_cid, module);
     assert_eq!(&*a.invoker.invoke(invoke(&newer)).await.unwrap().node, "a");
 }

@@ -15,7 +15,7 @@ async fn alone() -> (Node, Arc<FunctionVersion>) {
 }
 
 #[actix::test]
-async fn what_was_deployed_elsewhere_is_found() {
+async fn function_deployed_on_another_node_is_found() {
     let (node, function) = alone().await;
     node.functions.later.lock().push(Arc::clone(&function));
     let completed = node.invoker.invoke(invoke(&function)).await.unwrap();
@@ -25,7 +25,7 @@ async fn what_was_deployed_elsewhere_is_found() {
 }
 
 #[actix::test]
-async fn what_was_enabled_elsewhere_is_found() {
+async fn function_enabled_on_another_node_is_found() {
     let (node, function) = alone().await;
     let mut disabled = (*function).clone();
     disabled.status = FunctionStatus::Inactive;
@@ -40,13 +40,13 @@ async fn what_was_enabled_elsewhere_is_found() {
 }
 
 #[actix::test]
-async fn without_a_leader_it_is_unavailable_and_not_missing() {
+async fn unknown_function_without_a_leader_returns_503() {
     let (node, function) = alone().await;
     node.functions.no_leader.store(true, Ordering::SeqCst);
     let error = node.invoker.invoke(invoke(&function)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);
     assert!(error.retryable && error.message.contains("could not be confirmed"));
-    // What is known needs no leader.
+    // A known function needs no leader.
     node.deploy(&function).await;
     assert!(node.invoker.invoke(invoke(&function)).await.is_ok());
 }
@@ -59,8 +59,8 @@ async fn a_flood_of_unknown_names_costs_few_confirmations() {
         invoke.name = FunctionName::parse(&format!("f{i}")).unwrap();
         node.invoker.invoke(invoke)
     });
-    for answer in futures::future::join_all(calls).await {
-        assert_eq!(answer.unwrap_err().code, ErrorCode::NotFound);
+    for response in futures::future::join_all(calls).await {
+        assert_eq!(response.unwrap_err().code, ErrorCode::NotFound);
     }
     let confirms = node.functions.confirms.load(Ordering::SeqCst);
     assert!((1..=3).contains(&confirms), "{confirms}");

@@ -13,7 +13,7 @@ const NOT_STARTED: [(Fate, SentResult); 4] = [
     (Fate::TooLarge, SentResult::Declined),
 ];
 
-/// Three nodes, of which `a` has no room left and the others have.
+/// Starts three nodes. Only `a` has no free slot.
 async fn three() -> (Node, Node, Node, Arc<FunctionVersion>) {
     let (a, b, function) = pair().await;
     let c = Node::start(&a.net, 3, "c", 1, &a.disk);
@@ -24,8 +24,8 @@ async fn three() -> (Node, Node, Node, Arc<FunctionVersion>) {
 }
 
 #[actix::test]
-async fn what_was_not_started_is_tried_elsewhere_then_here() {
-    for (fate, how) in NOT_STARTED {
+async fn unstarted_invocation_tries_another_peer_then_runs_locally() {
+    for (fate, outcome) in NOT_STARTED {
         for repeatable in [false, true] {
             let (a, b, c, function) = three().await;
             a.net.fail(&[&b], fate);
@@ -38,7 +38,7 @@ async fn what_was_not_started_is_tried_elsewhere_then_here() {
             let completed = a.invoker.invoke(again()).await.unwrap();
             assert_eq!(&*completed.node, "c", "{fate:?}");
             let metrics = &a.router.0.shared.metrics;
-            let tried = metrics.count_out(how);
+            let tried = metrics.count_out(outcome);
             // Which of the two is drawn first is up to chance.
             assert!(tried <= 1 && metrics.retries.get() == tried);
             a.net.fail(&[&b, &c], fate);
@@ -56,7 +56,7 @@ async fn what_was_not_started_is_tried_elsewhere_then_here() {
 }
 
 #[actix::test]
-async fn what_may_have_run_is_reported_and_not_run_again() {
+async fn lost_invocation_is_reported_and_not_retried() {
     for fate in [Fate::Unanswered, Fate::Late] {
         let (a, b, function) = pair().await;
         a.fill(&function).await;
@@ -87,7 +87,7 @@ async fn what_may_have_run_is_reported_and_not_run_again() {
 }
 
 #[actix::test]
-async fn with_an_idempotency_key_it_is_run_again() {
+async fn lost_invocation_with_an_idempotency_key_is_retried() {
     for fate in [Fate::Unanswered, Fate::Late] {
         let (a, b, function) = pair().await;
         a.fill(&function).await;
@@ -110,7 +110,7 @@ async fn with_an_idempotency_key_it_is_run_again() {
 }
 
 #[actix::test]
-async fn an_input_that_fits_no_call_stays_here() {
+async fn oversized_input_is_not_forwarded() {
     let (a, _b, function) = pair().await;
     a.fill(&function).await;
     let mut large = invoke(&function);
@@ -122,16 +122,16 @@ async fn an_input_that_fits_no_call_stays_here() {
 }
 
 #[actix::test]
-async fn with_nobody_to_ask_the_queue_refuses_as_ever() {
+async fn full_queue_returns_429_when_all_peers_are_busy() {
     let (a, b, function) = pair().await;
     b.fill(&function).await;
     a.sees(&b, 1).await;
     a.fill(&function).await;
     let waiting: Vec<_> = (0..16).map(|_| a.spawn(invoke(&function))).collect();
     until(|| a.invoker.admission.load() == (1, 16)).await;
-    let refused = a.invoker.invoke(invoke(&function)).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::RateLimited);
-    assert!(refused.retry_after.is_some() && refused.retryable);
+    let rejected = a.invoker.invoke(invoke(&function)).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::RateLimited);
+    assert!(rejected.retry_after.is_some() && rejected.retryable);
     a.gate.open();
     for call in waiting {
         assert!(call.await.unwrap().is_ok());

@@ -1,5 +1,4 @@
-//! Tests with several nodes in one process: real runtimes, workers and journals, and a fake mesh that can be
-//! told how to fail.
+//! Tests with several nodes in one process: real runtimes, workers and journals, and a fake mesh that injects faults.
 
 mod fakes;
 mod forward;

@@ -15,7 +15,7 @@ use orama_proto::NodeId;
 use parking_lot::Mutex;
 
 use super::Node;
-use crate::invoke::router::peers::{Linked, Peers};
+use crate::invoke::router::peers::{ConnectedPeer, Peers};
 use crate::runtime::BoxFuture;
 
 pub(super) use self::fake_network::Fate;
@@ -24,7 +24,7 @@ pub(super) use self::fake_network::Fate;
 #[derive(Clone, Default)]
 pub(super) struct Net {
     pub(super) links: Arc<FakeNetwork>,
-    pub(super) members: Arc<Mutex<BTreeMap<NodeId, Linked>>>,
+    pub(super) members: Arc<Mutex<BTreeMap<NodeId, ConnectedPeer>>>,
 }
 
 impl Net {
@@ -53,7 +53,7 @@ impl Peers for FakePeers {
         false
     }
 
-    fn linked(&self) -> Vec<Linked> {
+    fn linked(&self) -> Vec<ConnectedPeer> {
         let members = self.net.members.lock();
         let others = members.values().filter(|member| member.id != self.own);
         others.cloned().collect()

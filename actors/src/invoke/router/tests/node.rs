@@ -19,7 +19,7 @@ use crate::admission::cpu::{Cpu, CpuOptions};
 use crate::budget::MemoryBudget;
 use crate::instrumentation::journal::{Journal, JournalOptions};
 use crate::invoke::router::Router;
-use crate::invoke::router::peers::Linked;
+use crate::invoke::router::peers::ConnectedPeer;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
 use crate::invoke::{BodyMemory, Completed, Invoke};
 use crate::platform::HostServices;
@@ -52,7 +52,7 @@ impl Node {
         disk: &Disk,
     ) -> Self {
         let (id, registry) = (NodeId(number), Registry::new());
-        let member = Linked {
+        let member = ConnectedPeer {
             id,
             name: name.to_owned(),
             active: true,
@@ -75,18 +75,9 @@ impl Node {
             open: Semaphore::new(0),
         });
         let services = Arc::new(Services(Arc::clone(&gate)));
-        let host_functions = crate::platform::host_functions(HostServices {
-            secrets: services.clone(),
-            sql: services.clone(),
-            messages: services.clone(),
-            functions: services.clone(),
-            end_users: services.clone(),
-            push: services.clone(),
-            cache: services.clone(),
-            files: services.clone(),
-            clients: services,
-            outbound: Arc::new(crate::outbound::tests::client()),
-        });
+        let outbound = Arc::new(crate::outbound::tests::client());
+        let host_functions = HostServices::imports_without_node(outbound)
+            .with_fake(crate::secrets::host::FAMILY, services);
         let runtime = Runtime::new(options, host_functions, &registry).unwrap();
         let store = JournalStore::open(&dir.path().join("journal"), 1 << 30).unwrap();
         let thread = actix::Arbiter::new();
@@ -153,14 +144,14 @@ impl Node {
         actix::spawn(async move { invoker.invoke(invoke).await })
     }
 
-    /// Fills the namespace's room with guests that wait at its gate.
+    /// Fills the namespace's slots with guests that wait at the gate.
     pub(super) async fn fill(&self, function: &FunctionVersion) {
-        let places = self.invoker.admission.limits().per_namespace;
+        let slots = self.invoker.admission.limits().per_namespace;
         let before = self.gate.waiting.load(Ordering::SeqCst);
-        for _ in 0..places {
+        for _ in 0..slots {
             drop(self.spawn(invoke(function)));
         }
-        until(|| self.gate.waiting.load(Ordering::SeqCst) == before + places).await;
+        until(|| self.gate.waiting.load(Ordering::SeqCst) == before + slots).await;
     }
 
     /// Waits until this node knows that `other` runs this many functions.

@@ -141,7 +141,7 @@ impl Harness {
 }
 
 #[tokio::test]
-async fn linked_types_are_the_tables_types() {
+async fn linked_types_match_the_declared_signatures() {
     let engine = engine::engine(4, 0).unwrap();
     let mut linker = Linker::<Guest>::new(&engine);
     let imports = imports();

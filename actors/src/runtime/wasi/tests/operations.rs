@@ -36,7 +36,7 @@ async fn run_tasks() {
 }
 
 #[actix::test]
-async fn frames_are_read_in_any_pieces_and_a_failure_is_the_last() {
+async fn frames_can_be_read_in_chunks_and_end_at_a_failure() {
     let mut h = Harness::new(b"").await;
     let fd = h.start(|frames| async move {
         frames.send(7, "abc").await?;

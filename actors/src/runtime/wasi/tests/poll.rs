@@ -29,10 +29,10 @@ impl Harness {
 }
 
 #[tokio::test]
-async fn sleeping() {
+async fn poll_sleeps_until_the_earliest_clock() {
     let mut h = Harness::new(b"").await;
     const MS: u64 = 1_000_000;
-    // The earliest of several clocks ends the wait; only what is due is told.
+    // The earliest clock ends the wait, and only expired clocks are reported.
     h.subscribe_clock(0, 1, 1, 500 * MS, 0);
     h.subscribe_clock(48, 2, 1, 20 * MS, 0);
     h.subscribe_clock(96, 3, 0, 10 * MS, 0);
@@ -45,7 +45,7 @@ async fn sleeping() {
     );
     assert_eq!(h.u32(900), 1);
     assert_eq!(h.event(1024), (3, 0, 0, 0, 0));
-    // An instant on either clock; one that is past returns at once.
+    // Absolute deadlines work on both clocks. A past deadline returns at once.
     for id in [0, 1] {
         assert_eq!(h.call("clock_time_get", &[id, 0, 800]).await, OK);
         let at = h.u64(800);
@@ -73,7 +73,7 @@ async fn sleeping() {
 }
 
 #[tokio::test]
-async fn polling_streams() {
+async fn poll_reports_ready_standard_streams() {
     let mut h = Harness::new(b"12345").await;
     let started = Instant::now();
     h.subscribe_clock(0, 1, 1, 10_000_000_000, 0);
@@ -83,7 +83,7 @@ async fn polling_streams() {
     {
         h.subscribe_fd(48 * (i as u32 + 1), 10 + i as u64, *tag, *fd);
     }
-    // Events go over the subscriptions: they are read first.
+    // The events may overwrite the subscriptions, which are read first.
     assert_eq!(h.call("poll_oneoff", &[0, 0, 7, 900]).await, OK);
     assert!(
         started.elapsed() < Duration::from_secs(5),
@@ -111,7 +111,7 @@ async fn polling_streams() {
 }
 
 #[tokio::test]
-async fn polling_nonsense() {
+async fn poll_rejects_invalid_arguments() {
     let mut h = Harness::new(b"").await;
     let end = u64::from(END);
     for count in [0, 1025, u64::from(u32::MAX)] {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn args_and_environ() {
+async fn args_hold_the_function_name_and_environ_is_empty() {
     let mut h = Harness::new(b"").await;
     assert_eq!(h.call("args_sizes_get", &[0, 4]).await, OK);
     assert_eq!((h.u32(0), h.u32(4)), (1, 5));
@@ -27,15 +27,11 @@ async fn args_and_environ() {
         h.call("args_get", &[8, u64::from(END) - 4]).await,
         Errno::FAULT
     );
-    assert_eq!(
-        h.bytes(8, 4),
-        [9; 4],
-        "nothing is written when not everything can be"
-    );
+    assert_eq!(h.bytes(8, 4), [9; 4], "a failed call writes nothing");
 }
 
 #[tokio::test]
-async fn clocks_move() {
+async fn all_clocks_advance() {
     let mut h = Harness::new(b"").await;
     for id in 0..4 {
         assert_eq!(h.call("clock_res_get", &[id, 0]).await, OK);
@@ -67,7 +63,7 @@ async fn clocks_move() {
 }
 
 #[tokio::test]
-async fn process_and_random() {
+async fn proc_exit_stops_the_guest_and_random_get_fills_its_buffer() {
     for code in [0, 1, 255, u64::from(u32::MAX)] {
         let mut h = Harness::new(b"").await;
         let functions = h.instance.get_func(&mut h.store, "proc_exit").unwrap();
@@ -84,7 +80,11 @@ async fn process_and_random() {
     assert_eq!(h.call("random_get", &[32, 32]).await, OK);
     let (first, second) = (h.bytes(0, 32), h.bytes(32, 32));
     assert!(first != second && first != [0; 32]);
-    assert_eq!(h.bytes(64, 8), [0; 8], "and no more than was asked for");
+    assert_eq!(
+        h.bytes(64, 8),
+        [0; 8],
+        "bytes after the buffer are untouched"
+    );
     let end = u64::from(END);
     assert_eq!(h.call("random_get", &[0, end]).await, OK);
     assert!(h.bytes(END - 64, 64) != [0; 64]);
@@ -99,7 +99,7 @@ async fn process_and_random() {
 }
 
 #[tokio::test]
-async fn what_there_is_not() {
+async fn unsupported_calls_return_an_errno() {
     let mut h = Harness::new(b"").await;
     let pipe = |name: &str| match name {
         "fd_advise" | "fd_allocate" | "fd_pread" | "fd_pwrite" => Errno::SPIPE,
@@ -113,7 +113,7 @@ async fn what_there_is_not() {
     };
     for import in crate::runtime::wasi::unsupported::TABLE {
         let f = &import.signature;
-        let place = if f.name == "path_symlink" { 2 } else { 0 };
+        let fd_index = if f.name == "path_symlink" { 2 } else { 0 };
         let mut args = vec![0; f.params.len()];
         for (fd, errno) in [
             (0, pipe(f.name)),
@@ -121,7 +121,7 @@ async fn what_there_is_not() {
             (3, Errno::BADF),
             (u64::MAX, Errno::BADF),
         ] {
-            args[place] = fd;
+            args[fd_index] = fd;
             assert_eq!(h.call(f.name, &args).await, errno, "{}({args:?})", f.name);
         }
     }
@@ -129,8 +129,8 @@ async fn what_there_is_not() {
 }
 
 #[tokio::test]
-async fn no_arguments_do_harm() {
-    // Every combination of hostile values in up to three places, over hostile memory.
+async fn boundary_arguments_cause_no_panic() {
+    // Tries every combination of boundary values in up to three arguments, with memory of all zeros and of all ones.
     let values = [
         0,
         1,
@@ -143,15 +143,15 @@ async fn no_arguments_do_harm() {
     for fill in [0x00, 0xff] {
         let mut h = Harness::new(b"input").await;
         for f in functions() {
-            // Sleeping for ever is right when asked for; random bytes would change the memory.
+            // `poll_oneoff` could validly sleep for ever, and `random_get` would change the memory.
             if f.name == "proc_exit"
                 || f.name == "random_get"
                 || (f.name == "poll_oneoff" && fill == 0)
             {
                 continue;
             }
-            let places = f.params.len().min(3) as u32;
-            for combination in 0..values.len().pow(places) {
+            let varied = f.params.len().min(3) as u32;
+            for combination in 0..values.len().pow(varied) {
                 let mut rest = combination;
                 let args: Vec<u64> = (0..f.params.len())
                     .map(|_| {

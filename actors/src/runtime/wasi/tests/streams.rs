@@ -3,10 +3,10 @@
 use super::*;
 
 #[tokio::test]
-async fn reading() {
+async fn fd_read_fills_buffers_and_checks_bounds() {
     let mut h = Harness::new(b"hello world").await;
     h.put_u32s(0, &[100, 3, 200, 0, 300, 4]);
-    // What cannot be done entirely takes nothing.
+    // A failed read consumes no input.
     let end = u64::from(END);
     assert_eq!(h.call("fd_read", &[0, 0, 3, end - 3]).await, Errno::FAULT);
     assert_eq!(h.call("fd_read", &[0, end - 8, 2, 64]).await, Errno::FAULT);
@@ -43,8 +43,8 @@ async fn reading() {
 }
 
 #[tokio::test]
-async fn a_read_over_its_own_buffers_does_not_escape() {
-    // The first piece lands on the second entry and changes it to one outside.
+async fn read_that_overwrites_its_iovecs_stays_in_bounds() {
+    // The first buffer overwrites the second entry with an out-of-bounds range.
     let mut input = (END - 2).to_le_bytes().to_vec();
     input.extend(1000u32.to_le_bytes());
     input.extend([7; 20]);
@@ -54,7 +54,7 @@ async fn a_read_over_its_own_buffers_does_not_escape() {
 }
 
 #[tokio::test]
-async fn writing() {
+async fn fd_write_gathers_buffers_and_checks_bounds() {
     let mut h = Harness::new(b"").await;
     h.put(100, b"hello world\nrest");
     h.put_u32s(0, &[100, 5, 0, 0, 105, 7]);
@@ -74,12 +74,12 @@ async fn writing() {
     for fd in [0, 3, u64::from(u32::MAX)] {
         assert_eq!(h.call("fd_write", &[fd, 0, 3, 64]).await, Errno::BADF);
     }
-    // The whole memory 1,024 times over is more than any output.
+    // Writing the whole memory 1,024 times exceeds the output limit.
     for i in 0..1024 {
         h.put_u32s(8192 + i * 8, &[0, END]);
     }
     assert_eq!(h.call("fd_write", &[2, 8192, 1024, 64]).await, OK);
-    assert_eq!(h.u32(64), 1 << 20, "stderr is taken in pieces");
+    assert_eq!(h.u32(64), 1 << 20, "stderr is written in chunks");
     assert_eq!(
         h.try_call("fd_write", &[1, 8192, 1024, 64]).await,
         Err(Stop::OutputTooLarge)
@@ -87,7 +87,7 @@ async fn writing() {
 }
 
 #[tokio::test]
-async fn descriptors() {
+async fn standard_streams_behave_like_pipes() {
     let mut h = Harness::new(b"").await;
     const READ: u64 = 1 << 1;
     const WRITE: u64 = 1 << 6;

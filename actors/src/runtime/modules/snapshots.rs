@@ -1,0 +1,131 @@
+//! Creates the startup snapshots of modules, or loads them from disk.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use orama_proto::FunctionName;
+use orama_proto::gather::Program;
+use tokio::runtime::Handle;
+
+use super::{Modules, blocking, lost, permit, to_compile, unavailable};
+use crate::runtime::cache::CodeName;
+use crate::runtime::error::ModuleError;
+use crate::runtime::prepared::PreparedModule;
+use crate::runtime::snapshot::{self, StartUp};
+use crate::runtime::starts::Start;
+
+impl Modules {
+    pub(crate) fn has_snapshot(&self, program: &Program) -> bool {
+        let name = CodeName::snapshot(&program.module, &program.function);
+        self.cache.contains(&name)
+    }
+
+    /// Makes a snapshot, or finds it on disk, and records the result with the module. `wasm`
+    /// returns the module's bytes.
+    pub(crate) async fn take_snapshot(
+        self: &Arc<Self>,
+        module: &Arc<PreparedModule>,
+        program: &Program,
+        wasm: impl Future<Output = Result<Bytes, String>>,
+    ) -> Start {
+        let (start, result) = match self.snapshot(module, program, wasm).await {
+            Ok(start) => (start, "ready"),
+            Err(ModuleError::Invalid(why)) => (Start::Refused(why.into()), "refused"),
+            // The disk failed, or the node that has the module.
+            Err(error) => {
+                tracing::warn!(function = %program.function, %error, "a snapshot cannot be created yet");
+                (Start::failed(), "failed")
+            }
+        };
+        self.metrics.snapshots.with_label_values(&[result]).inc();
+        module.starts.set(&program.function, start.clone());
+        start
+    }
+
+    async fn snapshot(
+        self: &Arc<Self>,
+        module: &Arc<PreparedModule>,
+        program: &Program,
+        wasm: impl Future<Output = Result<Bytes, String>>,
+    ) -> Result<Start, ModuleError> {
+        if module.script.is_some() {
+            return Err(ModuleError::Invalid("a script needs no snapshot".into()));
+        }
+        let (module, function) = (module.clone(), program.function.clone());
+        let name = CodeName::snapshot(&program.module, &function);
+        let begin = {
+            let (modules, name) = (self.clone(), name.clone());
+            let (module, function) = (module.clone(), function.clone());
+            move || match modules.read_code(&name)? {
+                Some(snapshot) => {
+                    let start = modules.begin(&module, &function, snapshot);
+                    start.map(Some).map_err(ModuleError::Invalid)
+                }
+                None => Ok(None),
+            }
+        };
+        if let Some(start) = blocking(begin.clone()).await? {
+            return Ok(start);
+        }
+        let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
+        let _permit = permit(&self.compiling).await?;
+        let (modules, functions) = (self.clone(), CodeName::functions(&program.module));
+        let taken = blocking(move || {
+            let functions = modules.cache.take(&functions).map_err(unavailable)?;
+            let (wasm, _) = to_compile(wasm);
+            // A memory shortage is transient, and not the function's fault.
+            let short_of_memory = Cell::new(false);
+            let suspend = |up, seed| {
+                let frames =
+                    modules
+                        .compiler
+                        .suspend(wasm.clone(), &function, up, seed, &modules.memory);
+                let frames = Handle::current().block_on(frames);
+                frames.map_err(|error| {
+                    short_of_memory.set(matches!(error, ModuleError::NoMemory));
+                    error.to_string()
+                })
+            };
+            let (linker, name) = (&modules.linker, &function);
+            let taken = snapshot::take(&module, &wasm, linker, name, suspend);
+            let snapshot = taken.map_err(|why| match short_of_memory.get() {
+                true => ModuleError::NoMemory,
+                false => ModuleError::Invalid(why),
+            })?;
+            Ok((snapshot, functions.unwrap_or_default()))
+        });
+        let (snapshot, functions) = taken.await?;
+        let wasm = Bytes::from(snapshot.wasm);
+        let code = self
+            .compiler
+            .compile_again(&self.engine, wasm, &functions, &self.memory)
+            .await;
+        // The module itself could be compiled, so the node must lack time or memory.
+        let compiled = code.map_err(|error| ModuleError::Unavailable(error.to_string()))?;
+        let modules = self.clone();
+        let stored = blocking(move || {
+            // Moved as a whole, so that its memory stays reserved.
+            let compiled = compiled;
+            let stored = modules
+                .cache
+                .store(&name, &compiled.code, snapshot.metadata);
+            stored.map_err(unavailable)
+        });
+        stored.await?;
+        let start = blocking(begin).await?;
+        start.ok_or_else(|| lost("it has vanished"))
+    }
+
+    /// Uses a snapshot if it behaves like its module.
+    fn begin(
+        &self,
+        module: &PreparedModule,
+        function: &FunctionName,
+        snapshot: PreparedModule,
+    ) -> Result<Start, String> {
+        snapshot::compare(module, &snapshot, &self.linker, function)?;
+        let took = snapshot::start_time(&snapshot, &self.linker, function, StartUp::PLAIN)?;
+        Ok(Start::Snapshot(Arc::new(snapshot), took))
+    }
+}
