@@ -1,4 +1,4 @@
-// hello is the specification's first function, written with the package: it reads any JSON object, and answers one.
+// hello is the specification's first function, written with the SDK. It reads any JSON object and returns a greeting.
 package main
 
 import "orama/fn"

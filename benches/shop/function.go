@@ -80,7 +80,7 @@ func order(w http.ResponseWriter, r *http.Request) {
 	respond(w, map[string]int64{"orders": result.RowsAffected}, err)
 }
 
-// number returns 0, which no product has, for other text.
+// number parses an ID. Invalid text gives 0, which matches no product.
 func number(text string) int {
 	value, _ := strconv.Atoi(text)
 	return value

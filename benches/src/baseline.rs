@@ -1,4 +1,4 @@
-//! What is measured beside us in the same run: the disk, and SQLite alone.
+//! Baselines that are measured in the same run: the disk and plain SQLite.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -7,30 +7,30 @@ use std::time::{Duration, Instant};
 
 use orama_tests::cluster::Cluster;
 
-use crate::figures::Latencies;
-use crate::load::Measured;
+use crate::load::Measurement;
+use crate::statistics::Latencies;
 
-/// Appends of so many bytes by one thread, each with its own fdatasync, per second.
+/// Measures one thread's appends per second, each followed by an fdatasync.
 ///
 /// # Errors
-/// The file system's.
+/// Fails on an I/O error.
 pub fn fdatasync_rate(bytes: usize, length: Duration) -> anyhow::Result<f64> {
     let dir = tempfile::tempdir()?;
     let mut file = File::create(dir.path().join("log"))?;
     let value = vec![7; bytes];
-    let (began, mut count) = (Instant::now(), 0u64);
-    while began.elapsed() < length {
+    let (started_at, mut count) = (Instant::now(), 0u64);
+    while started_at.elapsed() < length {
         file.write_all(&value)?;
         file.sync_data()?;
         count += 1;
     }
-    Ok(count as f64 / began.elapsed().as_secs_f64())
+    Ok(count as f64 / started_at.elapsed().as_secs_f64())
 }
 
-/// A new database of SQLite's own, WAL and synchronous=FULL, with a table `t(id, v)`.
+/// Creates a plain SQLite database with WAL, `synchronous=FULL` and a table `t(id, v)`.
 ///
 /// # Errors
-/// SQLite's.
+/// Fails on an SQLite error.
 pub fn sqlite(dir: &Path) -> anyhow::Result<rusqlite::Connection> {
     let conn = rusqlite::Connection::open(dir.join("alone.db"))?;
     conn.pragma_update(None, "journal_mode", "wal")?;
@@ -39,18 +39,17 @@ pub fn sqlite(dir: &Path) -> anyhow::Result<rusqlite::Connection> {
     Ok(conn)
 }
 
-/// Transactions of `rows` rows of `bytes` bytes each into SQLite alone, by one thread:
-/// every commit is synced.
+/// Measures synced transactions of `rows` inserts of `bytes` bytes into plain SQLite, on one thread.
 ///
 /// # Errors
-/// SQLite's.
-pub fn sqlite_writes(rows: usize, bytes: usize, length: Duration) -> anyhow::Result<Measured> {
+/// Fails on an SQLite error.
+pub fn sqlite_writes(rows: usize, bytes: usize, length: Duration) -> anyhow::Result<Measurement> {
     let dir = tempfile::tempdir()?;
     let mut conn = sqlite(dir.path())?;
     let value = "v".repeat(bytes);
-    let (began, mut nanos) = (Instant::now(), Vec::new());
-    while began.elapsed() < length {
-        let at = Instant::now();
+    let (started_at, mut nanos) = (Instant::now(), Vec::new());
+    while started_at.elapsed() < length {
+        let operation_start = Instant::now();
         let transaction = conn.transaction()?;
         {
             let mut insert = transaction.prepare_cached("INSERT INTO t(v) VALUES (?)")?;
@@ -59,19 +58,19 @@ pub fn sqlite_writes(rows: usize, bytes: usize, length: Duration) -> anyhow::Res
             }
         }
         transaction.commit()?;
-        nanos.push(u64::try_from(at.elapsed().as_nanos()).unwrap_or(u64::MAX));
+        nanos.push(u64::try_from(operation_start.elapsed().as_nanos()).unwrap_or(u64::MAX));
     }
-    Ok(Measured {
-        per_second: nanos.len() as f64 / began.elapsed().as_secs_f64(),
+    Ok(Measurement {
+        per_second: nanos.len() as f64 / started_at.elapsed().as_secs_f64(),
         latencies: Latencies::new(nanos),
     })
 }
 
-/// Point reads by key from SQLite alone, by one thread.
+/// Measures point reads from plain SQLite, on one thread.
 ///
 /// # Errors
-/// SQLite's.
-pub fn sqlite_reads(rows: usize, bytes: usize, length: Duration) -> anyhow::Result<Measured> {
+/// Fails on an SQLite error.
+pub fn sqlite_reads(rows: usize, bytes: usize, length: Duration) -> anyhow::Result<Measurement> {
     let dir = tempfile::tempdir()?;
     let mut conn = sqlite(dir.path())?;
     let transaction = conn.transaction()?;
@@ -80,21 +79,21 @@ pub fn sqlite_reads(rows: usize, bytes: usize, length: Duration) -> anyhow::Resu
     }
     transaction.commit()?;
     let mut select = conn.prepare("SELECT v FROM t WHERE id = ?")?;
-    let (began, mut nanos, mut key) = (Instant::now(), Vec::new(), 0usize);
-    while began.elapsed() < length {
-        let at = Instant::now();
+    let (started_at, mut nanos, mut key) = (Instant::now(), Vec::new(), 0usize);
+    while started_at.elapsed() < length {
+        let operation_start = Instant::now();
         key = (key + 7_919) % rows;
         let _value: String = select.query_row([key as i64 + 1], |row| row.get(0))?;
-        nanos.push(u64::try_from(at.elapsed().as_nanos()).unwrap_or(u64::MAX));
+        nanos.push(u64::try_from(operation_start.elapsed().as_nanos()).unwrap_or(u64::MAX));
     }
-    Ok(Measured {
-        per_second: nanos.len() as f64 / began.elapsed().as_secs_f64(),
+    Ok(Measurement {
+        per_second: nanos.len() as f64 / started_at.elapsed().as_secs_f64(),
         latencies: Latencies::new(nanos),
     })
 }
 
-/// Syncs of the log that all nodes have made, and entries they appended.
-pub async fn log_work(cluster: &Cluster) -> (f64, f64) {
+/// Returns the Raft log's syncs and appended entries, summed over all nodes.
+pub async fn raft_log_counts(cluster: &Cluster) -> (f64, f64) {
     let (mut syncs, mut entries) = (0.0, 0.0);
     for i in 0..cluster.len() {
         let node = cluster.node(i);
@@ -109,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sqlite_alone_writes_and_reads() -> anyhow::Result<()> {
+    fn baselines_measure_nonzero_rates() -> anyhow::Result<()> {
         let length = Duration::from_millis(30);
         assert!(sqlite_writes(100, 100, length)?.per_second > 0.0);
         assert!(!sqlite_reads(50, 100, length)?.latencies.is_empty());

@@ -38,7 +38,7 @@ pub fn go(source: &str, language: &str) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Invokes a function until the node has taken its snapshot or has given up. Returns how the function starts.
-pub async fn settled(
+pub async fn wait_for_snapshot(
     tenant: &Tenant,
     function: &str,
     invoke: impl AsyncFn() -> Reply,

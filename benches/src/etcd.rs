@@ -1,4 +1,4 @@
-//! The peer: three local members of etcd, each a process of its own.
+//! The baseline for writes: an etcd cluster of three local processes.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
@@ -9,12 +9,12 @@ use base64::Engine as _;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use crate::load::{Connection, Measured, Request, combine, measure};
+use crate::load::{Connection, Measurement, Request, combine, measure};
 
-/// Three members; killed when this is dropped.
+/// An etcd cluster, which is killed on drop.
 #[derive(Debug)]
 pub struct Etcd {
-    /// Where clients reach them.
+    /// The client address of each member.
     pub clients: Vec<SocketAddr>,
     /// The first line of `etcd --version`.
     pub version: String,
@@ -22,24 +22,24 @@ pub struct Etcd {
     _home: TempDir,
 }
 
-fn free() -> anyhow::Result<SocketAddr> {
+fn free_address() -> anyhow::Result<SocketAddr> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?)
 }
 
 impl Etcd {
-    /// Starts them and waits until they take writes; `None` when etcd is not installed.
+    /// Starts the members and waits until they accept writes. Returns `None` if etcd is not installed.
     ///
     /// # Errors
-    /// When a member does not start, or takes no write for half a minute.
+    /// Fails if a member does not start, or accepts no write within 30 s.
     pub async fn start() -> anyhow::Result<Option<Self>> {
         let Ok(output) = Command::new("etcd").arg("--version").output() else {
             return Ok(None);
         };
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let home = tempfile::tempdir()?;
         let mut addresses = Vec::new();
         for _ in 0..3 {
-            addresses.push((free()?, free()?));
+            addresses.push((free_address()?, free_address()?));
         }
         let cluster: Vec<String> = addresses
             .iter()
@@ -48,7 +48,7 @@ impl Etcd {
             .collect();
         let mut etcd = Self {
             clients: addresses.iter().map(|(client, _)| *client).collect(),
-            version: said.lines().next().unwrap_or_default().to_owned(),
+            version: stdout.lines().next().unwrap_or_default().to_owned(),
             members: Vec::new(),
             _home: home,
         };
@@ -83,30 +83,33 @@ impl Etcd {
                 .context("starting etcd")?;
             etcd.members.push(child);
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         let body = Self::put_body("ready", "1");
         let request = Request::send("POST", "/v3/kv/put", None, body.as_bytes());
         for member in etcd.clients.clone() {
             loop {
-                let tried = async { Connection::open(member).await?.exchange(&request).await };
-                let Err(error) = tried.await else { break };
-                ensure!(began.elapsed() < Duration::from_secs(30), "etcd: {error:#}");
+                let attempt = async { Connection::open(member).await?.exchange(&request).await };
+                let Err(error) = attempt.await else { break };
+                ensure!(
+                    started_at.elapsed() < Duration::from_secs(30),
+                    "etcd: {error:#}"
+                );
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
         Ok(Some(etcd))
     }
 
-    /// `clients` clients that put values of `bytes` bytes, a third of them through each member.
+    /// Measures puts of `bytes` bytes, with the clients spread evenly over the members.
     ///
     /// # Errors
-    /// The first put that fails.
+    /// Fails if any put fails.
     pub async fn puts(
         &self,
         clients: usize,
         bytes: usize,
         length: Duration,
-    ) -> anyhow::Result<Measured> {
+    ) -> anyhow::Result<Measurement> {
         let mut tasks = JoinSet::new();
         for client in 0..clients {
             let body = Self::put_body(&format!("c{client}"), &"v".repeat(bytes));

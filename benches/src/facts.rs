@@ -1,13 +1,13 @@
-//! Facts about the machine, without which no figure means anything.
+//! Describes the machine on which the results were measured.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// How long all processors are kept busy to see what the machine's host allows; many let a machine
-/// go beyond its share for a second or two.
-const BUSY: Duration = Duration::from_secs(4);
+/// How long all CPUs are kept busy to detect throttling. Many hosts let a virtual machine exceed its share for a second
+/// or two.
+const SPIN_TIME: Duration = Duration::from_secs(4);
 
-/// Lines `- name: value` for the head of a results file.
+/// Returns `- name: value` lines for the top of the results page.
 pub fn machine() -> String {
     let cpuinfo = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let cpu = cpuinfo
@@ -30,21 +30,21 @@ pub fn machine() -> String {
     format!(
         "- CPU: {cpu}, {cores} cores\n- Memory: {memory} GiB\n- Kernel: {}\n- Compiler: {}\n- Date: {}\n\
          - Load average at the start: {}\n- Longest scheduling pause with all cores busy: {:.0?}\n",
-        said("uname", &["-sr"]),
-        said("rustc", &["--version"]),
-        said("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
+        command_output("uname", &["-sr"]),
+        command_output("rustc", &["--version"]),
+        command_output("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
         load.split(' ').next().unwrap_or("unknown"),
-        standstill(cores),
+        longest_pause(cores),
     )
 }
 
-/// The longest time for which a thread that never waits was stopped, with one for each processor.
-/// A host that limits a virtual machine stops all of it, and no latency can be below that.
-fn standstill(cores: usize) -> Duration {
+/// Spins one thread per CPU, and returns the longest time for which any was paused. A host that throttles a virtual
+/// machine pauses all of it, which puts a floor under the worst latency.
+fn longest_pause(cores: usize) -> Duration {
     let spin = || {
-        let began = Instant::now();
-        let (mut last, mut longest) = (began, Duration::ZERO);
-        while last - began < BUSY {
+        let started_at = Instant::now();
+        let (mut last, mut longest) = (started_at, Duration::ZERO);
+        while last - started_at < SPIN_TIME {
             let now = Instant::now();
             longest = longest.max(now - last);
             last = now;
@@ -58,7 +58,7 @@ fn standstill(cores: usize) -> Duration {
     })
 }
 
-fn said(program: &str, args: &[&str]) -> String {
+fn command_output(program: &str, args: &[&str]) -> String {
     match Command::new(program).args(args).output() {
         Ok(output) if output.status.success() => {
             String::from_utf8_lossy(&output.stdout).trim().to_owned()

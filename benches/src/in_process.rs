@@ -9,23 +9,25 @@ use orama_actors::outbound::Egress;
 use wasmtime::{Caller, Config, Enabled, Linker, Module, PoolingAllocationConfig, Store};
 
 use crate::engine::Engine;
-use crate::figures::Latencies;
+use crate::statistics::Latencies;
 
-/// How a function begins.
+/// How an instance starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME Begin StartMode
 pub enum Begin {
-    /// From its beginning.
+    /// By running the module's initialization.
+    // RENAME Plainly Initialize
     Plainly,
     /// From a snapshot.
     Snapshot,
 }
 
-/// Calls a guest so many times, each in a fresh instance, on a runtime of one thread as a worker of the node has.
+/// Times invocations in fresh instances, on a single-threaded runtime like that of a node's HTTP thread.
 ///
 /// # Errors
-/// When it cannot be run so, or does not give the same answer each time.
-pub fn calls(wasm: &[u8], input: &[u8], begin: Begin, calls: usize) -> anyhow::Result<Latencies> {
-    // Each call of a program that ends by an exit code would pay for one.
+/// Fails if the guest cannot run in this mode, or if its output varies.
+pub fn calls(wasm: &[u8], input: &[u8], start: Begin, calls: usize) -> anyhow::Result<Latencies> {
+    // Every invocation that ends with an exit code would pay for capturing a backtrace.
     let captures = Backtrace::capture().status() == BacktraceStatus::Captured;
     ensure!(
         !captures,
@@ -35,47 +37,50 @@ pub fn calls(wasm: &[u8], input: &[u8], begin: Begin, calls: usize) -> anyhow::R
         .enable_all()
         .build()?;
     let (wasm, input) = (Bytes::copy_from_slice(wasm), Bytes::copy_from_slice(input));
-    let measured = measure(wasm, input, begin, calls);
+    let measured = measure(wasm, input, start, calls);
     runtime.block_on(tokio::task::LocalSet::new().run_until(measured))
 }
 
 async fn measure(
     wasm: Bytes,
     input: Bytes,
-    begin: Begin,
+    start: Begin,
     calls: usize,
 ) -> anyhow::Result<Latencies> {
     let engine = Engine::new(Egress::default())?;
-    let guest = engine.prepare(wasm.clone(), begin).await?;
+    let guest = engine.prepare(wasm.clone(), start).await?;
     let first = engine.run(&guest, engine.call(&guest, input.clone())).await;
-    let answer = first.result?;
-    if begin == Begin::Snapshot {
+    let expected = first.result?;
+    if start == Begin::Snapshot {
         engine.take_snapshot(&guest, wasm).await?;
     }
     let mut nanos = Vec::with_capacity(calls);
     for n in 0..calls + calls / 10 {
         let call = engine.call(&guest, input.clone());
-        let began = Instant::now();
+        let started_at = Instant::now();
         let outcome = engine.run(&guest, call).await;
-        let took = began.elapsed();
+        let elapsed = started_at.elapsed();
         let output = outcome.result?;
-        ensure!(output == answer, "it answered {output:?}, not {answer:?}");
+        ensure!(
+            output == expected,
+            "it answered {output:?}, not {expected:?}"
+        );
         // The first tenth warms the pool.
         if n >= calls / 10 {
-            nanos.push(u64::try_from(took.as_nanos())?);
+            nanos.push(u64::try_from(elapsed.as_nanos())?);
         }
     }
     Ok(Latencies::new(nanos))
 }
 
-/// The input that is left, and the output.
+/// The unread input, and the output.
 type Streams = (Bytes, Vec<u8>);
 
-/// The same with wasmtime alone: a pool, and two host functions that do what a guest needs to echo.
+/// Like [`calls`], on plain wasmtime with an instance pool and the two host functions that an echo needs.
 ///
 /// # Errors
-/// When the guest needs more, or does not echo.
-pub fn calls_of_wasmtime(wasm: &[u8], input: &[u8], calls: usize) -> anyhow::Result<Latencies> {
+/// Fails if the guest has other imports, or does not echo its input.
+pub fn plain_wasmtime_calls(wasm: &[u8], input: &[u8], calls: usize) -> anyhow::Result<Latencies> {
     let mut pool = PoolingAllocationConfig::new();
     pool.total_core_instances(16)
         .total_memories(16)
@@ -89,19 +94,19 @@ pub fn calls_of_wasmtime(wasm: &[u8], input: &[u8], calls: usize) -> anyhow::Res
     linker.func_wrap(
         wasi,
         "fd_read",
-        |caller: Caller<'_, Streams>, _: i32, iov, _: i32, done| {
-            transfer(caller, iov, done, |(input, _), buffer| {
-                let taken = input.split_to(buffer.len().min(input.len()));
-                buffer[..taken.len()].copy_from_slice(&taken);
-                taken.len()
+        |caller: Caller<'_, Streams>, _: i32, iov, _: i32, count_ptr| {
+            transfer(caller, iov, count_ptr, |(input, _), buffer| {
+                let chunk = input.split_to(buffer.len().min(input.len()));
+                buffer[..chunk.len()].copy_from_slice(&chunk);
+                chunk.len()
             })
         },
     )?;
     linker.func_wrap(
         wasi,
         "fd_write",
-        |caller: Caller<'_, Streams>, _: i32, iov, _: i32, done| {
-            transfer(caller, iov, done, |(_, output), buffer| {
+        |caller: Caller<'_, Streams>, _: i32, iov, _: i32, count_ptr| {
+            transfer(caller, iov, count_ptr, |(_, output), buffer| {
                 output.extend_from_slice(buffer);
                 buffer.len()
             })
@@ -111,41 +116,46 @@ pub fn calls_of_wasmtime(wasm: &[u8], input: &[u8], calls: usize) -> anyhow::Res
     let input = Bytes::copy_from_slice(input);
     let mut nanos = Vec::with_capacity(calls);
     for n in 0..calls + calls / 10 {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut store = Store::new(&engine, (input.clone(), Vec::new()));
         let instance = guest.instantiate(&mut store)?;
         let start = instance.get_typed_func::<(), ()>(&mut store, "_start")?;
         start.call(&mut store, ())?;
         let (_, output) = store.into_data();
-        let took = began.elapsed();
+        let elapsed = started_at.elapsed();
         ensure!(output == input, "the echo answered {output:?}");
         if n >= calls / 10 {
-            nanos.push(u64::try_from(took.as_nanos())?);
+            nanos.push(u64::try_from(elapsed.as_nanos())?);
         }
     }
     Ok(Latencies::new(nanos))
 }
 
-/// Reads or writes the one buffer that a guest names, and tells it how many bytes that were.
+/// Reads or writes the guest's single iovec, and stores the byte count at `count_ptr`.
 fn transfer(
     mut caller: Caller<'_, Streams>,
     iov: i32,
-    done: i32,
-    with: impl FnOnce(&mut Streams, &mut [u8]) -> usize,
+    count_ptr: i32,
+    copy: impl FnOnce(&mut Streams, &mut [u8]) -> usize,
 ) -> wasmtime::Result<i32> {
-    let beyond = || wasmtime::Error::msg("the guest names memory that it does not have");
+    let out_of_bounds = || wasmtime::Error::msg("the guest names memory that it does not have");
     let memory = caller.get_export("memory").and_then(|e| e.into_memory());
-    let (bytes, streams) = memory.ok_or_else(beyond)?.data_and_store_mut(&mut caller);
+    let (bytes, streams) = memory
+        .ok_or_else(out_of_bounds)?
+        .data_and_store_mut(&mut caller);
     let word = |at: usize| {
         let word = bytes.get(at..at + 4)?.try_into().ok()?;
         Some(u32::from_le_bytes(word) as usize)
     };
-    let named = word(iov as usize).zip(word(iov as usize + 4));
-    let (begin, length) = named.ok_or_else(beyond)?;
-    let buffer = bytes.get_mut(begin..begin + length).ok_or_else(beyond)?;
-    let count = with(streams, buffer) as u32;
-    let told = bytes.get_mut(done as usize..done as usize + 4);
-    told.ok_or_else(beyond)?
+    let iovec = word(iov as usize).zip(word(iov as usize + 4));
+    let (start, length) = iovec.ok_or_else(out_of_bounds)?;
+    let buffer = bytes
+        .get_mut(start..start + length)
+        .ok_or_else(out_of_bounds)?;
+    let count = copy(streams, buffer) as u32;
+    let count_bytes = bytes.get_mut(count_ptr as usize..count_ptr as usize + 4);
+    count_bytes
+        .ok_or_else(out_of_bounds)?
         .copy_from_slice(&count.to_le_bytes());
     Ok(0)
 }

@@ -1,5 +1,5 @@
-//! A load generator: keep-alive connections that repeat one request, minimal
-//! HTTP/1.1 on bare sockets, every answer's length and status checked.
+//! A load generator whose keep-alive connections repeat one request. It speaks minimal HTTP/1.1 on plain sockets, and
+//! checks the length and status of every response.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -9,25 +9,25 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::figures::{Latencies, shown};
+use crate::statistics::{Latencies, format_duration};
 
-/// What was measured.
+/// The throughput and latencies of one run.
 #[derive(Debug)]
-pub struct Measured {
-    /// Answers per second.
+pub struct Measurement {
+    /// Responses per second.
     pub per_second: f64,
-    /// How long each took.
+    /// The latency of each response.
     pub latencies: Latencies,
 }
 
-impl Measured {
-    /// Columns of a table: answers per second, median, 99th percentile.
+impl Measurement {
+    /// Formats table columns: responses per second, p50 and p99.
     pub fn columns(&self) -> String {
         format!(
             "{:.0} | {} | {}",
             self.per_second,
-            shown(self.latencies.percentile(0.5)),
-            shown(self.latencies.percentile(0.99))
+            format_duration(self.latencies.percentile(0.5)),
+            format_duration(self.latencies.percentile(0.99))
         )
     }
 }
@@ -40,7 +40,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// GET.
+    /// Builds a GET without a credential.
     pub fn get(path: &str) -> Self {
         let bytes = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").into_bytes();
         Self {
@@ -68,7 +68,7 @@ impl Request {
             expected: None,
         }
     }
-    /// Makes a response with another body an error.
+    /// Requires every response to have this body.
     #[must_use]
     pub fn expecting(mut self, body: &[u8]) -> Self {
         self.expected = Some(body.to_vec());
@@ -86,10 +86,10 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects.
+    /// Connects to a server.
     ///
     /// # Errors
-    /// When nobody listens.
+    /// Fails if the connection cannot be established.
     pub async fn open(to: SocketAddr) -> anyhow::Result<Self> {
         let stream = TcpStream::connect(to).await.context("connecting")?;
         stream.set_nodelay(true)?;
@@ -100,10 +100,10 @@ impl Connection {
             is_closed: false,
         })
     }
-    /// Sends the request and reads the answer; its body must have been announced and the status 200.
+    /// Sends the request and reads the response.
     ///
     /// # Errors
-    /// Any other answer.
+    /// Fails unless the response has status 200 and a `Content-Length`.
     pub async fn exchange(&mut self, request: &Request) -> anyhow::Result<()> {
         let status = self.status_of(request).await?;
         let response = || String::from_utf8_lossy(&self.buffer).replace('\0', "");
@@ -132,22 +132,22 @@ impl Connection {
             let read = self.stream.read(&mut self.buffer[filled..]).await?;
             ensure!(read > 0, "the server hung up");
             filled += read;
-            let answer = &self.buffer[..filled];
-            let Some(end) = answer.windows(4).position(|w| w == b"\r\n\r\n") else {
+            let received = &self.buffer[..filled];
+            let Some(end) = received.windows(4).position(|w| w == b"\r\n\r\n") else {
                 continue;
             };
-            let length = content_length(&answer[..end]).context("no Content-Length")?;
+            let length = content_length(&received[..end]).context("no Content-Length")?;
             if filled >= end + 4 + length {
-                self.is_closed = header(&answer[..end], b"connection:") == Some("close");
+                self.is_closed = header(&received[..end], b"connection:") == Some("close");
                 if let Some(expected) = &request.expected {
-                    let response = || String::from_utf8_lossy(answer);
+                    let response = || String::from_utf8_lossy(received);
                     ensure!(
-                        answer[end + 4..] == **expected,
+                        received[end + 4..] == **expected,
                         "wrong body: {}",
                         response()
                     );
                 }
-                let status = answer.get(9..12).context("no status")?;
+                let status = received.get(9..12).context("no status")?;
                 return Ok(std::str::from_utf8(status)?.parse()?);
             }
         }
@@ -171,13 +171,13 @@ fn header<'a>(head: &'a [u8], name: &[u8]) -> Option<&'a str> {
 /// Repeats the request on `connections` connections for this long.
 ///
 /// # Errors
-/// The first answer that is not a 200.
+/// Fails if any response has a status other than 200.
 pub async fn measure(
     to: SocketAddr,
     request: &Request,
     connections: usize,
     length: Duration,
-) -> anyhow::Result<Measured> {
+) -> anyhow::Result<Measurement> {
     spread(&[to], request, connections, length).await
 }
 
@@ -187,9 +187,9 @@ pub async fn spread(
     request: &Request,
     connections: usize,
     length: Duration,
-) -> anyhow::Result<Measured> {
-    let began = Instant::now();
-    let end = began + length;
+) -> anyhow::Result<Measurement> {
+    let started_at = Instant::now();
+    let end = started_at + length;
     let mut tasks = Vec::new();
     for &to in servers.iter().cycle().take(connections) {
         let request = request.clone();
@@ -210,25 +210,27 @@ pub async fn spread(
     for task in tasks {
         all.extend(task.await??);
     }
-    let took = began.elapsed().as_secs_f64();
-    Ok(Measured {
-        per_second: all.len() as f64 / took,
+    let elapsed = started_at.elapsed().as_secs_f64();
+    Ok(Measurement {
+        per_second: all.len() as f64 / elapsed,
         latencies: Latencies::new(all),
     })
 }
 
-/// The sum of what single clients measured.
+/// Combines the measurements of concurrent clients.
 ///
 /// # Errors
-/// The first client's that failed.
-pub async fn combine(mut tasks: JoinSet<anyhow::Result<Measured>>) -> anyhow::Result<Measured> {
+/// Fails if any client has failed.
+pub async fn combine(
+    mut tasks: JoinSet<anyhow::Result<Measurement>>,
+) -> anyhow::Result<Measurement> {
     let (mut per_second, mut all) = (0.0, Vec::new());
     while let Some(done) = tasks.join_next().await {
         let measured = done??;
         per_second += measured.per_second;
         all.extend(measured.latencies.into_nanos());
     }
-    Ok(Measured {
+    Ok(Measurement {
         per_second,
         latencies: Latencies::new(all),
     })
@@ -239,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_length_is_found_in_any_case() {
+    fn content_length_header_is_case_insensitive() {
         assert_eq!(
             content_length(b"HTTP/1.1 200 OK\r\nContent-Length: 12\r\nx: y"),
             Some(12)

@@ -1,4 +1,4 @@
-//! The peer of live messages: one local `nats-server`.
+//! The baseline for pub/sub: one local `nats-server`.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
@@ -6,21 +6,21 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
-/// A server; killed when this is dropped.
+/// A NATS server, which is killed on drop.
 #[derive(Debug)]
 pub struct Nats {
-    /// Where clients reach it.
+    /// The address for clients.
     pub addr: SocketAddr,
-    /// What `nats-server --version` says.
+    /// The output of `nats-server --version`.
     pub version: String,
     child: Child,
 }
 
 impl Nats {
-    /// Starts it and waits until it listens; `None` when it is not installed.
+    /// Starts the server and waits until it listens. Returns `None` if it is not installed.
     ///
     /// # Errors
-    /// When it does not start.
+    /// Fails if the server does not start.
     pub async fn start() -> anyhow::Result<Option<Self>> {
         let Ok(output) = Command::new("nats-server").arg("--version").output() else {
             return Ok(None);
@@ -38,10 +38,10 @@ impl Nats {
             version: String::from_utf8_lossy(&output.stdout).trim().to_owned(),
             child,
         };
-        let began = Instant::now();
+        let started_at = Instant::now();
         while tokio::net::TcpStream::connect(addr).await.is_err() {
-            let late = began.elapsed() > Duration::from_secs(10);
-            ensure!(!late, "nats-server does not listen");
+            let timed_out = started_at.elapsed() > Duration::from_secs(10);
+            ensure!(!timed_out, "nats-server does not listen");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(Some(nats))

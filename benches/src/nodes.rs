@@ -1,9 +1,9 @@
-//! Nodes to be measured: local processes of the binary under test.
+//! Starts local clusters of the binary under test.
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 
-/// So many nodes with these arguments that log little, settled.
-pub async fn settled(count: usize, args: &[&str]) -> Cluster {
+/// Starts `count` nodes that log at level `warn`, and waits until all of them are voters.
+pub async fn start_cluster(count: usize, args: &[&str]) -> Cluster {
     let options = Options {
         args: args.iter().map(|arg| (*arg).to_owned()).collect(),
         env: vec![("ORAMA_LOG".into(), "warn".into())],

@@ -1,4 +1,4 @@
-//! The peer of the cache: one local `redis-server`, in memory only.
+//! The baseline for the cache: one local `redis-server`, without persistence.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
-use crate::fixed::Dialogue;
+use crate::fixed_load::Exchange;
 
-/// A server; killed when this is dropped.
+/// A Redis server, which is killed on drop.
 #[derive(Debug)]
 pub struct Redis {
     addr: SocketAddr,
-    /// What `redis-server --version` says.
+    /// The version from `redis-server --version`.
     pub version: String,
     child: Child,
 }
 
 impl Redis {
-    /// Starts it and waits until it listens; `None` when it is not installed.
+    /// Starts the server and waits until it listens. Returns `None` if it is not installed.
     ///
     /// # Errors
-    /// When it does not start.
+    /// Fails if the server does not start.
     pub async fn start() -> anyhow::Result<Option<Self>> {
         let Ok(output) = Command::new("redis-server").arg("--version").output() else {
             return Ok(None);
@@ -41,26 +41,26 @@ impl Redis {
             version: version.split(" sha=").next().unwrap_or_default().to_owned(),
             child,
         };
-        let began = Instant::now();
+        let started_at = Instant::now();
         while tokio::net::TcpStream::connect(addr).await.is_err() {
-            let late = began.elapsed() > Duration::from_secs(10);
-            ensure!(!late, "redis-server does not listen");
+            let timed_out = started_at.elapsed() > Duration::from_secs(10);
+            ensure!(!timed_out, "redis-server does not listen");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(Some(redis))
     }
 
-    /// A command that is answered with so many bytes.
-    pub fn command(&self, words: &[&str], answer: usize) -> Dialogue {
+    /// Encodes a command whose response has `response_len` bytes.
+    pub fn command(&self, words: &[&str], response_len: usize) -> Exchange {
         let mut request = format!("*{}\r\n", words.len());
         for word in words {
             request.push_str(&format!("${}\r\n{word}\r\n", word.len()));
         }
-        Dialogue {
+        Exchange {
             to: self.addr,
-            hello: Vec::new(),
+            handshake: Vec::new(),
             request: request.into_bytes(),
-            answer,
+            response_len,
         }
     }
 }

@@ -78,10 +78,10 @@ const function :Workerd.Worker = (
             child: command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?,
             _dir: dir,
         };
-        let began = Instant::now();
+        let started_at = Instant::now();
         while tokio::net::TcpStream::connect(addr).await.is_err() {
-            let is_starting =
-                runtime.child.try_wait()?.is_none() && began.elapsed() < Duration::from_secs(30);
+            let is_starting = runtime.child.try_wait()?.is_none()
+                && started_at.elapsed() < Duration::from_secs(30);
             ensure!(is_starting, "{program} {} did not start", runtime.version);
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

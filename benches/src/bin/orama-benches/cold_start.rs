@@ -7,13 +7,13 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use orama_benches::figures::{median, shown};
 use orama_benches::load::{self, Connection, Request};
 use orama_benches::report::goal;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, Node, Tenant, guests, setting};
 
 const BODY: &[u8] = br#"{"name":"World"}"#;
-/// Connections of the other tenant, which keeps a busy node busy.
+/// The connections of the other tenant, which generates the background load.
 const CONNECTIONS: usize = 8;
 
 pub(crate) async fn section() -> anyhow::Result<String> {
@@ -40,36 +40,36 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         for event in ["a deploy", "a restart"] {
             let mut columns: [Vec<f64>; 5] = Default::default();
             for _ in 0..rounds {
-                let mut took = Duration::ZERO;
+                let mut elapsed = Duration::ZERO;
                 if event == "a restart" {
                     node.stop().await;
-                    took = node.start_again().await;
+                    elapsed = node.start_again().await;
                 }
                 let (address, request) = (node.addr(), invocation(&other));
                 let load = busy.then(|| tokio::spawn(keep_busy(address, request)));
                 if event == "a deploy" {
                     versions += 1;
-                    let (tenant, began) = (node.tenant_of(&tenant), Instant::now());
+                    let (tenant, started_at) = (node.tenant_of(&tenant), Instant::now());
                     tenant
-                        .deploy(Deploy::new("f", &numbered(&module, versions)))
+                        .deploy(Deploy::new("f", &unique_module(&module, versions)))
                         .await;
-                    took = began.elapsed();
+                    elapsed = started_at.elapsed();
                 }
-                let times = calls(&node, &tenant).await?;
+                let times = invocation_times(&node, &tenant).await?;
                 if let Some(load) = load {
                     anyhow::ensure!(!load.is_finished(), "the load has ended: {:?}", load.await);
                     load.abort();
-                    // Its connections end by themselves.
+                    // The load's connections close at the end of their current step.
                     tokio::time::sleep(2 * LOAD_STEP).await;
                 }
                 let [early, late] = [&times[1..16], &times[999..]].map(|t| median(t.to_vec()));
-                let row = [took.as_secs_f64(), times[0], early, late, early / late];
+                let row = [elapsed.as_secs_f64(), times[0], early, late, early / late];
                 for (column, value) in columns.iter_mut().zip(row) {
                     column.push(value);
                 }
             }
             let [times @ .., ratio] = columns.map(median);
-            let times = times.map(|time| shown(Duration::from_secs_f64(time)));
+            let times = times.map(|time| format_duration(Duration::from_secs_f64(time)));
             worst = worst.max(ratio);
             let state = if busy { "busy" } else { "idle" };
             writeln!(
@@ -91,7 +91,7 @@ fn invocation(tenant: &Tenant) -> Request {
     Request::post("/v1/functions/f/invoke", &tenant.credential, BODY)
 }
 
-/// The load comes in steps of this length, so that it ends soon after it is stopped.
+/// The load runs in steps of this duration, so that it ends soon after it is aborted.
 const LOAD_STEP: Duration = Duration::from_millis(200);
 
 async fn keep_busy(address: std::net::SocketAddr, request: Request) -> anyhow::Result<()> {
@@ -100,19 +100,19 @@ async fn keep_busy(address: std::net::SocketAddr, request: Request) -> anyhow::R
     }
 }
 
-/// The seconds that each of 1,015 calls takes.
-async fn calls(node: &Node, tenant: &Tenant) -> anyhow::Result<Vec<f64>> {
+/// Returns the latencies of 1,015 sequential invocations, in seconds.
+async fn invocation_times(node: &Node, tenant: &Tenant) -> anyhow::Result<Vec<f64>> {
     let (mut connection, request) = (Connection::open(node.addr()).await?, invocation(tenant));
     let mut times = Vec::new();
     for _ in 0..1_015 {
-        let began = Instant::now();
+        let started_at = Instant::now();
         connection.exchange(&request).await?;
-        times.push(began.elapsed().as_secs_f64());
+        times.push(started_at.elapsed().as_secs_f64());
     }
     Ok(times)
 }
 
-/// The module with a custom section of its own, so that the node has never seen it.
-fn numbered(module: &[u8], number: u32) -> Vec<u8> {
+/// Appends a numbered custom section, so that the node cannot reuse an earlier compilation.
+fn unique_module(module: &[u8], number: u32) -> Vec<u8> {
     [module, &[0, 6, 1, b'n'], &number.to_le_bytes()].concat()
 }

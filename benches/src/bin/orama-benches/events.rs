@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use orama_benches::figures::{Latencies, median, shown};
 use orama_benches::nodes;
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, format_duration, median};
 use orama_proto::Timestamp;
 use orama_tests::cluster::Cluster;
 use orama_tests::sql::Database;
@@ -15,23 +15,23 @@ use orama_tests::{Deploy, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
 
-/// Messages of a round; the log shows no more invocations at once.
+/// Messages per round. The log returns at most this many invocations in one response.
 const MESSAGES: usize = 500;
 const ROUNDS: usize = 3;
-/// The goal.
-const WITHIN: Duration = Duration::from_millis(5);
-/// Messages of the measured queue.
+/// The goal for the median latency.
+const LATENCY_GOAL: Duration = Duration::from_millis(5);
+/// Messages in the throughput measurement.
 const QUEUED: usize = 5_000;
 const BATCH: usize = 100;
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let cluster = nodes::settled(3, &[]).await;
-    let starts = starts(&cluster).await.context("starts")?;
-    let queue = queue(&cluster).await.context("queue")?;
-    Ok(format!("{starts}\n{queue}"))
+    let cluster = nodes::start_cluster(3, &[]).await;
+    let latency = latency(&cluster).await.context("starts")?;
+    let throughput = throughput(&cluster).await.context("queue")?;
+    Ok(format!("{latency}\n{throughput}"))
 }
 
-async fn with_function(cluster: &Cluster, namespace: &str) -> anyhow::Result<Vec<Tenant>> {
+async fn deploy_triggered_echo(cluster: &Cluster, namespace: &str) -> anyhow::Result<Vec<Tenant>> {
     let tenant = cluster.node(0).tenant(namespace).await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let topic = json!({"topic": "job"});
@@ -41,11 +41,11 @@ async fn with_function(cluster: &Cluster, namespace: &str) -> anyhow::Result<Vec
     Ok(all.collect())
 }
 
-/// From the begin of a publish to the begin of its function, beside what one row takes to be written.
-async fn starts(cluster: &Cluster) -> anyhow::Result<String> {
+/// Measures the time from a publish to the start of its function, compared with a single-row insert.
+async fn latency(cluster: &Cluster) -> anyhow::Result<String> {
     let mut columns: [Vec<f64>; 4] = Default::default();
     for round in 1..=ROUNDS {
-        let tenants = with_function(cluster, &format!("starts-{round}")).await?;
+        let tenants = deploy_triggered_echo(cluster, &format!("starts-{round}")).await?;
         let databases: Vec<Database> = tenants.iter().map(Database::of).collect();
         databases[0]
             .exec("CREATE TABLE t (a)", Vec::new())
@@ -58,23 +58,23 @@ async fn starts(cluster: &Cluster) -> anyhow::Result<String> {
             let tenant = &tenants[n % tenants.len()];
             let path = "/v1/pubsub/publish";
             tenant.json(Method::POST, path, &body).await.expect(200);
-            let began = Instant::now();
+            let started_at = Instant::now();
             let database = &databases[n % databases.len()];
             database
                 .exec("INSERT INTO t VALUES ('{\"job\": 17}')", Vec::new())
                 .await
                 .done();
-            rows.push(u64::try_from(began.elapsed().as_nanos())?);
+            rows.push(u64::try_from(started_at.elapsed().as_nanos())?);
         }
-        let begun = begun(&tenants[0], MESSAGES).await?;
-        let took = published
+        let start_times = start_times(&tenants[0], MESSAGES).await?;
+        let delays = published
             .iter()
-            .zip(begun)
-            .map(|(at, begun)| begun.saturating_sub(*at) * 1_000);
-        let (took, rows) = (Latencies::new(took.collect()), Latencies::new(rows));
+            .zip(start_times)
+            .map(|(at, start)| start.saturating_sub(*at) * 1_000);
+        let (delays, rows) = (Latencies::new(delays.collect()), Latencies::new(rows));
         let row = [
-            took.percentile(0.5),
-            took.percentile(0.99),
+            delays.percentile(0.5),
+            delays.percentile(0.99),
             rows.percentile(0.5),
             rows.percentile(0.99),
         ];
@@ -83,7 +83,7 @@ async fn starts(cluster: &Cluster) -> anyhow::Result<String> {
         }
     }
     let times = columns.map(|column| Duration::from_secs_f64(median(column)));
-    let [p50, p99, insert_p50, insert_p99] = times.map(shown);
+    let [p50, p99, insert_p50, insert_p99] = times.map(format_duration);
     Ok(format!(
         "## Event latency\n\n\
          {MESSAGES} messages of 11 bytes are published sequentially, through each of three nodes in turn. The \
@@ -91,24 +91,24 @@ async fn starts(cluster: &Cluster) -> anyhow::Result<String> {
          | Measurement | p50 | p99 |\n|---|---|---|\n| From publish to function start | **{p50}** | {p99} |\n\
          | Single-row insert | {insert_p50} | {insert_p99} |\n\n{}",
         goal(
-            &format!("start within {WITHIN:?} at p50"),
-            times[0] <= WITHIN
+            &format!("start within {LATENCY_GOAL:?} at p50"),
+            times[0] <= LATENCY_GOAL
         ),
     ))
 }
 
-/// When the functions began, in their order.
-async fn begun(tenant: &Tenant, count: usize) -> anyhow::Result<Vec<u64>> {
-    let until = Instant::now() + Duration::from_secs(60);
+/// Waits for `count` invocations, and returns their sorted start times.
+async fn start_times(tenant: &Tenant, count: usize) -> anyhow::Result<Vec<u64>> {
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let logs = tenant.logs("echo").await.invocations;
         if logs.len() >= count {
-            let mut begun: Vec<u64> = logs.iter().map(|record| record.started_at.0).collect();
-            begun.sort_unstable();
-            return Ok(begun);
+            let mut start_times: Vec<u64> = logs.iter().map(|record| record.started_at.0).collect();
+            start_times.sort_unstable();
+            return Ok(start_times);
         }
         ensure!(
-            Instant::now() < until,
+            Instant::now() < deadline,
             "{} of {count} functions ran",
             logs.len()
         );
@@ -116,18 +116,18 @@ async fn begun(tenant: &Tenant, count: usize) -> anyhow::Result<Vec<u64>> {
     }
 }
 
-/// How fast a queue that is full of work is emptied.
-async fn queue(cluster: &Cluster) -> anyhow::Result<String> {
-    let tenants = with_function(cluster, "queue").await?;
+/// Measures how fast a backlog of events drains.
+async fn throughput(cluster: &Cluster) -> anyhow::Result<String> {
+    let tenants = deploy_triggered_echo(cluster, "queue").await?;
     let message = json!({"topic": "job", "data_base64": STANDARD.encode(b"{}")});
     let batch = json!({"messages": vec![message; BATCH]});
-    let began = Instant::now();
+    let started_at = Instant::now();
     for n in 0..QUEUED / BATCH {
         let tenant = &tenants[n % tenants.len()];
         let path = "/v1/pubsub/publish-batch";
         tenant.json(Method::POST, path, &batch).await.expect(200);
     }
-    let published = began.elapsed();
+    let published = started_at.elapsed();
     let handled = async || {
         let mut handled = 0.0;
         for i in 0..cluster.len() {
@@ -143,18 +143,18 @@ async fn queue(cluster: &Cluster) -> anyhow::Result<String> {
     };
     while handled().await < (QUEUED + ROUNDS * MESSAGES) as f64 {
         ensure!(
-            began.elapsed() < Duration::from_secs(300),
+            started_at.elapsed() < Duration::from_secs(300),
             "the queue is not emptied"
         );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let all = began.elapsed();
+    let all = started_at.elapsed();
     Ok(format!(
         "## Event throughput\n\n\
          {QUEUED} messages are published to three nodes in batches of {BATCH}, and each triggers an echo.\n\n\
          | All published after | All handled after | Events/s |\n|---|---|---|\n| {} | {} | **{:.0}** |\n",
-        shown(published),
-        shown(all),
+        format_duration(published),
+        format_duration(all),
         QUEUED as f64 / all.as_secs_f64()
     ))
 }

@@ -8,14 +8,14 @@ use anyhow::ensure;
 use bytes::Bytes;
 use orama_actors::outbound::{AllowRule, Egress};
 use orama_benches::engine::{Engine, Guest};
-use orama_benches::figures::{median, shown};
 use orama_benches::in_process::Begin;
 use orama_benches::report::goal;
+use orama_benches::statistics::{format_duration, median};
 
-/// Requests of one round, one after the other.
+/// Sequential requests per round.
 const REQUESTS: u32 = 2_000;
 const ROUNDS: usize = 15;
-const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 15\r\n\r\n{\"answer\":true}";
+const RESPONSE: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 15\r\n\r\n{\"answer\":true}";
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     // One thread, like a worker of the node.
@@ -30,20 +30,20 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 
 async fn measure() -> anyhow::Result<String> {
     let url = format!("http://{}/", serve()?);
-    // The engine has installed the crypto provider when the first request was sent.
+    // The guest runs first, because the engine's first request installs the crypto provider.
     let engine = Engine::new(Egress::new(AllowRule::loopback().into()))?;
     let guest = engine.prepare(guest(&url)?.into(), Begin::Plainly).await?;
-    through_guest(&engine, &guest).await?;
+    fetch_through_guest(&engine, &guest).await?;
     let client = reqwest::Client::builder().no_proxy().build()?;
-    directly(&client, &url).await?;
+    fetch_directly(&client, &url).await?;
 
     let (mut direct, mut guests) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        direct.push(directly(&client, &url).await?.as_secs_f64());
-        guests.push(through_guest(&engine, &guest).await?.as_secs_f64());
+        direct.push(fetch_directly(&client, &url).await?.as_secs_f64());
+        guests.push(fetch_through_guest(&engine, &guest).await?.as_secs_f64());
     }
     let (direct, guests) = (median(direct), median(guests));
-    let row = |seconds: f64| shown(Duration::from_secs_f64(seconds.max(0.0)));
+    let row = |seconds: f64| format_duration(Duration::from_secs_f64(seconds.max(0.0)));
     Ok(format!(
         "## Outbound HTTP\n\n\
          Sequential GETs of 15 bytes from a loopback server, on one connection. Medians of {ROUNDS} rounds of \
@@ -56,31 +56,31 @@ async fn measure() -> anyhow::Result<String> {
     ))
 }
 
-async fn directly(client: &reqwest::Client, url: &str) -> anyhow::Result<Duration> {
-    let began = Instant::now();
+async fn fetch_directly(client: &reqwest::Client, url: &str) -> anyhow::Result<Duration> {
+    let started_at = Instant::now();
     for _ in 0..REQUESTS {
         let body = client.get(url).send().await?.bytes().await?;
         ensure!(body.len() == 15, "another answer: {body:?}");
     }
-    Ok(began.elapsed() / REQUESTS)
+    Ok(started_at.elapsed() / REQUESTS)
 }
 
-async fn through_guest(engine: &Engine, guest: &Guest) -> anyhow::Result<Duration> {
+async fn fetch_through_guest(engine: &Engine, guest: &Guest) -> anyhow::Result<Duration> {
     let call = engine.call(guest, Bytes::new());
-    let began = Instant::now();
+    let started_at = Instant::now();
     let outcome = engine.run(guest, call).await;
-    let took = began.elapsed();
+    let elapsed = started_at.elapsed();
     let output = outcome.result?;
-    let answered = String::from_utf8_lossy(&output);
+    let response = String::from_utf8_lossy(&output);
     ensure!(
-        answered.contains(r#""status":200"#),
-        "{answered} {:?}",
+        response.contains(r#""status":200"#),
+        "{response} {:?}",
         outcome.logs
     );
-    Ok(took / REQUESTS)
+    Ok(elapsed / REQUESTS)
 }
 
-/// A function that fetches so many times and writes the last answer.
+/// Builds a function that fetches `url` repeatedly and outputs the last response.
 fn guest(url: &str) -> anyhow::Result<Vec<u8>> {
     let length = url.len();
     Ok(wat::parse_str(format!(
@@ -101,24 +101,24 @@ fn guest(url: &str) -> anyhow::Result<Vec<u8>> {
     ))?)
 }
 
-/// A server that costs as little as can be, on threads of its own.
+/// Starts a minimal HTTP server on its own threads.
 fn serve() -> anyhow::Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     std::thread::spawn(move || {
         for socket in listener.incoming().flatten() {
-            std::thread::spawn(move || answer(socket));
+            std::thread::spawn(move || respond(socket));
         }
     });
     Ok(address)
 }
 
-/// A GET is small enough to come in one piece here.
-fn answer(mut socket: TcpStream) -> std::io::Result<()> {
+/// Assumes that each GET is small enough to arrive in one read.
+fn respond(mut socket: TcpStream) -> std::io::Result<()> {
     socket.set_nodelay(true)?;
     let mut request = [0; 4096];
     while socket.read(&mut request)? > 0 {
-        socket.write_all(ANSWER)?;
+        socket.write_all(RESPONSE)?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use orama_benches::in_process::{Begin, calls};
 use orama_tests::guests;
 
-/// Calls of two runs; what the second one takes more is theirs alone.
+/// The invocations of two runs. Subtracting their instruction counts removes the cost of startup.
 const CALLS: [u64; 2] = [1_000, 3_000];
 const INPUT: &[u8] = br#"{"name":"World"}"#;
 const GUESTS: [&str; 2] = ["WAT", "C"];
@@ -36,16 +36,16 @@ fn count() -> anyhow::Result<String> {
          |---|---|\n",
     );
     for guest in GUESTS {
-        let [few, many] = CALLS.map(|calls| counted(guest, calls));
-        // Each run makes a tenth more before it measures.
+        let [few, many] = CALLS.map(|calls| count_run(guest, calls));
+        // Each run adds a tenth as a warm-up.
         let calls = (CALLS[1] - CALLS[0]) * 11 / 10;
         writeln!(text, "| {guest} | {} |", (many? - few?) / calls)?;
     }
     Ok(text)
 }
 
-/// Instructions of a whole run.
-fn counted(guest: &str, calls: u64) -> anyhow::Result<u64> {
+/// Returns the instruction count of a whole run.
+fn count_run(guest: &str, calls: u64) -> anyhow::Result<u64> {
     let output = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])
         .arg(std::env::current_exe()?)
@@ -53,11 +53,11 @@ fn counted(guest: &str, calls: u64) -> anyhow::Result<u64> {
         .env("RUST_LIB_BACKTRACE", "0")
         .output()
         .context("no valgrind on PATH")?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{said}");
-    let collected = said
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{stderr}");
+    let collected = stderr
         .lines()
         .find_map(|line| line.split("Collected :").nth(1));
-    let collected = collected.with_context(|| format!("callgrind counted nothing: {said}"))?;
+    let collected = collected.with_context(|| format!("callgrind counted nothing: {stderr}"))?;
     Ok(collected.trim().parse()?)
 }

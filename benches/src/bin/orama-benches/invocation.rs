@@ -9,7 +9,7 @@ pub(crate) mod waiting;
 
 use std::time::Duration;
 
-use orama_benches::{load, peer};
+use orama_benches::{load, static_server};
 use orama_tests::setting;
 
 /// The request body of the echo, and the response of the static baseline.
@@ -29,7 +29,7 @@ fn seconds() -> f64 {
 
 /// The process of the static baseline.
 pub(crate) fn serve_static() -> anyhow::Result<()> {
-    actix_web::rt::System::new().block_on(peer::serve(WORKERS, BODY))
+    actix_web::rt::System::new().block_on(static_server::serve(WORKERS, BODY))
 }
 
 /// The process of the load generator. Prints requests per second, and p50 and p99 in nanoseconds.

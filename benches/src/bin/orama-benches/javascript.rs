@@ -8,10 +8,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use orama_benches::figures::{median, shown};
 use orama_benches::load::{self, Request};
 use orama_benches::report::goal;
 use orama_benches::runtimes::Runtime;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, Node, Tenant, guests, setting};
 
 const CONNECTIONS: usize = 32;
@@ -36,11 +36,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let builder = Node::builder().env("ORAMA_WORKERS", "2");
     let node = builder.env("ORAMA_LOG", "warn").start().await;
     let tenant = node.tenant("bench").await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     tenant
         .deploy(Deploy::new("first", &guests::script(ECHO)))
         .await;
-    let first = shown(began.elapsed());
+    let first = format_duration(started_at.elapsed());
 
     let requests = throughput(&node, &tenant).await?;
     Ok(format!(
@@ -59,28 +59,31 @@ async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
         length.as_secs()
     );
     let mut goals = String::new();
-    for (name, own, peer) in [
+    for (name, source, baseline) in [
         ("JSON echo, `fetch` handler", ECHO, ECHO),
         ("JSON echo, plain function", PLAIN_ECHO, ECHO),
         ("Primes below 30,000", PRIMES, PRIMES),
     ] {
-        let workerd = Runtime::workerd(peer).await?;
+        let workerd = Runtime::workerd(baseline).await?;
         tenant
-            .deploy(Deploy::new("script", &guests::script(own)))
+            .deploy(Deploy::new("script", &guests::script(source)))
             .await;
         let to_node = Request::post("/v1/functions/script/invoke", &tenant.credential, BODY);
-        let to_peer = Request::send("POST", "/", None, BODY);
-        let (mut rates, mut peers, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
+        let to_workerd = Request::send("POST", "/", None, BODY);
+        let (mut rates, mut baseline_rates, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..rounds {
-            let peer = load::measure(workerd.addr, &to_peer, CONNECTIONS, length).await?;
+            let baseline = load::measure(workerd.addr, &to_workerd, CONNECTIONS, length).await?;
             let ours = load::measure(node.addr(), &to_node, CONNECTIONS, length).await?;
             rates.push(ours.per_second);
-            peers.push(peer.per_second);
-            ratios.push(ours.per_second / peer.per_second);
+            baseline_rates.push(baseline.per_second);
+            ratios.push(ours.per_second / baseline.per_second);
         }
-        let [rate, peer, ratio] = [rates, peers, ratios].map(median);
-        writeln!(table, "| {name} | {rate:.0} | {peer:.0} | **{ratio:.2}** |")?;
-        if own != PRIMES {
+        let [rate, baseline, ratio] = [rates, baseline_rates, ratios].map(median);
+        writeln!(
+            table,
+            "| {name} | {rate:.0} | {baseline:.0} | **{ratio:.2}** |"
+        )?;
+        if source != PRIMES {
             goals += &goal(
                 &format!("{name}, at least as fast as workerd"),
                 ratio >= 1.0,
@@ -95,17 +98,17 @@ async fn many_scripts(node: &Node, first_deploy: &str) -> anyhow::Result<String>
     // A namespace has at most 1,000 functions.
     let tenant = node.tenant("many").await;
     let call = async |n: u64| {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let reply = tenant.invoke(&format!("f{n}"), BODY).await;
         ensure!(reply.body == BODY, "f{n} answered {reply:?}");
-        Ok(began.elapsed().as_secs_f64())
+        Ok(started_at.elapsed().as_secs_f64())
     };
     let (mut deploys, mut firsts, mut seconds, mut rounds) = (vec![], vec![], vec![], vec![]);
     for n in 0..count {
         let module = guests::script(&format!("export const n = {n};\n{ECHO}"));
-        let began = Instant::now();
+        let started_at = Instant::now();
         tenant.deploy(Deploy::new(&format!("f{n}"), &module)).await;
-        deploys.push(began.elapsed().as_secs_f64());
+        deploys.push(started_at.elapsed().as_secs_f64());
         firsts.push(call(n).await?);
         seconds.push(call(n).await?);
     }
@@ -113,7 +116,8 @@ async fn many_scripts(node: &Node, first_deploy: &str) -> anyhow::Result<String>
         rounds.push(call(n).await?);
     }
     let times = [deploys, firsts, seconds, rounds].map(median);
-    let [deploy, first, second, round] = times.map(|time| shown(Duration::from_secs_f64(time)));
+    let [deploy, first, second, round] =
+        times.map(|time| format_duration(Duration::from_secs_f64(time)));
     let (memory, disk) = (
         node.resident_bytes() / MIB,
         disk_bytes(node.data_dir())? / MIB,

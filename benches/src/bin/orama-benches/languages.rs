@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use orama_benches::compiled;
-use orama_benches::figures::{median, shown};
 use orama_benches::in_process::{Begin, calls};
 use orama_benches::load::{self, Request};
 use orama_benches::report::goal;
 use orama_benches::runtimes::Runtime;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, Node, guests, setting};
 use serde_json::json;
 
 const CONNECTIONS: usize = 32;
-/// Calls of a round in process.
+/// Invocations per in-process round.
 const CALLS: usize = 2_000;
 const GO: &str = "Go with the SDK";
 const TINYGO: &str = "TinyGo with the SDK";
@@ -45,17 +45,17 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     if has_tinygo {
         modules.push((TINYGO.to_owned(), compiled::go(HELLO, "tinygo")?));
     }
-    let more = std::env::var("LANGUAGES_MODULES").unwrap_or_default();
-    for entry in more.split_terminator(',') {
+    let extra_modules = std::env::var("LANGUAGES_MODULES").unwrap_or_default();
+    for entry in extra_modules.split_terminator(',') {
         let (name, file) = entry.split_once('=').context("NAME=FILE is expected")?;
         modules.push((
             name.to_owned(),
             std::fs::read(file).context(entry.to_owned())?,
         ));
     }
-    // First, as nothing else runs then.
-    let begins = modules.clone();
-    let begins = tokio::task::spawn_blocking(move || in_process(&begins)).await??;
+    // Measure this first, while no server is running.
+    let copies = modules.clone();
+    let snapshot_section = tokio::task::spawn_blocking(move || in_process(&copies)).await??;
     let workerd = Runtime::workerd(JAVASCRIPT).await?;
     let mut node = Node::builder()
         .env("ORAMA_WORKERS", "2")
@@ -80,10 +80,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut row = async |name: &str, start: &str, request: Request| {
         let (mut rates, mut ratios, mut last) = (Vec::new(), Vec::new(), String::new());
         for _ in 0..rounds {
-            let peer = load::measure(workerd.addr, &script, CONNECTIONS, length).await?;
+            let baseline = load::measure(workerd.addr, &script, CONNECTIONS, length).await?;
             let ours = load::measure(node.addr(), &request, CONNECTIONS, length).await?;
             rates.push(ours.per_second);
-            ratios.push(ours.per_second / peer.per_second);
+            ratios.push(ours.per_second / baseline.per_second);
             last = ours.columns();
         }
         let tails = last.split_once(" | ").map_or("", |(_, tails)| tails);
@@ -94,13 +94,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         )?;
         anyhow::Ok(ratio)
     };
-    for (at, (name, module)) in modules.iter().enumerate() {
+    for (index, (name, module)) in modules.iter().enumerate() {
         for (kind, snapshot) in [("fast", true), ("plain", false)] {
-            let function = format!("{kind}{at}");
+            let function = format!("{kind}{index}");
             let deploy = Deploy::new(&function, module).metadata("snapshot", json!(snapshot));
             tenant.deploy(deploy).await;
             let invoke = async || tenant.invoke(&function, BODY).await;
-            let start = compiled::settled(&tenant, &function, invoke).await?;
+            let start = compiled::wait_for_snapshot(&tenant, &function, invoke).await?;
             let path = format!("/v1/functions/{function}/invoke");
             let ratio = row(name, &start, Request::post(&path, &tenant.credential, BODY)).await?;
             for (language, least) in [(GO, 1.0), (TINYGO, 1.5)] {
@@ -112,7 +112,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 }
             }
             if start == "no snapshot" {
-                // The other would be the same.
+                // The variant with snapshots turned off would give the same result.
                 break;
             }
         }
@@ -120,7 +120,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     if !has_tinygo {
         table.push_str("\nTinyGo was not installed, so its rows are left out.\n");
     }
-    Ok(format!("{table}\n{goals}\n{begins}"))
+    Ok(format!("{table}\n{goals}\n{snapshot_section}"))
 }
 
 /// The time that a snapshot saves in each invocation.
@@ -141,8 +141,8 @@ fn in_process(modules: &[(String, Vec<u8>)]) -> anyhow::Result<String> {
         writeln!(
             text,
             "| {name} | {} | {} | **{speedup:.1}** |",
-            shown(plain),
-            shown(snapshot)
+            format_duration(plain),
+            format_duration(snapshot)
         )?;
         for (language, least) in [(GO, 5.0), (TINYGO, 6.0)] {
             if name == language {

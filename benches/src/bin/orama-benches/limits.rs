@@ -1,4 +1,4 @@
-//! How exactly three nodes hold a namespace's request limit, and what its flood does to another tenant.
+//! How accurately three nodes enforce a namespace's request limit, and how its flood affects another tenant.
 //!
 //! `BENCHES_LIMITS_SECONDS` (8) is the length of each run, and `BENCHES_LIMITS_FLOOD` (3000) the requests per second
 //! of the flood.
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use futures::future::try_join_all;
-use orama_benches::figures::{median, shown};
 use orama_benches::load::{self, Connection, Request};
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, guests, setting};
 use reqwest::Method;
 use serde_json::json;
@@ -22,7 +22,7 @@ const LIMIT: u64 = 300;
 const CONNECTIONS: u32 = 30;
 const ROUNDS: usize = 3;
 
-/// Which node a connection's request goes to, at so many seconds into the run.
+/// Chooses a request's node from the connection's index and the elapsed seconds.
 type Spread = fn(usize, f64) -> usize;
 
 const SPREADS: [(&str, Spread); 3] = [
@@ -35,7 +35,7 @@ const SPREADS: [(&str, Spread); 3] = [
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let seconds = setting("BENCHES_LIMITS_SECONDS", 8);
-    let cluster = settled(3, &[]).await;
+    let cluster = start_cluster(3, &[]).await;
     let nodes = [0, 1, 2].map(|node| cluster.node(node).addr());
     let mut requests = Vec::new();
     for name in ["limited", "other"] {
@@ -97,8 +97,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         text,
         "\nOne client of another namespace invokes an echo. The figures are medians of {ROUNDS} rounds.\n\n\
          | Quiet p99 | p99 during the flood of all nodes | Ratio |\n|---|---|---|\n| {} | {} | **{:.2}** |\n",
-        shown(Duration::from_secs_f64(quiet)),
-        shown(Duration::from_secs_f64(flooded)),
+        format_duration(Duration::from_secs_f64(quiet)),
+        format_duration(Duration::from_secs_f64(flooded)),
         flooded / quiet
     )?;
     text += &goal("270 to 330 admitted per second on average", is_within);
@@ -119,8 +119,8 @@ struct Flood<'a> {
 impl Flood<'_> {
     /// Returns how many requests were sent, and how many were admitted in each second.
     async fn run(&self, spread: Spread) -> anyhow::Result<(u64, Vec<u64>)> {
-        let began = Instant::now();
-        let clients = (0..CONNECTIONS).map(|index| self.client(index, spread, began));
+        let started_at = Instant::now();
+        let clients = (0..CONNECTIONS).map(|index| self.client(index, spread, started_at));
         let (mut sent, mut admitted) = (0, vec![0; self.seconds as usize]);
         for (second, status) in try_join_all(clients).await?.concat() {
             sent += 1;
@@ -134,16 +134,16 @@ impl Flood<'_> {
         &self,
         index: u32,
         spread: Spread,
-        began: Instant,
+        started_at: Instant,
     ) -> anyhow::Result<Vec<(usize, u16)>> {
         let mut connections = try_join_all(self.nodes.map(Connection::open)).await?;
         let gap = Duration::from_secs(1) / self.per_second;
-        let mut ticks = tokio::time::interval_at(began + gap * index, gap * CONNECTIONS);
+        let mut ticks = tokio::time::interval_at(started_at + gap * index, gap * CONNECTIONS);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut statuses = Vec::new();
         loop {
             ticks.tick().await;
-            let elapsed = began.elapsed().as_secs_f64();
+            let elapsed = started_at.elapsed().as_secs_f64();
             if elapsed >= self.seconds as f64 {
                 return Ok(statuses);
             }

@@ -1,8 +1,8 @@
-//! What the engine of the Raft log costs: durable appends of about 1 KiB on our
-//! segments, on redb and on sled, against what the disk itself does with a plain file.
+//! Compares storage engines for the Raft log: durable appends of about 1 KiB to our segments, redb, sled and a plain
+//! file.
 //!
-//! Every append is acknowledged past fdatasync. Writers queue at one thread,
-//! which makes one durable commit of whatever waits, as the log's writer does.
+//! Every append is acknowledged after an fdatasync. Like the log's writer, one thread commits all queued appends
+//! together.
 //!
 //! `LOG_ENGINE_DIR` (the current directory) chooses the disk to measure.
 
@@ -18,11 +18,11 @@ use anyhow::Result;
 use orama_raft::LogProbe;
 use redb::{Database, Durability, TableDefinition};
 
-const ENTRY: usize = 1024;
-const MEASURE: Duration = Duration::from_secs(4);
+const ENTRY_BYTES: usize = 1024;
+const DURATION: Duration = Duration::from_secs(4);
 const ENTRIES: TableDefinition<&[u8], &[u8]> = TableDefinition::new("entries");
 
-/// One durable commit of entries with consecutive indices from `first`.
+/// A storage engine, which durably commits entries with consecutive indices from `first`.
 trait Engine: Send {
     fn commit(&mut self, first: u64, count: u64) -> Result<()>;
 }
@@ -35,10 +35,10 @@ fn key(index: u64) -> [u8; 12] {
 
 fn value(index: u64) -> Vec<u8> {
     let seed = index.to_le_bytes();
-    seed.iter().cycle().take(ENTRY).copied().collect()
+    seed.iter().cycle().take(ENTRY_BYTES).copied().collect()
 }
 
-/// The entries side by side, copied as the others copy them.
+/// Concatenates the entries, with the same copying as in the other engines.
 fn values(first: u64, count: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     for index in first..first + count {
@@ -47,9 +47,9 @@ fn values(first: u64, count: u64) -> Vec<u8> {
     bytes
 }
 
-struct Plain(File);
+struct PlainFile(File);
 
-impl Engine for Plain {
+impl Engine for PlainFile {
     fn commit(&mut self, first: u64, count: u64) -> Result<()> {
         let bytes = values(first, count);
         self.0.write_all(&bytes)?;
@@ -57,19 +57,19 @@ impl Engine for Plain {
     }
 }
 
-/// A plain file whose blocks are there already, so that a sync changes no metadata.
-struct Filled {
+/// A preallocated file, so that a sync changes no metadata.
+struct PreallocatedFile {
     file: File,
     at: u64,
 }
 
-/// It is begun anew when this is full.
-const FILLED: usize = 256 << 20;
+/// Writes wrap around at this size.
+const PREALLOCATED_BYTES: usize = 256 << 20;
 
-impl Engine for Filled {
+impl Engine for PreallocatedFile {
     fn commit(&mut self, first: u64, count: u64) -> Result<()> {
         let bytes = values(first, count);
-        if self.at + bytes.len() as u64 > FILLED as u64 {
+        if self.at + bytes.len() as u64 > PREALLOCATED_BYTES as u64 {
             self.at = 0;
         }
         self.file.write_all_at(&bytes, self.at)?;
@@ -110,7 +110,7 @@ impl Engine for Redb {
 
 struct Sled {
     db: sled::Db,
-    /// sled's own flush ends in sync_file_range, which is no barrier.
+    /// The file is synced explicitly, because sled's flush uses `sync_file_range`, which is not a write barrier.
     file: File,
 }
 
@@ -126,15 +126,15 @@ impl Engine for Sled {
     }
 }
 
-struct Figures {
+struct AppendStats {
     per_second: f64,
     p50: Duration,
     p99: Duration,
     per_commit: f64,
 }
 
-/// `writers` threads, each waiting for its append before it makes the next.
-fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<Figures> {
+/// Runs `writers` threads, each of which waits for one append before it sends the next.
+fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<AppendStats> {
     let (queue, waiting) = mpsc::sync_channel::<mpsc::SyncSender<()>>(1024);
     let writer = std::thread::spawn(move || -> Result<(u64, u64)> {
         let (mut entries, mut commits) = (0, 0);
@@ -145,7 +145,7 @@ fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<Figures> {
             entries += batch.len() as u64;
             commits += 1;
             for done in batch {
-                // A writer that has stopped needs no answer.
+                // A writer that has stopped needs no acknowledgement.
                 let _ = done.send(());
             }
         }
@@ -157,13 +157,13 @@ fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<Figures> {
             let queue = queue.clone();
             std::thread::spawn(move || {
                 let mut times = Vec::new();
-                while start.elapsed() < MEASURE {
-                    let (done, answer) = mpsc::sync_channel(1);
-                    let begin = Instant::now();
-                    if queue.send(done).is_err() || answer.recv().is_err() {
+                while start.elapsed() < DURATION {
+                    let (done, ack) = mpsc::sync_channel(1);
+                    let sent_at = Instant::now();
+                    if queue.send(done).is_err() || ack.recv().is_err() {
                         break;
                     }
-                    times.push(begin.elapsed());
+                    times.push(sent_at.elapsed());
                 }
                 times
             })
@@ -177,7 +177,7 @@ fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<Figures> {
             .map_err(|_| anyhow::anyhow!("a writer died"))?;
         times.extend(part);
     }
-    let took = start.elapsed().as_secs_f64();
+    let elapsed = start.elapsed().as_secs_f64();
     let (entries, commits) = writer
         .join()
         .map_err(|_| anyhow::anyhow!("the committing thread died"))??;
@@ -187,8 +187,8 @@ fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<Figures> {
         let index = (last as f64 * share) as usize;
         times.get(index).copied().unwrap_or_default()
     };
-    Ok(Figures {
-        per_second: times.len() as f64 / took,
+    Ok(AppendStats {
+        per_second: times.len() as f64 / elapsed,
         p50: at(0.5),
         p99: at(0.99),
         per_commit: entries as f64 / (commits as f64).max(1.0),
@@ -197,7 +197,7 @@ fn measure(mut engine: Box<dyn Engine>, writers: usize) -> Result<Figures> {
 
 fn engine(name: &str, dir: &Path) -> Result<Box<dyn Engine>> {
     Ok(match name {
-        "plain file" => Box::new(Plain(
+        "plain file" => Box::new(PlainFile(
             OpenOptions::new()
                 .create(true)
                 .append(true)
@@ -206,11 +206,11 @@ fn engine(name: &str, dir: &Path) -> Result<Box<dyn Engine>> {
         "plain file, filled" => {
             let mut file = File::create(dir.join("filled"))?;
             let zeros = vec![0; 1 << 20];
-            for _ in 0..FILLED / zeros.len() {
+            for _ in 0..PREALLOCATED_BYTES / zeros.len() {
                 file.write_all(&zeros)?;
             }
             file.sync_all()?;
-            Box::new(Filled { file, at: 0 })
+            Box::new(PreallocatedFile { file, at: 0 })
         }
         "segments (ours)" => Box::new(Segments(LogProbe::open(&dir.join("log"))?)),
         "sled + sync_data" => {
@@ -239,10 +239,10 @@ fn compare() -> Result<String> {
     let mut out = String::new();
     writeln!(
         out,
-        "## Storage engines for the Raft log\n\nDurable appends of {ENTRY} bytes, for {} s per row.\n\n\
+        "## Storage engines for the Raft log\n\nDurable appends of {ENTRY_BYTES} bytes, for {} s per row.\n\n\
          | Engine | Writers | Appends/s | p50 | p99 | Appends per commit | Ratio to a plain file |\n\
          |---|---|---|---|---|---|---|",
-        MEASURE.as_secs()
+        DURATION.as_secs()
     )?;
     for writers in [1, 64, 256] {
         let mut plain = None;
@@ -255,16 +255,16 @@ fn compare() -> Result<String> {
             "sled + sync_data",
         ] {
             let dir = tempfile::tempdir_in(&base)?;
-            let figures = measure(engine(name, dir.path())?, writers)?;
-            let plain = *plain.get_or_insert(figures.per_second);
+            let stats = measure(engine(name, dir.path())?, writers)?;
+            let plain = *plain.get_or_insert(stats.per_second);
             writeln!(
                 out,
                 "| {name} | {writers} | {:.0} | {:.2?} | {:.2?} | {:.1} | {:.2} |",
-                figures.per_second,
-                figures.p50,
-                figures.p99,
-                figures.per_commit,
-                figures.per_second / plain
+                stats.per_second,
+                stats.p50,
+                stats.p99,
+                stats.per_commit,
+                stats.per_second / plain
             )?;
         }
     }

@@ -45,21 +45,21 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// The hash of the password, as the node makes it.
+/// Has the node hash the password.
 async fn stored_hash(tenant: &Tenant) -> anyhow::Result<String> {
     use base64::Engine;
     let call = json!({"function": "hash_password", "bytes": [PASSWORD_IN_BASE64]});
-    let answer = tenant
+    let response = tenant
         .json(Method::POST, "/v1/host-calls", &call)
         .await
         .json();
-    let hash = answer["bytes"].as_str().context("no hash")?;
+    let hash = response["bytes"].as_str().context("no hash")?;
     Ok(String::from_utf8(
         base64::engine::general_purpose::STANDARD.decode(hash)?,
     )?)
 }
 
-/// A function that answers a token, and traps unless the password fits the hash.
+/// Builds a function that returns a token, or traps if the password does not match the hash.
 fn guest(hash: &str) -> Vec<u8> {
     let (password_len, hash_len) = (PASSWORD.len(), hash.len());
     guests::wat(&format!(

@@ -177,7 +177,7 @@ fn select(wanted: &[&str]) -> anyhow::Result<Vec<&'static str>> {
 fn run_all(names: &[&str], section: impl Fn(&str) -> anyhow::Result<String>) -> anyhow::Result<()> {
     let mut failed = Vec::new();
     for &name in names {
-        let began = Instant::now();
+        let started_at = Instant::now();
         eprintln!("{name}: running");
         match section(name) {
             Ok(text) => println!("{text}"),
@@ -186,7 +186,7 @@ fn run_all(names: &[&str], section: impl Fn(&str) -> anyhow::Result<String>) -> 
                 failed.push(name);
             }
         }
-        eprintln!("{name}: {:.0?}", began.elapsed());
+        eprintln!("{name}: {:.0?}", started_at.elapsed());
     }
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     Ok(())

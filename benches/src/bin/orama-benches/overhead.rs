@@ -1,4 +1,4 @@
-//! What limits, metering and tracing cost the echo. `OVERHEAD_ROUNDS` (100) is the number of rounds.
+//! The overhead of limits, metering and tracing on an echo. `OVERHEAD_ROUNDS` (100) is the number of rounds.
 //!
 //! Metering cannot be turned off. To measure it, set `ORAMA_OLDER` to a release build from before 0.2.12.
 
@@ -6,9 +6,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use anyhow::ensure;
-use orama_benches::figures::median;
 use orama_benches::load::{Request, measure};
 use orama_benches::report::goal;
+use orama_benches::statistics::median;
 use orama_tests::{Deploy, Node, NodeBuilder, Upstream, guests, setting};
 use reqwest::Method;
 use serde_json::json;
@@ -17,7 +17,7 @@ use crate::invocation::over_http::settings;
 
 const BODY: &[u8] = br#"{"name":"World"}"#;
 const CONNECTIONS: usize = 32;
-/// Rounds are short and many, since the speed of a machine drifts by more than what is measured.
+/// There are many short rounds, because a machine's speed drifts by more than the measured overhead.
 const ROUND: Duration = Duration::from_millis(200);
 
 /// A node with the echo, and its rate in each round.
@@ -81,13 +81,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     }
     ensure!(!collector.take().is_empty(), "no spans were exported");
 
-    let [plain, again, limited, traced, older @ ..] = variants.as_slice() else {
+    let [plain, control, limited, traced, older @ ..] = variants.as_slice() else {
         anyhow::bail!("a node is missing");
     };
     let mut rows = vec![
         (
             "Default settings",
-            again,
+            control,
             "another such node, to show the noise",
             plain,
         ),

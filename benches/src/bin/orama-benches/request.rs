@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use orama_benches::figures::median;
 use orama_benches::load::{Request, measure};
 use orama_benches::report::goal;
+use orama_benches::statistics::median;
 use orama_tests::{Deploy, Node, guests, setting};
 
 const BODY: &[u8] = br#"{"name":"World"}"#;
 const CONNECTIONS: usize = 32;
-/// Rounds are short and many, since the speed of a machine drifts by more than what is measured.
+/// There are many short rounds, because a machine's speed drifts by more than the measured overhead.
 const ROUND: Duration = Duration::from_millis(250);
 /// The functions, and whether each reads its request. The third is the first again, and shows the noise.
 const FUNCTIONS: [(&str, bool); 3] = [("plain", false), ("reads", true), ("again", false)];
@@ -30,26 +30,26 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut rates = Vec::new();
     // The first round warms up. Each function is the first of a round equally often.
     for round in 0..=rounds {
-        let mut of_round = [0.0; FUNCTIONS.len()];
+        let mut round_rates = [0.0; FUNCTIONS.len()];
         for turn in 0..FUNCTIONS.len() {
-            let which = (round + turn) % FUNCTIONS.len();
-            let measured = measure(node.addr(), &requests[which], CONNECTIONS, ROUND).await?;
-            of_round[which] = measured.per_second;
+            let index = (round + turn) % FUNCTIONS.len();
+            let measured = measure(node.addr(), &requests[index], CONNECTIONS, ROUND).await?;
+            round_rates[index] = measured.per_second;
         }
-        rates.extend((round > 0).then_some(of_round));
+        rates.extend((round > 0).then_some(round_rates));
     }
-    let overhead = |which: usize| {
+    let overhead = |index: usize| {
         100.0
             * median(
                 rates
                     .iter()
-                    .map(|round| round[0] / round[which] - 1.0)
+                    .map(|round| round[0] / round[index] - 1.0)
                     .collect(),
             )
     };
-    let row = |which: usize| {
-        let rate = median(rates.iter().map(|round| round[which]).collect());
-        format!("{rate:.0} | {:+.1} %", overhead(which))
+    let row = |index: usize| {
+        let rate = median(rates.iter().map(|round| round[index]).collect());
+        format!("{rate:.0} | {:+.1} %", overhead(index))
     };
     Ok(format!(
         "## Reading the HTTP request\n\n\
@@ -64,7 +64,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     ))
 }
 
-/// An echo. One that reads its request fails when it gets none.
+/// Builds an echo. With `reads`, it also reads its HTTP request, and traps if there is none.
 fn echo(reads: bool) -> Vec<u8> {
     let (import, call) = match reads {
         true => (

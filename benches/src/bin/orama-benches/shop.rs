@@ -10,10 +10,10 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use orama_benches::figures::{median, shown};
-use orama_benches::load::{self, Measured};
+use orama_benches::load::{self, Measurement};
 use orama_benches::nodes;
 use orama_benches::report::goal;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::setting;
 
 use routes::Route;
@@ -75,7 +75,7 @@ async fn on_cluster(
     };
     let (mut clusters, mut servers) = (Vec::new(), Vec::new());
     for functions in functions.chunks(per_cluster) {
-        let cluster = nodes::settled(size, &[]).await;
+        let cluster = nodes::start_cluster(size, &[]).await;
         servers.extend(servers::deploy(&cluster, functions).await?);
         clusters.push(cluster);
     }
@@ -93,7 +93,7 @@ async fn on_cluster(
 }
 
 /// The rounds of each server.
-type Measurements = Vec<Vec<Measured>>;
+type Measurements = Vec<Vec<Measurement>>;
 
 async fn measure(
     route: &Route,
@@ -102,12 +102,12 @@ async fn measure(
 ) -> anyhow::Result<Measurements> {
     let mut all: Measurements = servers.iter().map(|_| Vec::new()).collect();
     for round in 0..=rounds.count {
-        for (server, own) in servers.iter().zip(&mut all) {
+        for (server, server_rounds) in servers.iter().zip(&mut all) {
             let request = route.request(&server.prefix);
             let measured = load::spread(&server.addrs, &request, CONNECTIONS, rounds.length).await;
             let measured = measured.with_context(|| format!("{}: {}", server.name, route.name))?;
             if round > 0 {
-                own.push(measured);
+                server_rounds.push(measured);
             }
         }
     }
@@ -120,7 +120,7 @@ fn table_head(first: &str, servers: &[Server]) -> String {
     format!("| {first} | {} |\n{rule}|\n", names.join(" | "))
 }
 
-fn ratio(rounds: &[Measured], baseline: &[Measured]) -> f64 {
+fn ratio(rounds: &[Measurement], baseline: &[Measurement]) -> f64 {
     let pairs = rounds.iter().zip(baseline);
     median(pairs.map(|(a, b)| a.per_second / b.per_second).collect())
 }
@@ -130,17 +130,20 @@ fn throughput(servers: &[Server], results: &[(Route, Measurements)]) -> anyhow::
     let mut goals = String::new();
     for (route, measured) in results {
         let (functions, [workerd, node]) = measured.split_last_chunk().context("no baselines")?;
-        let rate = |rounds: &[Measured]| median(rounds.iter().map(|r| r.per_second).collect());
+        let rate = |rounds: &[Measurement]| median(rounds.iter().map(|r| r.per_second).collect());
         write!(table, "| {} |", route.name)?;
         for (server, rounds) in servers.iter().zip(functions) {
-            let (of_workerd, of_node) = (ratio(rounds, workerd), ratio(rounds, node));
+            let (workerd_ratio, node_ratio) = (ratio(rounds, workerd), ratio(rounds, node));
             let rate = rate(rounds);
-            write!(table, " {rate:.0} (**{of_workerd:.2}**, {of_node:.2}) |")?;
+            write!(
+                table,
+                " {rate:.0} (**{workerd_ratio:.2}**, {node_ratio:.2}) |"
+            )?;
             // The goals compare one process with one process.
             if server.has_goals && server.addrs.len() == 1 {
                 let (name, least) = (server.name, route.goal);
                 let text = format!("{}, {name}, at least {least} of workerd", route.name);
-                goals += &goal(&text, of_workerd >= least);
+                goals += &goal(&text, workerd_ratio >= least);
             }
         }
         writeln!(table, " {:.0} | {:.0} |", rate(workerd), rate(node))?;
@@ -156,9 +159,9 @@ fn latency_and_memory(
     for (route, measured) in results {
         write!(table, "| {} |", route.name)?;
         for rounds in measured {
-            let p99 = |round: &Measured| round.latencies.percentile(0.99).as_secs_f64();
+            let p99 = |round: &Measurement| round.latencies.percentile(0.99).as_secs_f64();
             let p99 = Duration::from_secs_f64(median(rounds.iter().map(p99).collect()));
-            write!(table, " {} |", shown(p99))?;
+            write!(table, " {} |", format_duration(p99))?;
         }
         table.push('\n');
     }

@@ -19,8 +19,8 @@ use orama_tests::cluster::Cluster;
 use orama_tests::{Tenant, setting};
 use serde_json::{Value, json};
 
-/// Bytes of a value.
-pub(crate) const VALUE: usize = 100;
+/// The size of each inserted value.
+pub(crate) const VALUE_BYTES: usize = 100;
 
 /// How long each figure is measured.
 pub(crate) fn length() -> Duration {
@@ -39,14 +39,17 @@ pub(crate) fn query(tenant: &Tenant, sql: &str, args: Value) -> Request {
     Request::post("/v1/rqlite/query", &tenant.credential, body.as_bytes())
 }
 
-/// Makes a namespace with a table `t(id, v)`.
-pub(crate) async fn with_table(cluster: &Cluster, namespace: &str) -> anyhow::Result<Tenant> {
+/// Creates a namespace with a table `t(id, v)`.
+pub(crate) async fn tenant_with_table(
+    cluster: &Cluster,
+    namespace: &str,
+) -> anyhow::Result<Tenant> {
     let tenant = cluster.node(0).tenant(namespace).await;
     run(&tenant, "CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)").await?;
     Ok(tenant)
 }
 
-/// A statement that must succeed; tried again while the group elects.
+/// Runs a statement that must succeed, with retries in case the group is electing a leader.
 pub(crate) async fn run(tenant: &Tenant, sql: &str) -> anyhow::Result<()> {
     let mut tries = 0;
     loop {

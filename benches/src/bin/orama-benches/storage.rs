@@ -9,9 +9,9 @@ use actix_web::{App, HttpResponse, HttpServer, web};
 use anyhow::{Context as _, ensure};
 use bytes::BytesMut;
 use futures::StreamExt as _;
-use orama_benches::figures::median;
 use orama_benches::nodes;
 use orama_benches::report::verdict;
+use orama_benches::statistics::median;
 use orama_tests::Tenant;
 use reqwest::Method;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -21,34 +21,34 @@ const FILE_BYTES: usize = 100 << 20;
 /// Bytes that the plain server reads at a time, as file servers do.
 const READ_BYTES: usize = 64 << 10;
 
-/// A file in pieces, as fast as it is read.
-async fn pieces(path: PathBuf) -> actix_web::Result<HttpResponse> {
+/// Streams a file in chunks.
+async fn stream_file(path: PathBuf) -> actix_web::Result<HttpResponse> {
     let file = tokio::fs::File::open(path).await?;
     let length = file.metadata().await?.len();
-    let pieces = futures::stream::try_unfold(file, |mut file| async move {
-        let mut piece = BytesMut::with_capacity(READ_BYTES);
-        let read = file.read_buf(&mut piece).await?;
-        std::io::Result::Ok((read > 0).then(|| (piece.freeze(), file)))
+    let chunks = futures::stream::try_unfold(file, |mut file| async move {
+        let mut chunk = BytesMut::with_capacity(READ_BYTES);
+        let read = file.read_buf(&mut chunk).await?;
+        std::io::Result::Ok((read > 0).then(|| (chunk.freeze(), file)))
     });
-    let body = SizedStream::new(length, Box::pin(pieces));
+    let body = SizedStream::new(length, Box::pin(chunks));
     Ok(HttpResponse::Ok().body(body))
 }
 
-/// Files of a directory, and a place to put one, as any server has them.
-fn plain(dir: PathBuf) -> anyhow::Result<SocketAddr> {
+/// Starts the baseline: a plain file server with downloads from `dir` and one upload route.
+fn plain_server(dir: PathBuf) -> anyhow::Result<SocketAddr> {
     let (send, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         actix_web::rt::System::new().block_on(async move {
             let upload = move |dir: web::Data<PathBuf>, mut body: web::Payload| async move {
                 let mut file = tokio::fs::File::create(dir.join("new")).await?;
-                while let Some(piece) = body.next().await {
-                    file.write_all(&piece?).await?;
+                while let Some(chunk) = body.next().await {
+                    file.write_all(&chunk?).await?;
                 }
                 file.sync_all().await?;
                 actix_web::Result::<_>::Ok(HttpResponse::Ok().finish())
             };
             let download = |dir: web::Data<PathBuf>, name: web::Path<String>| {
-                pieces(dir.join(name.into_inner()))
+                stream_file(dir.join(name.into_inner()))
             };
             let server = HttpServer::new(move || {
                 App::new()
@@ -57,7 +57,7 @@ fn plain(dir: PathBuf) -> anyhow::Result<SocketAddr> {
                     .route("/{name}", web::get().to(download))
             });
             let server = server.workers(2).bind(("127.0.0.1", 0))?;
-            // Without a receiver the benchmark is over.
+            // The receiver is dropped only when the benchmark has ended.
             let _ = send.send(server.addrs()[0]);
             server.run().await
         })
@@ -76,7 +76,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         FILE_BYTES >> 20
     );
     for count in [1, 3] {
-        let cluster = nodes::settled(count, &[]).await;
+        let cluster = nodes::start_cluster(count, &[]).await;
         let tenant = cluster.node(0).tenant("files").await;
         text.push_str(&transfers(&tenant, count).await?);
     }
@@ -85,40 +85,43 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 
 async fn transfers(tenant: &Tenant, count: usize) -> anyhow::Result<String> {
     let dir = tempfile::tempdir()?;
-    let plain = format!("http://{}", plain(dir.path().to_owned())?);
+    let plain_server = format!("http://{}", plain_server(dir.path().to_owned())?);
     let client = orama_tests::http_client();
-    let rate = |began: Instant| FILE_BYTES as f64 / 1e6 / began.elapsed().as_secs_f64();
+    let rate = |started_at: Instant| FILE_BYTES as f64 / 1e6 / started_at.elapsed().as_secs_f64();
     let mut rates = [const { Vec::new() }; 4];
     for round in 0..ROUNDS {
-        // Another file each time: one that is there already is not stored again.
+        // Each round has different content, because identical files are deduplicated.
         let content = vec![u8::try_from(round + 1)?; FILE_BYTES];
         let part = reqwest::multipart::Part::bytes(content.clone()).file_name("f");
         let form = reqwest::multipart::Form::new().part("file", part);
-        let began = Instant::now();
+        let started_at = Instant::now();
         let upload = tenant
             .request(Method::POST, "/v1/storage/upload")
             .multipart(form);
-        let answer = upload.send().await?.error_for_status()?;
-        rates[0].push(rate(began));
-        let answer: serde_json::Value = answer.json().await?;
-        let cid = answer["cid"].as_str().context("a cid")?;
-        let began = Instant::now();
-        let uploaded = client.post(format!("{plain}/upload")).body(content).send();
+        let response = upload.send().await?.error_for_status()?;
+        rates[0].push(rate(started_at));
+        let response: serde_json::Value = response.json().await?;
+        let cid = response["cid"].as_str().context("a cid")?;
+        let started_at = Instant::now();
+        let uploaded = client
+            .post(format!("{plain_server}/upload"))
+            .body(content)
+            .send();
         uploaded.await?.error_for_status()?;
-        rates[1].push(rate(began));
+        rates[1].push(rate(started_at));
         let downloads = [
             tenant.request(Method::GET, &format!("/v1/storage/get/{cid}")),
-            client.get(format!("{plain}/new")),
+            client.get(format!("{plain_server}/new")),
         ];
         for (download, rates) in downloads.into_iter().zip(&mut rates[2..]) {
-            let began = Instant::now();
-            let answer = download.send().await?.error_for_status()?;
-            let (mut pieces, mut bytes) = (answer.bytes_stream(), 0);
-            while let Some(piece) = pieces.next().await {
-                bytes += piece?.len();
+            let started_at = Instant::now();
+            let response = download.send().await?.error_for_status()?;
+            let (mut chunks, mut bytes) = (response.bytes_stream(), 0);
+            while let Some(chunk) = chunks.next().await {
+                bytes += chunk?.len();
             }
             ensure!(bytes == FILE_BYTES, "{bytes} bytes came");
-            rates.push(rate(began));
+            rates.push(rate(started_at));
         }
     }
     let [upload, plain_upload, download, plain_download] = rates.map(median);

@@ -9,21 +9,21 @@ use actix_web::{App, HttpRequest, HttpServer, web};
 use actix_ws::AggregatedMessage;
 use anyhow::{Context as _, ensure};
 use futures::future::try_join_all;
-use orama_benches::figures::{median, shown};
-use orama_benches::fixed::{Dialogue, echo};
+use orama_benches::fixed_load::{Exchange, echo};
 use orama_benches::nodes;
 use orama_benches::report::goal;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::cluster::Cluster;
 use orama_tests::{Deploy, guests};
 use serde_json::json;
 
-const LENGTH: Duration = Duration::from_secs(1);
+const ROUND_DURATION: Duration = Duration::from_secs(1);
 const ROUNDS: usize = 3;
-const BYTES: u8 = 64;
-const PLAIN: usize = 10_000;
-const PERSISTENT: usize = 1_000;
+const FRAME_BYTES: u8 = 64;
+const STATELESS_SOCKETS: usize = 10_000;
+const PERSISTENT_SOCKETS: usize = 1_000;
 
-/// Sends back what its client sends.
+/// A persistent function that echoes each frame.
 const ECHO: &str = r#"(module
     (import "env" "ws_send" (func $send (param i32 i32 i32 i32) (result i32)))
     (memory (export "memory") 1)
@@ -34,44 +34,47 @@ const ECHO: &str = r#"(module
     (func (export "ws_close") (param i32 i32)))"#;
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let bare = Bare::start()?;
-    let node = Functions::start().await;
+    let bare = BaselineServer::start()?;
+    let node = EchoNode::start().await;
     let text = frames(&node.persistent, &bare).await.context("frames")?;
-    // Each on a node that has not had any, which would have memory left from them.
-    let node = Functions::start().await;
-    let (plain, open) = each(node.pid(), &node.plain, PLAIN).await?;
-    node.has("orama_websockets_open", PLAIN).await?;
+    // Each measurement gets a fresh node, because earlier connections would leave reusable memory behind.
+    let node = EchoNode::start().await;
+    let (plain, open) = memory_per_socket(node.pid(), &node.plain, STATELESS_SOCKETS).await?;
+    node.ensure_open("orama_websockets_open", STATELESS_SOCKETS)
+        .await?;
     drop(open);
-    let node = Functions::start().await;
-    let (persistent, open) = each(node.pid(), &node.persistent, PERSISTENT).await?;
-    node.has("orama_websocket_instances", PERSISTENT).await?;
+    let node = EchoNode::start().await;
+    let (persistent, open) =
+        memory_per_socket(node.pid(), &node.persistent, PERSISTENT_SOCKETS).await?;
+    node.ensure_open("orama_websocket_instances", PERSISTENT_SOCKETS)
+        .await?;
     drop(open);
-    let bare = Bare::start()?;
-    let (floor, open) = each(bare.process.id(), &bare.echo, PLAIN).await?;
+    let bare = BaselineServer::start()?;
+    let (floor, open) = memory_per_socket(bare.process.id(), &bare.echo, STATELESS_SOCKETS).await?;
     drop(open);
     Ok(format!(
         "{text}\n## Idle WebSockets\n\n\
          The growth of the server's resident memory, divided by the number of connections.\n\n\
          | Server | Connections | Memory per connection |\n|---|---|---|\n\
-         | Function | {PLAIN} | **{plain:.1} KiB** |\n\
-         | `ws_persistent` function | {PERSISTENT} | **{persistent:.1} KiB** |\n\
-         | actix-ws | {PLAIN} | {floor:.1} KiB |\n\n{}",
+         | Function | {STATELESS_SOCKETS} | **{plain:.1} KiB** |\n\
+         | `ws_persistent` function | {PERSISTENT_SOCKETS} | **{persistent:.1} KiB** |\n\
+         | actix-ws | {STATELESS_SOCKETS} | {floor:.1} KiB |\n\n{}",
         goal("under 20 KiB without `ws_persistent`", plain < 20.0),
     ))
 }
 
-/// A node with two functions that have sockets.
-struct Functions {
+/// A node with a stateless and a persistent WebSocket function.
+struct EchoNode {
     cluster: Cluster,
-    plain: Dialogue,
-    persistent: Dialogue,
+    plain: Exchange,
+    persistent: Exchange,
 }
 
-impl Functions {
+impl EchoNode {
     async fn start() -> Self {
-        // Enough for one namespace.
+        // These limits let one namespace open all the connections.
         let flags = ["--max-connections", "16000", "--max-running", "4096"];
-        let cluster = nodes::settled(1, &flags).await;
+        let cluster = nodes::start_cluster(1, &flags).await;
         let tenant = cluster.node(0).tenant("sockets").await;
         let persistent = Deploy::new("persistent", &guests::wat(ECHO));
         tenant
@@ -80,7 +83,7 @@ impl Functions {
         tenant.deploy(Deploy::new("plain", &guests::echo())).await;
         let at = |function: &str| {
             let path = format!("/v1/functions/{function}/ws?api_key={}", tenant.credential);
-            echo(cluster.node(0).addr(), &path, BYTES)
+            echo(cluster.node(0).addr(), &path, FRAME_BYTES)
         };
         let (plain, persistent) = (at("plain"), at("persistent"));
         Self {
@@ -94,20 +97,20 @@ impl Functions {
         self.cluster.node(0).pid()
     }
 
-    async fn has(&self, metric: &str, count: usize) -> anyhow::Result<()> {
-        let there = self.cluster.node(0).metric(metric).await;
-        ensure!(there >= count as f64, "{there} of {count} sockets are open");
+    async fn ensure_open(&self, metric: &str, count: usize) -> anyhow::Result<()> {
+        let open = self.cluster.node(0).metric(metric).await;
+        ensure!(open >= count as f64, "{open} of {count} sockets are open");
         Ok(())
     }
 }
 
-/// The bare server in a process of its own.
-struct Bare {
+/// The plain actix-ws server, in its own process.
+struct BaselineServer {
     process: Child,
-    echo: Dialogue,
+    echo: Exchange,
 }
 
-impl Bare {
+impl BaselineServer {
     fn start() -> anyhow::Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         let mut process = command
@@ -117,20 +120,20 @@ impl Bare {
         let mut address = String::new();
         let output = process.stdout.take().context("no output")?;
         std::io::BufReader::new(output).read_line(&mut address)?;
-        let echo = echo(address.trim().parse()?, "/", BYTES);
+        let echo = echo(address.trim().parse()?, "/", FRAME_BYTES);
         Ok(Self { process, echo })
     }
 }
 
-impl Drop for Bare {
+impl Drop for BaselineServer {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Serves nothing but sockets that send back what they get.
+/// Runs the baseline, a plain WebSocket echo server.
 pub(crate) fn bare() -> anyhow::Result<()> {
     actix_web::rt::System::new().block_on(async move {
         let serve = |request: HttpRequest, body: web::Payload| async move {
@@ -153,28 +156,29 @@ pub(crate) fn bare() -> anyhow::Result<()> {
     })
 }
 
-async fn frames(function: &Dialogue, bare: &Bare) -> anyhow::Result<String> {
+async fn frames(function: &Exchange, bare: &BaselineServer) -> anyhow::Result<String> {
     let mut text = format!(
         "## WebSocket echo\n\n\
-         A `ws_persistent` function echoes frames of {BYTES} bytes with `ws_send`. The baseline is a plain \
-         actix-ws echo. Medians of {ROUNDS} rounds of {LENGTH:?}.\n\n\
+         A `ws_persistent` function echoes frames of {FRAME_BYTES} bytes with `ws_send`. The baseline is a plain \
+         actix-ws echo. Medians of {ROUNDS} rounds of {ROUND_DURATION:?}.\n\n\
          | Connections | Frames/s | p50 | actix-ws | p50 | Ratio |\n|---|---|---|---|---|---|\n"
     );
     let mut worst = f64::MAX;
     for connections in [1, 32] {
-        let (mut rates, mut halves) = ([const { Vec::new() }; 2], [const { Vec::new() }; 2]);
+        let (mut rates, mut medians) = ([const { Vec::new() }; 2], [const { Vec::new() }; 2]);
         for _ in 0..ROUNDS {
-            for (which, dialogue) in [function, &bare.echo].into_iter().enumerate() {
-                let measured = dialogue.measure(connections, LENGTH).await?;
-                rates[which].push(measured.per_second);
-                halves[which].push(measured.latencies.percentile(0.5).as_secs_f64());
+            for (index, exchange) in [function, &bare.echo].into_iter().enumerate() {
+                let measured = exchange.measure(connections, ROUND_DURATION).await?;
+                rates[index].push(measured.per_second);
+                medians[index].push(measured.latencies.percentile(0.5).as_secs_f64());
             }
         }
         let [function, bare] = rates.map(median);
         worst = worst.min(function / bare);
-        let [half, bare_half] = halves.map(|all| shown(Duration::from_secs_f64(median(all))));
+        let [p50, bare_p50] =
+            medians.map(|all| format_duration(Duration::from_secs_f64(median(all))));
         text.push_str(&format!(
-            "| {connections} | {function:.0} | {half} | {bare:.0} | {bare_half} | **{:.2}** |\n",
+            "| {connections} | {function:.0} | {p50} | {bare:.0} | {bare_p50} | **{:.2}** |\n",
             function / bare
         ));
     }
@@ -183,25 +187,25 @@ async fn frames(function: &Dialogue, bare: &Bare) -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// What a process has in memory, KiB.
-fn resident(process: u32) -> anyhow::Result<f64> {
+/// Returns the resident memory of a process, in KiB.
+fn resident_kib(process: u32) -> anyhow::Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.split_whitespace().next());
     Ok(kib.context("VmRSS")?.parse()?)
 }
 
-/// What a process has more in memory for each of so many sockets, KiB, and the sockets.
-async fn each(
+/// Opens `count` sockets. Returns the server's memory growth per socket in KiB, and the sockets.
+async fn memory_per_socket(
     process: u32,
-    dialogue: &Dialogue,
+    exchange: &Exchange,
     count: usize,
 ) -> anyhow::Result<(f64, Vec<impl Sized>)> {
-    let before = resident(process)?;
+    let before = resident_kib(process)?;
     let mut open = Vec::new();
     while open.len() < count {
-        let more = (0..100).map(|_| dialogue.open());
+        let more = (0..100).map(|_| exchange.open());
         open.extend(try_join_all(more).await?);
     }
-    Ok(((resident(process)? - before) / count as f64, open))
+    Ok(((resident_kib(process)? - before) / count as f64, open))
 }

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use orama_benches::figures::{Latencies, median, shown};
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, format_duration, median};
 use orama_proto::Timestamp;
 use orama_tests::cluster::Cluster;
 use orama_tests::sql::Database;
@@ -24,7 +24,7 @@ use crate::cluster::idle::cpu_seconds;
 const NAMESPACE: &str = "flows";
 const RUNS: &str = "/v1/functions/app/runs";
 const CLIENTS: usize = 64;
-/// The most invocations on the node without sleeping runs.
+/// The maximum number of invocations on the node that has no sleeping runs.
 const PLAIN_MAX: u64 = 50_000;
 /// Timers of each kind, and the time between two of them.
 const WAKES: usize = 250;
@@ -33,14 +33,14 @@ const STEPS: u64 = 200;
 const ROUNDS: usize = 7;
 const MIB: f64 = 1_048_576.0;
 
-struct Side {
+struct WorkflowNode {
     cluster: Cluster,
     tenant: Tenant,
 }
 
-impl Side {
+impl WorkflowNode {
     async fn start(module: &[u8]) -> Self {
-        let cluster = settled(1, &[]).await;
+        let cluster = start_cluster(1, &[]).await;
         let tenant = cluster.node(0).tenant(NAMESPACE).await;
         for table in ["writes (n)", "wakes (kind, millis)"] {
             let sql = format!("CREATE TABLE {table}");
@@ -76,7 +76,7 @@ impl Side {
     }
 
     /// Fills the caches that any traffic fills, such as those of the Raft log and of the functions' logs.
-    async fn invoke_often(&self, count: u64) -> anyhow::Result<()> {
+    async fn warm_caches(&self, count: u64) -> anyhow::Result<()> {
         let input = r#"{"task": "write", "count": 2}"#;
         let replies = stream::iter(0..count).map(|_| self.tenant.invoke("app", input));
         let mut replies = replies.buffer_unordered(CLIENTS);
@@ -116,7 +116,8 @@ impl Side {
             request.send().await?.error_for_status()?;
             self.start_run(input).await?;
         }
-        let (database, began, mut kinds) = (Database::of(&self.tenant), Instant::now(), Vec::new());
+        let (database, started_at, mut kinds) =
+            (Database::of(&self.tenant), Instant::now(), Vec::new());
         for kind in ["run", "invocation"] {
             let rows = loop {
                 let sql = "SELECT millis FROM wakes WHERE kind = ?";
@@ -124,7 +125,7 @@ impl Side {
                 if rows.len() >= WAKES {
                     break rows;
                 }
-                ensure!(began.elapsed().as_secs() < 60, "a {kind} did not wake");
+                ensure!(started_at.elapsed().as_secs() < 60, "a {kind} did not wake");
                 sleep(Duration::from_millis(500)).await;
             };
             let nanos = |row: &Value| Some(row["millis"].as_u64()? * 1_000_000);
@@ -138,7 +139,7 @@ impl Side {
         cpu_seconds(self.cluster.node(0).pid())
     }
 
-    /// In MiB. Pages of files are left out, since the kernel can drop them.
+    /// Returns MiB. File-backed pages are excluded, because the kernel can drop them.
     fn anonymous_memory(&self) -> anyhow::Result<f64> {
         let pid = self.cluster.node(0).pid();
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
@@ -150,25 +151,25 @@ impl Side {
     async fn database_size(&self) -> anyhow::Result<f64> {
         let group = self.cluster.group_of(0, NAMESPACE).await;
         let databases = self.cluster.databases(0, group).await.unwrap_or_default();
-        let own = databases.iter().find(|found| found.namespace == NAMESPACE);
-        Ok(own.context("no database")?.bytes as f64 / MIB)
+        let database = databases.iter().find(|found| found.namespace == NAMESPACE);
+        Ok(database.context("no database")?.bytes as f64 / MIB)
     }
 }
 
-/// Adds a row for each node, and returns the memory and the percentage of a core that the second one needs more.
+/// Adds a row for each node. Returns the second node's extra memory, and its extra CPU in percent of a core.
 async fn idle(
     text: &mut String,
     when: &str,
-    sides: [(&Side, u64); 2],
+    nodes: [(&WorkflowNode, u64); 2],
 ) -> anyhow::Result<(f64, f64)> {
     let length = Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1));
     sleep(length / 2).await;
-    let before = [sides[0].0.cpu_seconds()?, sides[1].0.cpu_seconds()?];
+    let before = [nodes[0].0.cpu_seconds()?, nodes[1].0.cpu_seconds()?];
     sleep(length).await;
     let mut costs = Vec::new();
-    for ((side, runs), before) in sides.into_iter().zip(before) {
-        let cpu = 100.0 * (side.cpu_seconds()? - before) / length.as_secs_f64();
-        let (memory, size) = (side.anonymous_memory()?, side.database_size().await?);
+    for ((node, runs), before) in nodes.into_iter().zip(before) {
+        let cpu = 100.0 * (node.cpu_seconds()? - before) / length.as_secs_f64();
+        let (memory, size) = (node.anonymous_memory()?, node.database_size().await?);
         writeln!(
             text,
             "| {when} | {runs} | {memory:.1} MiB | {cpu:.1} % | {size:.1} MiB |"
@@ -179,18 +180,18 @@ async fn idle(
 }
 
 /// Adds a table of billing runs, and returns the largest ratio of a large run's time to a small one's.
-async fn large_runs(text: &mut String, side: &Side) -> anyhow::Result<f64> {
+async fn large_runs(text: &mut String, node: &WorkflowNode) -> anyhow::Result<f64> {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../tests/guests/scripts/billing.js"
     );
     let module = guests::script(&std::fs::read_to_string(path)?);
-    let database = Database::of(&side.tenant);
+    let database = Database::of(&node.tenant);
     database
         .exec("CREATE TABLE totals (n)", Vec::new())
         .await
         .done();
-    side.tenant.deploy(Deploy::new("billing", &module)).await;
+    node.tenant.deploy(Deploy::new("billing", &module)).await;
     writeln!(
         text,
         "\nA billing run lists its customers in one step, and has two steps with results of 1 KiB for each. The table has \
@@ -201,20 +202,20 @@ async fn large_runs(text: &mut String, side: &Side) -> anyhow::Result<f64> {
         let mut times = [Vec::new(), Vec::new()];
         for (size, count) in [(0, 500), (1, 5_000)].repeat(3) {
             let input = json!({ "count": count, "parallel": parallel });
-            let (path, began) = ("/v1/functions/billing/runs", Instant::now());
-            side.tenant
+            let (path, started_at) = ("/v1/functions/billing/runs", Instant::now());
+            node.tenant
                 .json(Method::POST, path, &input)
                 .await
                 .expect(202);
             loop {
                 sleep(Duration::from_millis(20)).await;
-                let run = &side.tenant.get("/v1/runs?limit=1").await.json()["runs"][0];
+                let run = &node.tenant.get("/v1/runs?limit=1").await.json()["runs"][0];
                 if run["ended_at"].is_string() {
                     ensure!(run["status"] == "completed", "{run}");
                     break;
                 }
             }
-            times[size].push(began.elapsed().as_secs_f64());
+            times[size].push(started_at.elapsed().as_secs_f64());
         }
         let [small, large] = times.map(median);
         writeln!(
@@ -231,14 +232,17 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let sleeping = setting("WORKFLOWS_SLEEPING", 100_000).max(1);
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/workflows/app.js");
     let module = guests::script(&std::fs::read_to_string(path)?);
-    let (mut empty, mut full) = (Side::start(&module).await, Side::start(&module).await);
+    let (mut empty, mut full) = (
+        WorkflowNode::start(&module).await,
+        WorkflowNode::start(&module).await,
+    );
     empty.time("do").await?;
     full.time("do").await?;
     let plain = sleeping.min(PLAIN_MAX);
-    empty.invoke_often(plain).await?;
-    let began = Instant::now();
+    empty.warm_caches(plain).await?;
+    let started_at = Instant::now();
     full.fill(sleeping).await?;
-    let rate = sleeping as f64 / began.elapsed().as_secs_f64();
+    let rate = sleeping as f64 / started_at.elapsed().as_secs_f64();
 
     let mut text = format!(
         "## Workflows\n\n\
@@ -249,15 +253,15 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Files of the database |\n\
          |---|---|---|---|---|\n"
     );
-    let sides = [(&empty, 0), (&full, sleeping)];
-    idle(&mut text, "After the starts", sides).await?;
-    for side in [&mut empty, &mut full] {
-        side.cluster.stop(0).await;
-        side.cluster.start_node(0).await;
-        side.time("do").await?;
+    let nodes = [(&empty, 0), (&full, sleeping)];
+    idle(&mut text, "After the starts", nodes).await?;
+    for node in [&mut empty, &mut full] {
+        node.cluster.stop(0).await;
+        node.cluster.start_node(0).await;
+        node.time("do").await?;
     }
-    let sides = [(&empty, 0), (&full, sleeping)];
-    let (memory, cpu) = idle(&mut text, "After a restart", sides).await?;
+    let nodes = [(&empty, 0), (&full, sleeping)];
+    let (memory, cpu) = idle(&mut text, "After a restart", nodes).await?;
 
     writeln!(
         text,
@@ -266,11 +270,12 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          | Lateness | p50 | p99 | Maximum |\n|---|---|---|---|",
         WAKE_INTERVAL.as_millis()
     )?;
-    let (names, mut latest) = (["Sleeping run", "Delayed invocation"], Duration::ZERO);
+    let (names, mut max_lateness) = (["Sleeping run", "Delayed invocation"], Duration::ZERO);
     for (name, late) in names.into_iter().zip(full.lateness().await?) {
-        let [p50, p99, most] = [0.5, 0.99, 1.0].map(|fraction| shown(late.percentile(fraction)));
-        writeln!(text, "| {name} | {p50} | {p99} | {most} |")?;
-        latest = latest.max(late.percentile(1.0));
+        let [p50, p99, max] =
+            [0.5, 0.99, 1.0].map(|fraction| format_duration(late.percentile(fraction)));
+        writeln!(text, "| {name} | {p50} | {p99} | {max} |")?;
+        max_lateness = max_lateness.max(late.percentile(1.0));
     }
 
     let mut times = [Vec::new(), Vec::new(), Vec::new()];
@@ -298,12 +303,12 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 
     let growth = large_runs(&mut text, &empty).await?;
 
-    let free = format!(
+    let idle_goal = format!(
         "after a restart, the sleeping runs cost under 5 MiB ({memory:+.1}) and 0.5 % of a core ({cpu:+.1})"
     );
-    let is_punctual = latest < Duration::from_secs(1);
+    let is_punctual = max_lateness < Duration::from_secs(1);
     let goals = [
-        goal(&free, memory < 5.0 && cpu < 0.5),
+        goal(&idle_goal, memory < 5.0 && cpu < 0.5),
         goal("every timer wakes within a second", is_punctual),
         goal(
             "`step.transaction` costs at most two writes",

@@ -4,56 +4,56 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use orama_benches::figures::{Latencies, shown};
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, format_duration};
 use orama_tests::{Deploy, Tenant, guests};
 
 /// How long the slow guest keeps its slot.
-const ROUND: Duration = Duration::from_secs(20);
-/// Guests that a node runs at once.
+const SLEEP_TIME: Duration = Duration::from_secs(20);
+/// The concurrency slots of each node.
 const SLOTS: usize = 8;
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let slots = SLOTS.to_string();
-    let cluster = settled(3, &["--max-running", &slots]).await;
+    let cluster = start_cluster(3, &["--max-running", &slots]).await;
     let tenant = cluster.node(0).tenant("bench").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-    let slow = guests::sleeper(u64::try_from(ROUND.as_millis())?);
+    let slow = guests::sleeper(u64::try_from(SLEEP_TIME.as_millis())?);
     tenant.deploy(Deploy::new("slow", &slow).timeout(60)).await;
     for i in 0..3 {
-        let through = cluster.node(i).tenant_of(&tenant);
+        let client = cluster.node(i).tenant_of(&tenant);
         for _ in 0..200 {
-            through.invoke("echo", "[0]").await;
+            client.invoke("echo", "[0]").await;
         }
     }
-    let own = tenant.invoke("echo", "[0]").await;
-    let own = own.header("x-orama-node").to_owned();
-    let (local, strayed) = measure(&tenant, &own, super::length()).await?;
+    let entry_node = tenant.invoke("echo", "[0]").await;
+    let entry_node = entry_node.header("x-orama-node").to_owned();
+    let (local, excluded) = measure(&tenant, &entry_node, super::length()).await?;
     ensure!(
-        strayed.len() * 100 <= local.len(),
+        excluded.len() * 100 <= local.len(),
         "an idle node forwarded {} of {}",
-        strayed.len(),
+        excluded.len(),
         local.len()
     );
-    // Guests that sleep take every slot.
+    // Sleeping invocations occupy every slot.
     let mut busy = tokio::task::JoinSet::new();
     for _ in 0..SLOTS {
         let tenant = tenant.with_own_connections();
         busy.spawn(async move { tenant.invoke_or_die("slow", "").await });
     }
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         let reply = tenant.invoke("echo", "[0]").await;
-        if reply.status == 200 && reply.header("x-orama-node") != own {
+        if reply.status == 200 && reply.header("x-orama-node") != entry_node {
             break;
         }
-        ensure!(began.elapsed() < ROUND, "nothing was forwarded");
+        ensure!(started_at.elapsed() < SLEEP_TIME, "nothing was forwarded");
     }
-    let left = ROUND
-        .saturating_sub(began.elapsed() + Duration::from_secs(2))
+    let remaining = SLEEP_TIME
+        .saturating_sub(started_at.elapsed() + Duration::from_secs(2))
         .min(super::length());
-    let (strayed, forwarded) = measure(&tenant, &own, left).await?;
+    let (excluded, forwarded) = measure(&tenant, &entry_node, remaining).await?;
     ensure!(!forwarded.is_empty(), "nothing was forwarded");
     busy.abort_all();
     let mut text = String::from(
@@ -66,20 +66,20 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             text,
             "| {name} | {} | {} | {} |",
             latencies.len(),
-            shown(latencies.percentile(0.5)),
-            shown(latencies.percentile(0.99))
+            format_duration(latencies.percentile(0.5)),
+            format_duration(latencies.percentile(0.99))
         )?;
     }
-    let more = |fraction| {
+    let overhead = |fraction| {
         let local = local.percentile(fraction);
-        shown(forwarded.percentile(fraction).saturating_sub(local))
+        format_duration(forwarded.percentile(fraction).saturating_sub(local))
     };
     writeln!(
         text,
         "| Overhead | | **{}** | {} |\n\nThe forwarded row excludes {} invocations that ran locally.",
-        more(0.5),
-        more(0.99),
-        strayed.len()
+        overhead(0.5),
+        overhead(0.99),
+        excluded.len()
     )?;
     drop(cluster);
     text.push('\n');
@@ -90,24 +90,24 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// Latencies of one client's invocations that ran on the node itself, and of those that did not.
+/// Returns the latencies of one client's local invocations and of its forwarded invocations.
 async fn measure(
     tenant: &Tenant,
-    own: &str,
+    entry_node: &str,
     length: Duration,
 ) -> anyhow::Result<(Latencies, Latencies)> {
-    let (mut here, mut there) = (Vec::new(), Vec::new());
-    let began = Instant::now();
-    while began.elapsed() < length {
+    let (mut local, mut forwarded) = (Vec::new(), Vec::new());
+    let started_at = Instant::now();
+    while started_at.elapsed() < length {
         let sent = Instant::now();
         let reply = tenant.invoke("echo", "[1]").await;
         let nanos = u64::try_from(sent.elapsed().as_nanos()).context("a latency")?;
         ensure!(reply.status == 200, "{reply:?}");
-        if reply.header("x-orama-node") == own {
-            here.push(nanos);
+        if reply.header("x-orama-node") == entry_node {
+            local.push(nanos);
         } else {
-            there.push(nanos);
+            forwarded.push(nanos);
         }
     }
-    Ok((Latencies::new(here), Latencies::new(there)))
+    Ok((Latencies::new(local), Latencies::new(forwarded)))
 }

@@ -3,24 +3,24 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
 use orama_tests::cluster::Cluster;
 
-const FEW: u32 = 4;
-const MANY: u32 = 64;
+const FEW_GROUPS: u32 = 4;
+const MANY_GROUPS: u32 = 64;
 
-/// Of all nodes together.
+/// Resource usage, summed over all nodes.
 struct Cost {
     resident: u64,
     cpu_seconds: f64,
     mesh_bytes: f64,
 }
 
-/// User and system time of a process, seconds.
+/// Returns the user and system time of a process, in seconds.
 pub(crate) fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The name in parentheses may hold spaces; user and system time are the
-    // 12th and 13th field after it, in ticks of a hundredth.
+    // The name in parentheses may contain spaces. User and system time are the 12th and 13th fields after it, in ticks
+    // of 10 ms.
     let rest = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     let ticks: u64 = rest
         .split_whitespace()
@@ -46,11 +46,10 @@ async fn cost(cluster: &Cluster) -> anyhow::Result<Cost> {
     Ok(sum)
 }
 
-/// What an idle cluster with so many data groups costs: bytes in memory, CPU
-/// and mesh bytes per second.
+/// Returns an idle cluster's resident bytes, and its CPU time and mesh bytes per second.
 async fn idle(groups: u32) -> anyhow::Result<(f64, f64, f64)> {
-    let cluster = settled(3, &["--data-groups", &groups.to_string()]).await;
-    // Elections and snapshots of the start are over.
+    let cluster = start_cluster(3, &["--data-groups", &groups.to_string()]).await;
+    // Wait for the initial elections and snapshots to finish.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let length = super::length() * 2;
     let before = cost(&cluster).await?;
@@ -66,8 +65,8 @@ async fn idle(groups: u32) -> anyhow::Result<(f64, f64, f64)> {
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let few = idle(FEW).await?;
-    let many = idle(MANY).await?;
+    let few = idle(FEW_GROUPS).await?;
+    let many = idle(MANY_GROUPS).await?;
     let mut text = String::from(
         "## Idle Raft groups\n\n\
          Totals of three idle nodes. The last row is the cost of one more group with its three replicas.\n\n\
@@ -81,14 +80,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             cpu * 1_000.0
         )
     };
-    row(FEW.to_string(), few)?;
-    row(MANY.to_string(), many)?;
-    let groups = f64::from(MANY - FEW);
-    let each = (
+    row(FEW_GROUPS.to_string(), few)?;
+    row(MANY_GROUPS.to_string(), many)?;
+    let groups = f64::from(MANY_GROUPS - FEW_GROUPS);
+    let per_group = (
         (many.0 - few.0) / groups,
         (many.1 - few.1) / groups,
         (many.2 - few.2) / groups,
     );
-    row("Per group".into(), each)?;
+    row("Per group".into(), per_group)?;
     Ok(text)
 }

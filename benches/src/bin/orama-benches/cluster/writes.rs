@@ -3,23 +3,27 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use orama_benches::baseline::{self, log_work};
+use orama_benches::baseline::{self, raft_log_counts};
 use orama_benches::etcd::Etcd;
-use orama_benches::load::{Measured, Request, combine, measure};
-use orama_benches::nodes::settled;
+use orama_benches::load::{Measurement, Request, combine, measure};
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
 use orama_tests::cluster::Cluster;
 
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
-/// Bytes of a value.
-const VALUE: usize = 100;
+/// The size of each written value.
+const VALUE_BYTES: usize = 100;
 
-/// Writes per second to registers of the data groups, each through the group's leader's gateway
-/// or not, as it comes: a third of the clients talks to each node.
-async fn ours(cluster: &Cluster, clients: usize, length: Duration) -> anyhow::Result<Measured> {
+/// Measures writes to the registers of the data groups. Clients are spread evenly over the nodes, regardless of which
+/// node leads their group.
+async fn register_writes(
+    cluster: &Cluster,
+    clients: usize,
+    length: Duration,
+) -> anyhow::Result<Measurement> {
     let groups = cluster.data_groups(0).await;
     let token = cluster.node(0).admin_token().to_owned();
-    let body = format!(r#"{{"value":"{}"}}"#, "v".repeat(VALUE));
+    let body = format!(r#"{{"value":"{}"}}"#, "v".repeat(VALUE_BYTES));
     let mut tasks = tokio::task::JoinSet::new();
     for client in 0..clients {
         let group = groups[client % groups.len()];
@@ -35,7 +39,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let length = super::length();
     let mut text = format!(
         "## Raft writes\n\n\
-         Clients write values of {VALUE} bytes to registers in the data groups, over HTTP to three nodes, for {} \
+         Clients write values of {VALUE_BYTES} bytes to registers in the data groups, over HTTP to three nodes, for {} \
          s per row. The baselines are `/v3/kv/put` on three etcd members, and one thread that appends to a file \
          with fdatasync.\n\n\
          | Clients | Disk syncs/s | Writes/s | p50 | p99 | Entries per fsync | etcd | p50 | p99 | Ratio to etcd \
@@ -44,20 +48,21 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     );
     let mut rows = Vec::new();
     {
-        let cluster = settled(3, &[]).await;
+        let cluster = start_cluster(3, &[]).await;
         for clients in CLIENTS {
-            let disk =
-                tokio::task::spawn_blocking(move || baseline::fdatasync_rate(VALUE, length / 4))
-                    .await??;
-            ours(&cluster, clients, length / 4).await?;
-            let before = log_work(&cluster).await;
-            let measured = ours(&cluster, clients, length).await?;
-            let after = log_work(&cluster).await;
+            let disk = tokio::task::spawn_blocking(move || {
+                baseline::fdatasync_rate(VALUE_BYTES, length / 4)
+            })
+            .await??;
+            register_writes(&cluster, clients, length / 4).await?;
+            let before = raft_log_counts(&cluster).await;
+            let measured = register_writes(&cluster, clients, length).await?;
+            let after = raft_log_counts(&cluster).await;
             let per_sync = (after.1 - before.1) / (after.0 - before.0).max(1.0);
             rows.push((clients, disk, measured, per_sync));
         }
     }
-    // One after the other: they would share cores and disk.
+    // Start etcd only after the cluster has stopped, so that they do not compete for CPU and disk.
     let etcd = Etcd::start().await?;
     let mut goals = String::new();
     for (clients, disk, measured, per_sync) in rows {
@@ -74,17 +79,17 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         )?;
         match &etcd {
             Some(etcd) => {
-                etcd.puts(clients, VALUE, length / 4).await?;
-                let peer = etcd.puts(clients, VALUE, length).await?;
+                etcd.puts(clients, VALUE_BYTES, length / 4).await?;
+                let etcd_puts = etcd.puts(clients, VALUE_BYTES, length).await?;
                 if clients >= 64 {
-                    let ahead = measured.per_second > peer.per_second;
+                    let ahead = measured.per_second > etcd_puts.per_second;
                     goals += &goal(&format!("faster than etcd with {clients} clients"), ahead);
                 }
                 writeln!(
                     text,
                     " {} | **{:.2}** |",
-                    peer.columns(),
-                    measured.per_second / peer.per_second
+                    etcd_puts.columns(),
+                    measured.per_second / etcd_puts.per_second
                 )?;
             }
             None => writeln!(text, " | | | |")?,

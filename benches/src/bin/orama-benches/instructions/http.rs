@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use orama_benches::figures::median;
 use orama_benches::load::{Connection, Request};
+use orama_benches::statistics::median;
 use orama_tests::{Deploy, Node, guests, orama_binary};
 use tempfile::{NamedTempFile, TempPath};
 use tokio::process::Command;

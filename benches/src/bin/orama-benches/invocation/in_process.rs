@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use orama_benches::figures::{median, shown};
-use orama_benches::in_process::{Begin, calls, calls_of_wasmtime};
+use orama_benches::in_process::{Begin, calls, plain_wasmtime_calls};
 use orama_benches::report::goal;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::guests;
 
 use super::BODY;
@@ -35,8 +35,8 @@ fn measure() -> anyhow::Result<String> {
             text,
             "| {name} | {} | {} | {} | {:.0} |",
             wasm.len(),
-            shown(p50),
-            shown(latencies.percentile(0.99)),
+            format_duration(p50),
+            format_duration(latencies.percentile(0.99)),
             1.0 / p50.as_secs_f64()
         )?;
     }
@@ -44,7 +44,7 @@ fn measure() -> anyhow::Result<String> {
     let (mut ratios, mut micros) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         let ours = calls(&echo, BODY, Begin::Plainly, CALLS)?.percentile(0.5);
-        let bare = calls_of_wasmtime(&echo, BODY, CALLS)?.percentile(0.5);
+        let bare = plain_wasmtime_calls(&echo, BODY, CALLS)?.percentile(0.5);
         micros.push(ours.as_secs_f64() * 1e6);
         ratios.push(ours.as_secs_f64() / bare.as_secs_f64());
     }

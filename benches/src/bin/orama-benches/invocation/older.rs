@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
-use orama_benches::figures::{median, shown};
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, guests};
 
 use super::BODY;
@@ -42,12 +42,12 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let (mut rates, mut tails) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
         // The first round warms both up.
         for round in 0..=rounds {
-            for (at, (node, tenant)) in nodes.iter().zip(&tenants).enumerate() {
+            for (index, (node, tenant)) in nodes.iter().zip(&tenants).enumerate() {
                 let address = node.addr().to_string();
                 let run = generator(&address, &path, Some(&tenant.credential), seconds).await?;
                 if round > 0 {
-                    rates[at].push(run.per_second);
-                    tails[at].push(run.p99.as_secs_f64());
+                    rates[index].push(run.per_second);
+                    tails[index].push(run.p99.as_secs_f64());
                 }
             }
         }
@@ -58,7 +58,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let ratio = median(ratios.collect());
         let [other, this] = rates.map(median);
         let [other_tail, this_tail] =
-            tails.map(|tails| shown(std::time::Duration::from_secs_f64(median(tails))));
+            tails.map(|tails| format_duration(std::time::Duration::from_secs_f64(median(tails))));
         writeln!(
             text,
             "| {name} | {other:.0} | {this:.0} | {other_tail} | {this_tail} | **{ratio:.2}** |"

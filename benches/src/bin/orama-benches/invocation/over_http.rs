@@ -5,9 +5,9 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use orama_benches::figures::{median, shown};
-use orama_benches::peer;
 use orama_benches::report::goal;
+use orama_benches::static_server;
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, Node, NodeBuilder, Tenant, guests};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
@@ -22,14 +22,14 @@ pub(crate) struct Run {
     pub(crate) p99: Duration,
 }
 
-/// A node with as many workers as the peer.
+/// Configures a node with as many HTTP threads as the baseline.
 pub(crate) fn settings() -> NodeBuilder {
     Node::builder()
         .env("ORAMA_WORKERS", WORKERS.to_string())
         .env("ORAMA_LOG", "warn")
 }
 
-/// Such a node, and a tenant with the echo.
+/// Starts a node with [`settings`], and deploys the echo in a new namespace.
 pub(crate) async fn node(namespace: &str) -> anyhow::Result<(Node, Tenant)> {
     let node = settings().start().await;
     let tenant = node.tenant(namespace).await;
@@ -56,8 +56,8 @@ pub(crate) async fn generator(
         "the generator failed: {}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let said = String::from_utf8(output.stdout)?;
-    let mut words = said.split_whitespace();
+    let stdout = String::from_utf8(output.stdout)?;
+    let mut words = stdout.split_whitespace();
     let mut next = || words.next().context("the generator said too little");
     Ok(Run {
         per_second: next()?.parse()?,
@@ -66,7 +66,7 @@ pub(crate) async fn generator(
     })
 }
 
-async fn start_peer() -> anyhow::Result<(Child, String)> {
+async fn start_baseline() -> anyhow::Result<(Child, String)> {
     let mut child = Command::new(std::env::current_exe()?)
         .arg("--static-server")
         .stdout(Stdio::piped())
@@ -79,11 +79,11 @@ async fn start_peer() -> anyhow::Result<(Child, String)> {
 
 /// The median of each figure.
 fn medians(runs: &[Run]) -> Run {
-    let of = |figure: fn(&Run) -> f64| median(runs.iter().map(figure).collect());
+    let median_of = |figure: fn(&Run) -> f64| median(runs.iter().map(figure).collect());
     Run {
-        per_second: of(|run| run.per_second),
-        p50: Duration::from_secs_f64(of(|run| run.p50.as_secs_f64())),
-        p99: Duration::from_secs_f64(of(|run| run.p99.as_secs_f64())),
+        per_second: median_of(|run| run.per_second),
+        p50: Duration::from_secs_f64(median_of(|run| run.p50.as_secs_f64())),
+        p99: Duration::from_secs_f64(median_of(|run| run.p99.as_secs_f64())),
     }
 }
 
@@ -96,15 +96,20 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         ensure!(reply.output() == BODY, "{name} returned {reply:?}");
     }
     let node_address = node.addr().to_string();
-    let (peer_process, peer_address) = start_peer().await?;
+    let (baseline_process, baseline_address) = start_baseline().await?;
     let key = Some(tenant.credential.as_str());
     let echo = "/v1/functions/echo/invoke";
     let targets = [
-        ("Static response to a GET", &peer_address, peer::PATH, None),
+        (
+            "Static response to a GET",
+            &baseline_address,
+            static_server::PATH,
+            None,
+        ),
         (
             "Static response to the POST",
-            &peer_address,
-            peer::PATH,
+            &baseline_address,
+            static_server::PATH,
             key,
         ),
         ("WAT echo", &node_address, echo, key),
@@ -119,7 +124,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             runs.extend((round > 0).then_some(run));
         }
     }
-    drop(peer_process);
+    drop(baseline_process);
     let results = runs.map(|runs| medians(&runs));
 
     let cores = std::thread::available_parallelism()?.get();
@@ -163,8 +168,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             text,
             "| {name} | {:.0} | {} | {} | {:.2} |",
             run.per_second,
-            shown(run.p50),
-            shown(run.p99),
+            format_duration(run.p50),
+            format_duration(run.p99),
             run.per_second / baseline,
         )?;
     }

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use orama_benches::figures::{median, shown};
 use orama_benches::load::{Connection, Request};
+use orama_benches::statistics::{format_duration, median};
 use orama_tests::{Deploy, guests, raise_open_files};
 
 use super::{BODY, over_http};
@@ -24,25 +24,25 @@ pub(crate) async fn restart() -> anyhow::Result<String> {
         let request = Request::post("/v1/functions/go/invoke", &tenant.credential, BODY);
         let mut connection = Connection::open(node.addr()).await?;
         for times in [&mut first, &mut second] {
-            let began = Instant::now();
+            let started_at = Instant::now();
             connection.exchange(&request).await?;
-            times.push(began.elapsed().as_secs_f64());
+            times.push(started_at.elapsed().as_secs_f64());
         }
     }
     ensure!(
         node.metric("orama_runtime_compilations_total").await == 0.0,
         "a restart must not compile"
     );
-    let middle = |values| shown(Duration::from_secs_f64(median(values)));
+    let format_median = |values| format_duration(Duration::from_secs_f64(median(values)));
     Ok(format!(
         "## Node restart\n\n\
          A node with a Go echo of {:.1} MB restarts and loads the machine code from disk, without compiling. \
          Medians of {RESTARTS} restarts.\n\n| Start to ready | First invocation | Second invocation |\n\
          |---|---|---|\n| {} | **{}** | {} |\n",
         module.len() as f64 / 1e6,
-        middle(ready),
-        middle(first),
-        middle(second),
+        format_median(ready),
+        format_median(first),
+        format_median(second),
     ))
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn sleeping() -> anyhow::Result<String> {
         connections.push(connection);
     }
     let before = node.resident_bytes();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let tasks: Vec<_> = connections
         .into_iter()
         .map(|mut connection| {
@@ -78,7 +78,7 @@ pub(crate) async fn sleeping() -> anyhow::Result<String> {
         peak = peak.max(node.resident_bytes());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let took = began.elapsed();
+    let elapsed = started_at.elapsed();
     for task in tasks {
         task.await??;
     }
@@ -90,7 +90,7 @@ pub(crate) async fn sleeping() -> anyhow::Result<String> {
     writeln!(
         text,
         "| {SLEEPERS} | 1 s | **{}** | **{:.1} KiB** |",
-        shown(took),
+        format_duration(elapsed),
         (peak - before) as f64 / SLEEPERS as f64 / 1024.0
     )?;
     Ok(text)

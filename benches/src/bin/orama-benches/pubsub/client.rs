@@ -1,5 +1,5 @@
-//! Clients of both servers that do as little as possible: all messages have one length, so a
-//! subscriber counts bytes, and a publisher writes the same bytes again and again.
+//! Minimal pub/sub clients for Orama and NATS. All messages have the same length, so a subscriber only counts bytes,
+//! and a publisher repeats the same bytes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,27 +12,27 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-/// Bytes of a message.
-pub(crate) const SIZE: usize = 128;
-/// Messages that are on their way at most: fewer than wait for a subscriber.
+/// The size of a message's payload.
+pub(crate) const MESSAGE_BYTES: usize = 128;
+/// The maximum number of messages in flight. It is below a subscriber's buffer size.
 const WINDOW: u64 = 768;
-/// Messages of one write.
+/// Messages per write.
 const BATCH: u64 = 128;
 
-/// A server, and how to speak to it.
+/// A server's protocol and address.
 #[derive(Debug, Clone)]
 pub(crate) enum Server {
-    /// A node, and the credential.
+    /// A node's address and an API key.
     Orama(SocketAddr, String),
     Nats(SocketAddr),
 }
 
 /// Connections that all subscribe to one topic; the first one publishes too.
-pub(crate) struct Crowd {
+pub(crate) struct Subscribers {
     publisher: OwnedWriteHalf,
     message: Vec<u8>,
-    /// Messages that each has got.
-    got: Vec<Arc<AtomicU64>>,
+    /// The number of messages that each subscriber has received.
+    received: Vec<Arc<AtomicU64>>,
     progress: Arc<Notify>,
     _readers: JoinSet<()>,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Crowd {
 impl Server {
     /// Opens a connection that subscribes.
     async fn subscribe(&self) -> anyhow::Result<TcpStream> {
-        let (addr, hello, end) = match self {
+        let (addr, handshake, end) = match self {
             Self::Orama(addr, key) => (
                 addr,
                 format!(
@@ -57,24 +57,24 @@ impl Server {
         };
         let mut stream = TcpStream::connect(addr).await?;
         stream.set_nodelay(true)?;
-        stream.write_all(hello.as_bytes()).await?;
-        let mut answer = Vec::new();
-        while !answer.ends_with(end.as_bytes()) {
-            ensure!(answer.len() < 10_000, "an answer without end");
-            answer.push(stream.read_u8().await?);
+        stream.write_all(handshake.as_bytes()).await?;
+        let mut response = Vec::new();
+        while !response.ends_with(end.as_bytes()) {
+            ensure!(response.len() < 10_000, "an answer without end");
+            response.push(stream.read_u8().await?);
         }
-        let answer = String::from_utf8_lossy(&answer);
-        let refused = matches!(self, Self::Orama(..)) && !answer.starts_with("HTTP/1.1 101 ");
-        ensure!(!refused, "{answer}");
+        let response = String::from_utf8_lossy(&response);
+        let rejected = matches!(self, Self::Orama(..)) && !response.starts_with("HTTP/1.1 101 ");
+        ensure!(!rejected, "{response}");
         Ok(stream)
     }
 
-    /// A message as a publisher sends it.
+    /// Encodes a message for publishing.
     fn message(&self) -> Vec<u8> {
-        let data = [b'x'; SIZE];
+        let data = [b'x'; MESSAGE_BYTES];
         let head: &[u8] = match self {
             // A binary frame, masked with zeros.
-            Self::Orama(..) => &[0x82, 0x80 | 126, 0, SIZE as u8, 0, 0, 0, 0],
+            Self::Orama(..) => &[0x82, 0x80 | 126, 0, MESSAGE_BYTES as u8, 0, 0, 0, 0],
             Self::Nats(_) => b"PUB t 128\r\n",
         };
         let end: &[u8] = match self {
@@ -84,55 +84,65 @@ impl Server {
         [head, &data, end].concat()
     }
 
-    /// The length of a message as a subscriber gets it.
-    fn delivered(&self) -> u64 {
+    /// Returns the length of a message as a subscriber receives it.
+    fn delivered_len(&self) -> u64 {
         match self {
             Self::Orama(..) => {
-                // The head of a frame of this length has four bytes; a time has thirteen digits.
+                // A frame of this length has a header of four bytes, and a timestamp has thirteen digits.
                 let frame = r#"{"data":"","timestamp":1766167200000,"topic":"t"}"#;
-                (4 + frame.len() + SIZE.div_ceil(3) * 4) as u64
+                (4 + frame.len() + MESSAGE_BYTES.div_ceil(3) * 4) as u64
             }
-            Self::Nats(_) => ("MSG t 1 128\r\n".len() + SIZE + 2) as u64,
+            Self::Nats(_) => ("MSG t 1 128\r\n".len() + MESSAGE_BYTES + 2) as u64,
         }
     }
 
-    /// So many connections.
-    pub(crate) async fn crowd(&self, size: usize) -> anyhow::Result<Crowd> {
-        let (mut readers, mut got, mut publisher) = (JoinSet::new(), Vec::new(), None);
+    /// Opens `size` subscriptions.
+    pub(crate) async fn subscribers(&self, size: usize) -> anyhow::Result<Subscribers> {
+        let (mut readers, mut received, mut publisher) = (JoinSet::new(), Vec::new(), None);
         let progress = Arc::new(Notify::new());
         for _ in 0..size {
             let (reader, writer) = self.subscribe().await?.into_split();
             let count = Arc::new(AtomicU64::new(0));
-            got.push(Arc::clone(&count));
-            readers.spawn(read(reader, self.delivered(), count, Arc::clone(&progress)));
-            // The others' sides stay open as long as their readers do.
+            received.push(Arc::clone(&count));
+            readers.spawn(read(
+                reader,
+                self.delivered_len(),
+                count,
+                Arc::clone(&progress),
+            ));
+            // The other write halves must stay open as long as their readers.
             match publisher {
                 None => publisher = Some(writer),
                 Some(_) => writer.forget(),
             }
         }
         let publisher = publisher.ok_or_else(|| anyhow::anyhow!("a crowd of nobody"))?;
-        Ok(Crowd {
+        Ok(Subscribers {
             publisher,
             message: self.message().repeat(BATCH as usize),
-            got,
+            received,
             progress,
             _readers: readers,
         })
     }
 }
 
-async fn read(mut from: OwnedReadHalf, length: u64, got: Arc<AtomicU64>, progress: Arc<Notify>) {
+async fn read(
+    mut from: OwnedReadHalf,
+    length: u64,
+    received: Arc<AtomicU64>,
+    progress: Arc<Notify>,
+) {
     let (mut buffer, mut bytes) = (vec![0; 64 << 10], 0);
     while let Ok(read @ 1..) = from.read(&mut buffer).await {
         bytes += read as u64;
-        got.store(bytes / length, Relaxed);
+        received.store(bytes / length, Relaxed);
         progress.notify_one();
     }
 }
 
-impl Crowd {
-    /// Publishes a batch once the slowest subscriber is near.
+impl Subscribers {
+    /// Publishes a batch as soon as it fits into the slowest subscriber's window.
     pub(crate) async fn publish(&mut self, sent: &mut u64) -> anyhow::Result<()> {
         while self.slowest() + WINDOW < *sent + BATCH {
             self.progress.notified().await;
@@ -143,12 +153,15 @@ impl Crowd {
     }
 
     fn slowest(&self) -> u64 {
-        let got = self.got.iter().map(|got| got.load(Relaxed));
-        got.min().unwrap_or_default()
+        let received = self.received.iter().map(|received| received.load(Relaxed));
+        received.min().unwrap_or_default()
     }
 
-    /// Messages that all have got together.
+    /// Returns the total number of messages that the subscribers have received.
     pub(crate) fn deliveries(&self) -> u64 {
-        self.got.iter().map(|got| got.load(Relaxed)).sum()
+        self.received
+            .iter()
+            .map(|received| received.load(Relaxed))
+            .sum()
     }
 }

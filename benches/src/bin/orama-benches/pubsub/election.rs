@@ -4,24 +4,24 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use orama_benches::figures::median;
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
+use orama_benches::statistics::median;
 use orama_tests::Tenant;
 use orama_tests::cluster::{Cluster, Convergence};
 use tokio::task::JoinSet;
 
-use super::client::{Crowd, Server};
+use super::client::{Server, Subscribers};
 
 const ROUNDS: usize = 3;
-/// Of a topic on each node.
+/// Subscribers per node.
 const SUBSCRIBERS: usize = 10;
-/// The group of the metadata.
+/// The ID of the metadata group.
 const META: u32 = 0;
-/// Everybody has everything again within this time.
-const SETTLED: Duration = Duration::from_secs(60);
+/// The cluster must accept writes again within this time.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let mut cluster = settled(3, &[]).await;
+    let mut cluster = start_cluster(3, &[]).await;
     let tenant = cluster.node(0).tenant("bench").await;
     let mut text = format!(
         "## Failover\n\nThe metadata leader of three nodes is killed {ROUNDS} times per row, and the time until \
@@ -36,19 +36,19 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             cluster.make_leader(1, META, 0).await;
             let mut load = JoinSet::new();
             for i in 0..3 {
-                let through = cluster.node(i).tenant_of(&tenant);
-                let at = Server::Orama(cluster.node(i).addr(), through.credential.clone());
+                let client = cluster.node(i).tenant_of(&tenant);
+                let server = Server::Orama(cluster.node(i).addr(), client.credential.clone());
                 if loaded {
-                    load.spawn(flood(at.crowd(SUBSCRIBERS).await?));
+                    load.spawn(flood(server.subscribers(SUBSCRIBERS).await?));
                 }
             }
             let before = (term(&cluster).await, published(&cluster).await);
-            let began = Instant::now();
+            let started_at = Instant::now();
             tokio::time::sleep(super::length()).await;
             let published = published(&cluster).await - before.1;
-            rates.push(published / began.elapsed().as_secs_f64());
+            rates.push(published / started_at.elapsed().as_secs_f64());
             elections += term(&cluster).await - before.0;
-            times.push(without_leader(&mut cluster, &tenant).await?.as_secs_f64());
+            times.push(failover_time(&mut cluster, &tenant).await?.as_secs_f64());
             drop(load);
             cluster.start_node(0).await;
             let wanted = Convergence {
@@ -83,23 +83,23 @@ async fn published(cluster: &Cluster) -> f64 {
     sum
 }
 
-/// Publishes until its node is gone.
-async fn flood(mut crowd: Crowd) {
+/// Publishes until the connection fails.
+async fn flood(mut subscribers: Subscribers) {
     let mut sent = 0;
-    while crowd.publish(&mut sent).await.is_ok() {}
+    while subscribers.publish(&mut sent).await.is_ok() {}
 }
 
-/// Kills the first node, and answers how long no other one could make a change.
-async fn without_leader(cluster: &mut Cluster, tenant: &Tenant) -> anyhow::Result<Duration> {
+/// Kills the first node, and returns the time until a write succeeds through another node.
+async fn failover_time(cluster: &mut Cluster, tenant: &Tenant) -> anyhow::Result<Duration> {
     let other = cluster.node(1).tenant_of(tenant);
     cluster.kill(0);
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         let reply = other.set_secret_or_die("S", "v").await;
         let reply = reply.context("the second node is gone")?;
         if reply.status < 300 {
-            return Ok(began.elapsed());
+            return Ok(started_at.elapsed());
         }
-        ensure!(began.elapsed() < SETTLED, "{reply:?}");
+        ensure!(started_at.elapsed() < FAILOVER_TIMEOUT, "{reply:?}");
     }
 }

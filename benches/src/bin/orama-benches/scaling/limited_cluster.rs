@@ -25,9 +25,9 @@ pub(crate) async fn calibrate() -> Speed {
     tenant.deploy(Deploy::new("loop", &module)).await;
     let mut fastest = Duration::MAX;
     for _ in 0..5 {
-        let began = Instant::now();
+        let started_at = Instant::now();
         tenant.invoke("loop", "").await.expect(200);
-        fastest = fastest.min(began.elapsed());
+        fastest = fastest.min(started_at.elapsed());
     }
     Speed(f64::from(ROUNDS) / fastest.as_micros() as f64)
 }
@@ -73,9 +73,9 @@ impl Drop for Cgroup {
 
 pub(crate) struct LimitedCluster {
     pub(crate) nodes: Cluster,
-    /// Calls the member.
+    /// A client of the member.
     pub(crate) tenant: Tenant,
-    // After the nodes: only an empty group can be removed.
+    // Declared after the nodes so that it is dropped after them: only an empty cgroup can be removed.
     groups: Vec<Cgroup>,
 }
 
@@ -105,7 +105,7 @@ impl LimitedCluster {
         })
     }
 
-    /// Does some preparation while the member has a whole core.
+    /// Runs `work` with the member's quota raised to a whole core.
     pub(crate) async fn with_fast_member(
         &self,
         work: impl Future<Output = ()>,

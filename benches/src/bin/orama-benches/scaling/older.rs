@@ -1,11 +1,11 @@
-//! What the CPU accounting costs a cheap invocation: this binary against an older one.
+//! The overhead of CPU accounting on a cheap invocation, from comparing this binary with an older binary.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
-use orama_benches::figures::median;
 use orama_benches::load::measure;
 use orama_benches::report::goal;
+use orama_benches::statistics::median;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Deploy, guests, orama_binary};
 

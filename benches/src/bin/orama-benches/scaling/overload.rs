@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use orama_benches::figures::{Latencies, shown};
 use orama_benches::load::{Connection, Request};
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, format_duration};
 use tokio::task::JoinSet;
 
 use super::limited_cluster::{LimitedCluster, calibrate};
@@ -32,7 +32,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let cluster = LimitedCluster::start(&QUOTAS, &["--shed-above", shed_above]).await?;
         let request = cluster.deploy("work", speed, millis * 1_000, 0).await;
         let nodes = cluster.addresses();
-        // Until the workers have the module, so that measuring the peak sheds nothing.
+        // Warm up until the workers have the module, so that no load is shed while the peak is measured.
         closed_loop(&nodes, &request, nodes.len(), Duration::ZERO).await?;
         let connections = if millis > 10 { 8 } else { 32 };
         for entries in [1, nodes.len()]
@@ -43,7 +43,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             let peak = async || closed_loop(nodes, &request, connections, length / 3).await;
             let before = peak().await?.per_second;
             let (done, rejected) = open_loop(nodes, &request, 3.0 * before, length).await?;
-            // The clients have left, which cancels what still waits.
+            // The clients have disconnected, which cancels the remaining invocations.
             for node in 0..QUOTAS.len() {
                 while cluster
                     .nodes
@@ -63,7 +63,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 "| {millis} ms | {shed_above} | {entries} | {peak:.1} | {:.1} | {:.2} | {} | {:.1} |",
                 per_second(done.len()),
                 per_second(done.len()) / peak,
-                shown(done.percentile(0.99)),
+                format_duration(done.percentile(0.99)),
                 per_second(rejected),
             );
             eprintln!("{row}");
@@ -85,14 +85,15 @@ async fn open_loop(
     let mut idle: Vec<Vec<Connection>> = nodes.iter().map(|_| Vec::new()).collect();
     let (mut nanos, mut rejected) = (Vec::new(), 0);
     let mut requests = JoinSet::new();
-    let began = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     for number in 0..(per_second * length.as_secs_f64()) as usize {
-        tokio::time::sleep_until(began + Duration::from_secs_f64(number as f64 / per_second)).await;
+        tokio::time::sleep_until(started_at + Duration::from_secs_f64(number as f64 / per_second))
+            .await;
         while let Some(ended) = requests.try_join_next() {
-            let (node, connection, status, took): (usize, _, _, Duration) = ended??;
+            let (node, connection, status, elapsed): (usize, _, _, Duration) = ended??;
             ensure!([200, 429, 503].contains(&status), "status {status}");
             match status {
-                200 => nanos.push(took.as_nanos() as u64),
+                200 => nanos.push(elapsed.as_nanos() as u64),
                 _ => rejected += 1,
             }
             idle[node].push(connection);

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use orama_benches::figures::{Latencies, shown};
-use orama_benches::load::{Connection, Measured, Request};
+use orama_benches::load::{Connection, Measurement, Request};
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, format_duration};
 use orama_tests::{Deploy, guests, setting};
 use reqwest::Method;
 use serde_json::json;
@@ -25,8 +25,8 @@ const FUNCTIONS: [Function; 4] = [
     ("2 ms, waits 100 ms", 2_000, 100, 192),
 ];
 const WARM_UP: Duration = Duration::from_secs(2);
-const HEAD: &str = "| Nodes | CPU time | Balanced, requests/s | p99 | One entry node | p99 | Ratio | Events/s | \
-         Ratio | Echo p99 during events |\n|---|---|---|---|---|---|---|---|---|---|\n";
+const TABLE_HEADER: &str = "| Nodes | CPU time | Balanced, requests/s | p99 | One entry node | p99 | Ratio | \
+         Events/s | Ratio | Echo p99 during events |\n|---|---|---|---|---|---|---|---|---|---|\n";
 
 pub(crate) async fn sizes() -> anyhow::Result<String> {
     let speed = calibrate().await;
@@ -37,22 +37,22 @@ pub(crate) async fn sizes() -> anyhow::Result<String> {
         "## Horizontal scaling\n\n\
          One member and its workers each have a cgroup quota of {percent} % of a core. Connections are balanced \
          over all nodes, or all go to one entry node, which forwards. Events drain from a backlog. Both ratios \
-         are relative to balanced connections.\n\n{HEAD}"
+         are relative to balanced connections.\n\n{TABLE_HEADER}"
     );
-    let chosen = |name, value: u64, by_default: bool| match setting(name, 0) {
+    let is_selected = |name, value: u64, by_default: bool| match setting(name, 0) {
         0 => by_default || full(),
         only => only == value,
     };
     let mut goals = String::new();
     for (count, least) in [(1, None), (2, None), (4, Some(0.8)), (8, Some(0.7))] {
-        if !chosen("SCALING_NODES", count, count != 2) {
+        if !is_selected("SCALING_NODES", count, count != 2) {
             continue;
         }
         let cluster = LimitedCluster::start(&vec![percent; count as usize], &[]).await?;
         let mut worst = f64::MAX;
         for function in FUNCTIONS
             .iter()
-            .filter(|f| chosen("SCALING_MICROS", f.1, [1_000, 4_000].contains(&f.1)))
+            .filter(|f| is_selected("SCALING_MICROS", f.1, [1_000, 4_000].contains(&f.1)))
         {
             let (row, ratio) = row(&cluster, &cluster.addresses(), speed, *function).await?;
             worst = worst.min(ratio);
@@ -73,7 +73,7 @@ pub(crate) async fn unequal() -> anyhow::Result<String> {
     let mut text = format!(
         "## Nodes of unequal size\n\n\
          The first quota is the member's. Balanced connections are distributed in proportion to the quotas.\n\n\
-         {HEAD}"
+         {TABLE_HEADER}"
     );
     for quotas in [[15, 15, 30, 60], [60, 15, 15, 30]]
         .into_iter()
@@ -100,12 +100,12 @@ async fn row(
     let request = cluster.deploy(&name, speed, micros, wait_ms).await;
     // A slow function needs longer for enough invocations.
     let length = length() * if micros > 10_000 { 3 } else { 1 };
-    // First, so that the workers have not seen the function.
+    // Measure the single entry node first, while the workers have not loaded the function.
     let entry = closed_loop(&spread[..1], &request, connections, length).await?;
     let spread = closed_loop(spread, &request, connections, length).await?;
     let count = spread.per_second * (length + WARM_UP).as_secs_f64();
     let (events, echo) = backlog(cluster, &name, count as usize).await?;
-    let p99 = |measured: &Measured| shown(measured.latencies.percentile(0.99));
+    let p99 = |measured: &Measurement| format_duration(measured.latencies.percentile(0.99));
     let row = format!(
         "{label} | {:.1} | {} | {:.1} | {} | {:.2} | {events:.1} | {:.2} | {} |",
         spread.per_second,
@@ -114,7 +114,7 @@ async fn row(
         p99(&entry),
         entry.per_second / spread.per_second,
         events / spread.per_second,
-        shown(echo.percentile(0.99)),
+        format_duration(echo.percentile(0.99)),
     );
     eprintln!("{} nodes | {row}", cluster.nodes.len());
     Ok((row, entry.per_second.min(events) / spread.per_second))
@@ -126,7 +126,7 @@ pub(crate) async fn closed_loop(
     request: &Request,
     connections: usize,
     length: Duration,
-) -> anyhow::Result<Measured> {
+) -> anyhow::Result<Measurement> {
     let from = Instant::now() + WARM_UP;
     let window = from..from + length;
     let mut clients = JoinSet::new();
@@ -146,7 +146,7 @@ pub(crate) async fn closed_loop(
     }
     let all: anyhow::Result<Vec<_>> = clients.join_all().await.into_iter().collect();
     let latencies = Latencies::new(all?.concat());
-    Ok(Measured {
+    Ok(Measurement {
         per_second: latencies.len() as f64 / length.as_secs_f64(),
         latencies,
     })
@@ -182,7 +182,7 @@ async fn backlog(
         invocation(tenant, "echo"),
     );
     let (mut latest, mut nanos) = (first, Vec::new());
-    // The end is left out, in which the backlog is too short to keep all nodes busy.
+    // Exclude the last quarter, in which the backlog is too short to keep all nodes busy.
     while latest.1 < last - count as f64 / 4.0 {
         // Reading the metrics costs the member CPU, so it is done rarely.
         for _ in 0..20 {

@@ -23,7 +23,7 @@ impl Route {
     }
 }
 
-/// As in `benches/shop/schema.sql`.
+/// Returns a product's price, with the formula of `benches/shop/schema.sql`.
 fn cents(id: u32) -> u32 {
     100 + id * 7
 }

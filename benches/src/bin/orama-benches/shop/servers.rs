@@ -93,7 +93,8 @@ pub(super) async fn deploy(
         let status = format!("{prefix}/status");
         try_join_all(nodes.iter().map(async |node| {
             let tenant = node.tenant_of(&tenant);
-            compiled::settled(&tenant, function.id, async || tenant.get(&status).await).await
+            compiled::wait_for_snapshot(&tenant, function.id, async || tenant.get(&status).await)
+                .await
         }))
         .await?;
         servers.push(Server {

@@ -5,14 +5,14 @@
 use std::fmt::Write as _;
 
 use anyhow::ensure;
-use orama_benches::figures::{Latencies, median};
-use orama_benches::load::Measured;
-use orama_benches::nodes::settled;
+use orama_benches::load::Measurement;
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, median};
 use orama_tests::setting;
 
 use super::writes::inserts;
-use super::{VALUE, with_table};
+use super::{VALUE_BYTES, tenant_with_table};
 
 const CLIENTS: usize = 64;
 /// The name of each cluster, and the arguments of its nodes.
@@ -24,8 +24,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = setting("SQL_HISTORY_ROUNDS", 9).max(1) as usize;
     let mut sides = Vec::new();
     for (_, args) in CLUSTERS {
-        let cluster = settled(3, args).await;
-        let tenants = [with_table(&cluster, "history").await?];
+        let cluster = start_cluster(3, args).await;
+        let tenants = [tenant_with_table(&cluster, "history").await?];
         inserts(&cluster, &tenants, CLIENTS, length).await?;
         sides.push((cluster, tenants, Vec::new(), Vec::new()));
     }
@@ -43,8 +43,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 
     let mut text = format!(
         "## Cost of the database history\n\n\
-         {CLIENTS} clients insert single rows of {VALUE} bytes into one namespace. Two clusters of three nodes take \
-         turns, for {rounds} rounds of {} s each.\n\n\
+         {CLIENTS} clients insert single rows of {VALUE_BYTES} bytes into one namespace. Two clusters of three \
+         nodes take turns, for {rounds} rounds of {} s each.\n\n\
          | History | Inserts/s, median | p50 | p99 | Size of the history |\n|---|---|---|---|---|\n",
         length.as_secs_f64()
     );
@@ -52,7 +52,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let history = tenant.get("/v1/rqlite/history").await;
         let bytes = history.json()["bytes"].as_f64().unwrap_or_default();
         ensure!((bytes > 0.0) == args.is_empty(), "{name}: {history:?}");
-        let measured = Measured {
+        let measured = Measurement {
             per_second: median(rates),
             latencies: Latencies::new(nanos),
         };

@@ -7,26 +7,26 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use orama_benches::figures::{Latencies, shown};
 use orama_benches::load::{Connection, Request};
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
+use orama_benches::statistics::{Latencies, format_duration};
 use orama_tests::setting;
 use serde_json::json;
 
-use super::{exec, query, run, with_table};
+use super::{exec, query, run, tenant_with_table};
 
 /// Rows that one statement inserts or updates.
 const BATCH: u64 = 200_000;
 /// The time between two reads, and between two writes.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// They take turns, so that requests which meet the goal never wait for each other.
+/// The connections take turns, so that requests which meet the goal never wait for each other.
 const CONNECTIONS: u32 = 10;
 const GOAL: Duration = Duration::from_millis(50);
 
 /// Repeats a request at a fixed rate until `end`. A request that has to wait for its connection counts from the time
 /// when it was due. Otherwise a stall of seconds would be a few samples, and would not show in the p99.
-async fn paced(
+async fn send_at_fixed_rate(
     to: SocketAddr,
     request: &Request,
     end: &Cell<Option<Instant>>,
@@ -36,13 +36,13 @@ async fn paced(
         let mut connection = Connection::open(to).await?;
         let (mut due, mut nanos) = (start + INTERVAL * nth, Vec::new());
         while end.get().is_none_or(|end| due < end) {
-            let mut began = due;
+            let mut started_at = due;
             if Instant::now() < due {
                 tokio::time::sleep_until(due.into()).await;
-                began = Instant::now();
+                started_at = Instant::now();
             }
             connection.exchange(request).await?;
-            nanos.push(u64::try_from(began.elapsed().as_nanos())?);
+            nanos.push(u64::try_from(started_at.elapsed().as_nanos())?);
             due += INTERVAL * CONNECTIONS;
         }
         anyhow::Ok(nanos)
@@ -52,20 +52,23 @@ async fn paced(
 }
 
 /// The time that `work` takes, and the latencies of both requests meanwhile.
-async fn during(
+async fn measure_during(
     to: SocketAddr,
     [read, write]: &[Request; 2],
     work: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<(Duration, [Latencies; 2])> {
-    let (began, end) = (Instant::now(), Cell::new(None));
+    let (started_at, end) = (Instant::now(), Cell::new(None));
     let work = async {
         work.await?;
         end.set(Some(Instant::now()));
-        anyhow::Ok(began.elapsed())
+        anyhow::Ok(started_at.elapsed())
     };
-    let (took, reads, writes) =
-        tokio::try_join!(work, paced(to, read, &end), paced(to, write, &end))?;
-    Ok((took, [reads, writes]))
+    let (elapsed, reads, writes) = tokio::try_join!(
+        work,
+        send_at_fixed_rate(to, read, &end),
+        send_at_fixed_rate(to, write, &end)
+    )?;
+    Ok((elapsed, [reads, writes]))
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
@@ -73,9 +76,9 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let rows = setting("SQL_NEIGHBOUR_ROWS", 2_000_000).max(1);
     let batch = BATCH.min(rows);
     let rows = rows / batch * batch;
-    let cluster = settled(3, &["--data-groups", "1"]).await;
-    let busy = with_table(&cluster, "busy").await?;
-    let neighbour = with_table(&cluster, "neighbour").await?;
+    let cluster = start_cluster(3, &["--data-groups", "1"]).await;
+    let busy = tenant_with_table(&cluster, "busy").await?;
+    let neighbour = tenant_with_table(&cluster, "neighbour").await?;
     let fill = format!(
         "INSERT INTO t(v) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {batch}) \
          SELECT hex(randomblob(8)) FROM n"
@@ -95,18 +98,18 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     };
     let updates = async {
         let sql = format!("UPDATE t SET v = hex(randomblob(8)) WHERE id <= {batch}");
-        let began = Instant::now();
-        while began.elapsed() < length {
+        let started_at = Instant::now();
+        while started_at.elapsed() < length {
             run(&busy, &sql).await?;
         }
         anyhow::Ok(())
     };
     let index = run(&busy, "CREATE INDEX by_v ON t(v)");
-    during(to, &requests, pause(length / 4)).await?;
+    measure_during(to, &requests, pause(length / 4)).await?;
     let phases = [
-        ("Idle", during(to, &requests, pause(length)).await?),
-        ("UPDATEs", during(to, &requests, updates).await?),
-        ("CREATE INDEX", during(to, &requests, index).await?),
+        ("Idle", measure_during(to, &requests, pause(length)).await?),
+        ("UPDATEs", measure_during(to, &requests, updates).await?),
+        ("CREATE INDEX", measure_during(to, &requests, index).await?),
     ];
 
     let mut text = format!(
@@ -119,10 +122,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         INTERVAL.as_millis()
     );
     let mut worst = Duration::ZERO;
-    for (name, (took, latencies)) in phases {
-        write!(text, "| {name} | {:.1} s |", took.as_secs_f64())?;
+    for (name, (elapsed, latencies)) in phases {
+        write!(text, "| {name} | {:.1} s |", elapsed.as_secs_f64())?;
         for latencies in latencies {
-            let [p50, p99, longest] = [0.5, 0.99, 1.0].map(|at| shown(latencies.percentile(at)));
+            let [p50, p99, longest] =
+                [0.5, 0.99, 1.0].map(|at| format_duration(latencies.percentile(at)));
             write!(text, " {p50} | **{p99}** | {longest} |")?;
             worst = worst.max(latencies.percentile(0.99));
         }
@@ -133,7 +137,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         &format!(
             "a p99 under {} ms for reads and writes (highest: {})",
             GOAL.as_millis(),
-            shown(worst)
+            format_duration(worst)
         ),
         worst < GOAL,
     ));

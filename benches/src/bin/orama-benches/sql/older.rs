@@ -13,7 +13,7 @@ use orama_tests::{Tenant, setting};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::{VALUE, exec, query, with_table};
+use super::{VALUE_BYTES, exec, query, tenant_with_table};
 
 /// Rounds are short and alternate, because a machine's speed drifts by more than two binaries differ.
 const ROUND: Duration = Duration::from_millis(300);
@@ -46,7 +46,7 @@ impl Subject {
             .await;
         let mut tenants = Vec::new();
         for index in 0..NAMESPACES {
-            tenants.push(with_table(&cluster, &format!("writes-{index}")).await?);
+            tenants.push(tenant_with_table(&cluster, &format!("writes-{index}")).await?);
         }
         Ok(Self { cluster, tenants })
     }
@@ -60,7 +60,7 @@ impl Subject {
                     Load::Inserts => exec(
                         tenant,
                         "INSERT INTO t(v) VALUES (?)",
-                        json!(["v".repeat(VALUE)]),
+                        json!(["v".repeat(VALUE_BYTES)]),
                     ),
                     Load::Reads => query(tenant, "SELECT v FROM t WHERE id = ?", json!([1])),
                 };

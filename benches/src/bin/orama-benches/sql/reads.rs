@@ -5,18 +5,18 @@ use std::fmt::Write as _;
 use anyhow::Context as _;
 use orama_benches::baseline::sqlite_reads;
 use orama_benches::load::{Request, measure};
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
 use orama_tests::Tenant;
 use serde_json::json;
 
-use super::{VALUE, run, with_table};
+use super::{VALUE_BYTES, run, tenant_with_table};
 
 const ROWS: usize = 10_000;
 /// Clients of one node.
 const CLIENTS: [usize; 2] = [1, 32];
 
-fn point(tenant: &Tenant, level: &str) -> Request {
+fn point_read(tenant: &Tenant, level: &str) -> Request {
     let body = json!({
         "sql": "SELECT v FROM t WHERE id = ?",
         "args": [ROWS / 2],
@@ -30,22 +30,22 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let length = super::length() / 2;
     let mut text = format!(
         "## SQL reads\n\n\
-         Point reads of {VALUE} bytes from {ROWS} rows, over HTTP to one of three nodes, which reads its own \
+         Point reads of {VALUE_BYTES} bytes from {ROWS} rows, over HTTP to one of three nodes, which reads its own \
          replica. Each consistency level is measured for {} s.\n\n\
          | Node | Clients | `none`, reads/s | p50 | p99 | `linearizable`, reads/s | p50 | p99 | Ratio |\n\
          |---|---|---|---|---|---|---|---|---|\n",
         length.as_secs_f64()
     );
-    let cluster = settled(3, &[]).await;
-    let tenant = with_table(&cluster, "reads").await?;
-    // In pieces that one transaction may take.
+    let cluster = start_cluster(3, &[]).await;
+    let tenant = tenant_with_table(&cluster, "reads").await?;
+    // Insert in batches that fit into one transaction.
     for from in (0..ROWS).step_by(1_000) {
         let sql = format!(
             "INSERT INTO t(id, v) WITH RECURSIVE n(i) AS (SELECT {} UNION ALL SELECT i + 1 FROM n WHERE i < {}) \
          SELECT i, hex(randomblob({})) FROM n",
             from + 1,
             from + 1_000,
-            VALUE / 2
+            VALUE_BYTES / 2
         );
         run(&tenant, &sql).await?;
     }
@@ -56,11 +56,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let to = cluster.node(node).addr();
         let role = if node == leader { ", leader" } else { "" };
         for clients in CLIENTS {
-            let (none, all) = (point(&tenant, "none"), point(&tenant, "linearizable"));
-            measure(to, &all, clients, length / 4).await?;
+            let (none, linearizable) = (
+                point_read(&tenant, "none"),
+                point_read(&tenant, "linearizable"),
+            );
+            measure(to, &linearizable, clients, length / 4).await?;
             let none = measure(to, &none, clients, length).await?;
-            let all = measure(to, &all, clients, length).await?;
-            let ratio = all.per_second / none.per_second;
+            let linearizable = measure(to, &linearizable, clients, length).await?;
+            let ratio = linearizable.per_second / none.per_second;
             if clients > 1 {
                 worst = worst.min(ratio);
             }
@@ -69,15 +72,16 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 "| n{}{role} | {clients} | {} | {} | **{ratio:.2}** |",
                 node + 1,
                 none.columns(),
-                all.columns(),
+                linearizable.columns(),
             )?;
         }
     }
-    let alone = tokio::task::spawn_blocking(move || sqlite_reads(ROWS, VALUE, length)).await??;
+    let plain_sqlite =
+        tokio::task::spawn_blocking(move || sqlite_reads(ROWS, VALUE_BYTES, length)).await??;
     writeln!(
         text,
         "\nPlain SQLite on one thread, without HTTP, does {:.0} reads/s.\n",
-        alone.per_second
+        plain_sqlite.per_second
     )?;
     text.push_str(&goal(
         &format!(

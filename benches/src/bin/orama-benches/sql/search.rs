@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use orama_benches::baseline::sqlite;
-use orama_benches::figures::{Latencies, shown};
 use orama_benches::load::{Connection, Request, measure};
-use orama_benches::nodes::settled;
+use orama_benches::nodes::start_cluster;
+use orama_benches::statistics::{Latencies, format_duration};
 use orama_tests::sql::Database;
 use orama_tests::{Tenant, setting};
 use serde_json::{Value, json};
@@ -73,26 +73,26 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
          | Operation | Matches | Orama | Plain SQLite | Ratio |\n|---|---|---|---|---|\n",
         documents.len()
     );
-    let mut row = |name: &str, matches: &str, ours: Duration, theirs: Duration| {
-        let ratio = ours.as_secs_f64() / theirs.as_secs_f64();
-        let (ours, theirs) = (shown(ours), shown(theirs));
+    let mut row = |name: &str, matches: &str, ours: Duration, baseline: Duration| {
+        let ratio = ours.as_secs_f64() / baseline.as_secs_f64();
+        let (ours, baseline) = (format_duration(ours), format_duration(baseline));
         writeln!(
             text,
-            "| {name} | {matches} | {ours} | {theirs} | **{ratio:.2}** |"
+            "| {name} | {matches} | {ours} | {baseline} | **{ratio:.2}** |"
         )
     };
 
-    let (began, mut connection) = (Instant::now(), Connection::open(to).await?);
+    let (started_at, mut connection) = (Instant::now(), Connection::open(to).await?);
     for batch in documents.chunks(BATCH) {
         let request = exec(tenant, &insert, json!(batch));
         connection.exchange(&request).await?;
     }
-    let (ours, began) = (began.elapsed(), Instant::now());
+    let (ours, started_at) = (started_at.elapsed(), Instant::now());
     for batch in documents.chunks(BATCH) {
         let mut statement = plain.prepare_cached(&insert)?;
         statement.execute(rusqlite::params_from_iter(batch))?;
     }
-    row("Inserting all documents", "", ours, began.elapsed())?;
+    row("Inserting all documents", "", ours, started_at.elapsed())?;
 
     let mut search = plain.prepare(SEARCH)?;
     for (name, terms) in QUERIES {
@@ -100,8 +100,8 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
             .query(SEARCH, vec![json!(terms)])
             .await
             .done();
-        let (began, mut nanos) = (Instant::now(), Vec::new());
-        while began.elapsed() < super::length() / 4 {
+        let (started_at, mut nanos) = (Instant::now(), Vec::new());
+        while started_at.elapsed() < super::length() / 4 {
             let sent = Instant::now();
             let rows = search.query_map([terms], |row| Ok((row.get(0)?, row.get(1)?)))?;
             let rows: Vec<(i64, String)> = rows.collect::<Result<_, _>>()?;
@@ -110,16 +110,16 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
             let expected: Vec<Value> = rows.iter().map(as_json).collect();
             ensure!(found == expected, "{terms}: {found:?}, not {expected:?}");
         }
-        let theirs = Latencies::new(nanos).percentile(0.5);
+        let baseline = Latencies::new(nanos).percentile(0.5);
         let ours = median_time(to, &query(tenant, SEARCH, json!([terms]))).await?;
         let matches: i64 = plain.query_row(COUNT, [terms], |row| row.get(0))?;
-        row(name, &matches.to_string(), ours, theirs)?;
+        row(name, &matches.to_string(), ours, baseline)?;
     }
     Ok(text)
 }
 
 async fn vectors(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
-    let most = setting("SQL_VECTORS", 50_000) as usize;
+    let max_rows = setting("SQL_VECTORS", 50_000) as usize;
     let mut text = String::from(
         "\nA vector search scans all rows for the ten smallest values of `vec_distance_cosine`. The baseline reads \
          the same BLOBs without computing a distance.\n\n\
@@ -127,7 +127,7 @@ async fn vectors(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
     );
     let mut connection = Connection::open(to).await?;
     let mut numbers = fractions();
-    for (dimensions, rows) in [(384, most), (1536, most / 5)] {
+    for (dimensions, rows) in [(384, max_rows), (1536, max_rows / 5)] {
         let mut vector =
             || json!(numbers.by_ref().take(dimensions).collect::<Vec<_>>()).to_string();
         let table = format!("vectors_{dimensions}");
@@ -152,8 +152,8 @@ async fn vectors(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
         writeln!(
             text,
             "| {dimensions} | {rows} | **{}** | {} | {:.0} |",
-            shown(search),
-            shown(reading),
+            format_duration(search),
+            format_duration(reading),
             rows as f64 / search.as_secs_f64()
         )?;
     }
@@ -161,7 +161,7 @@ async fn vectors(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let cluster = settled(1, &[]).await;
+    let cluster = start_cluster(1, &[]).await;
     let (to, tenant) = (
         cluster.node(0).addr(),
         cluster.node(0).tenant("search").await,

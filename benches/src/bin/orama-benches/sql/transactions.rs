@@ -4,15 +4,15 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use orama_benches::baseline::sqlite_writes;
-use orama_benches::load::{Measured, Request, combine, measure};
-use orama_benches::nodes::settled;
+use orama_benches::load::{Measurement, Request, combine, measure};
+use orama_benches::nodes::start_cluster;
 use orama_benches::report::goal;
 use orama_tests::Tenant;
 use orama_tests::cluster::Cluster;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::{VALUE, exec, with_table};
+use super::{VALUE_BYTES, exec, tenant_with_table};
 
 const ROWS: usize = 100;
 const CLIENTS: [usize; 3] = [1, 16, 64];
@@ -23,7 +23,7 @@ async fn load(
     requests: &[Request],
     clients: usize,
     length: Duration,
-) -> anyhow::Result<Measured> {
+) -> anyhow::Result<Measurement> {
     let mut tasks = JoinSet::new();
     for client in 0..clients {
         let request = requests[client % requests.len()].clone();
@@ -33,12 +33,12 @@ async fn load(
     combine(tasks).await
 }
 
-/// One hundred inserts.
-fn hundred(tenant: &Tenant) -> Request {
+/// Builds a transaction of [`ROWS`] inserts.
+fn batch_insert(tenant: &Tenant) -> Request {
     let insert = json!({
         "kind": "exec",
         "sql": "INSERT INTO t(v) VALUES (?)",
-        "args": ["v".repeat(VALUE)],
+        "args": ["v".repeat(VALUE_BYTES)],
     });
     let body = json!({ "ops": vec![insert; ROWS] }).to_string();
     Request::post(
@@ -52,25 +52,25 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let length = super::length();
     let mut text = format!(
         "## SQL transactions\n\n\
-         Transactions of {ROWS} inserts of {VALUE} bytes on three nodes, compared with one insert per request, \
+         Transactions of {ROWS} inserts of {VALUE_BYTES} bytes on three nodes, compared with one insert per request, \
          for {} s each.\n\n| Clients | Transactions/s | p50 | p99 | Rows/s | Single inserts/s | Ratio |\n\
          |---|---|---|---|---|---|---|\n",
         length.as_secs()
     );
-    let cluster = settled(3, &[]).await;
-    let (mut one, mut many) = (Vec::new(), Vec::new());
+    let cluster = start_cluster(3, &[]).await;
+    let (mut single_requests, mut batch_requests) = (Vec::new(), Vec::new());
     for i in 0..NAMESPACES {
-        let tenant = with_table(&cluster, &format!("hundred-{i}")).await?;
-        many.push(hundred(&tenant));
+        let tenant = tenant_with_table(&cluster, &format!("hundred-{i}")).await?;
+        batch_requests.push(batch_insert(&tenant));
         let sql = "INSERT INTO t(v) VALUES (?)";
-        one.push(exec(&tenant, sql, json!(["v".repeat(VALUE)])));
+        single_requests.push(exec(&tenant, sql, json!(["v".repeat(VALUE_BYTES)])));
     }
     let mut worst = f64::MAX;
     for clients in CLIENTS {
-        load(&cluster, &one, clients, length / 4).await?;
-        let single = load(&cluster, &one, clients, length).await?;
-        load(&cluster, &many, clients, length / 4).await?;
-        let batched = load(&cluster, &many, clients, length).await?;
+        load(&cluster, &single_requests, clients, length / 4).await?;
+        let single = load(&cluster, &single_requests, clients, length).await?;
+        load(&cluster, &batch_requests, clients, length / 4).await?;
+        let batched = load(&cluster, &batch_requests, clients, length).await?;
         let rows = batched.per_second * ROWS as f64;
         let ratio = rows / single.per_second;
         worst = worst.min(ratio);
@@ -81,12 +81,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             single.per_second,
         )?;
     }
-    let alone = tokio::task::spawn_blocking(move || sqlite_writes(ROWS, VALUE, length)).await??;
+    let plain_sqlite =
+        tokio::task::spawn_blocking(move || sqlite_writes(ROWS, VALUE_BYTES, length)).await??;
     writeln!(
         text,
         "\nPlain SQLite on one thread with `synchronous=FULL` does {:.0} transactions/s, or {:.0} rows/s.\n",
-        alone.per_second,
-        alone.per_second * ROWS as f64
+        plain_sqlite.per_second,
+        plain_sqlite.per_second * ROWS as f64
     )?;
     text.push_str(&goal(
         &format!("every ratio at least 5 (lowest: {worst:.1})"),

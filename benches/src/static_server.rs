@@ -1,29 +1,28 @@
-//! The peer that an invocation is measured against: a static answer by the
-//! same HTTP server with as many workers, in a process of its own.
+//! The baseline for invocations: a static response from the node's HTTP library, with the same number of threads, in
+//! its own process.
 
 use std::io::Write as _;
 
 use actix_web::{App, HttpResponse, HttpServer, web};
 
-/// The path it answers on: GET, and POST whose body it reads.
+/// The only route. It accepts GET and POST.
 pub const PATH: &str = "/static";
 
-/// Serves `body` until the process is ended; prints its address first.
+/// Prints the server's address, and serves `body` until the process is killed.
 ///
 /// # Errors
-/// When no port can be had.
+/// Fails if no port can be bound.
 pub async fn serve(workers: usize, body: &'static [u8]) -> anyhow::Result<()> {
-    // The body is read, as the node reads it: a server that leaves it unread
-    // has to close the connection.
-    let answer = move |_request: web::Bytes| async move {
+    // Read the request body like the node does. Otherwise the server would have to close the connection.
+    let respond = move |_request: web::Bytes| async move {
         HttpResponse::Ok()
             .content_type("application/json")
             .body(body)
     };
     let server = HttpServer::new(move || {
         App::new()
-            .route(PATH, web::get().to(answer))
-            .route(PATH, web::post().to(answer))
+            .route(PATH, web::get().to(respond))
+            .route(PATH, web::post().to(respond))
     })
     .workers(workers)
     .bind(("127.0.0.1", 0))?;

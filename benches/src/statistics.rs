@@ -7,7 +7,7 @@ use std::time::Duration;
 pub struct Latencies(Vec<u64>);
 
 impl Latencies {
-    /// Of these nanoseconds.
+    /// Sorts samples that are given in nanoseconds.
     pub fn new(mut nanos: Vec<u64>) -> Self {
         nanos.sort_unstable();
         Self(nanos)
@@ -16,30 +16,30 @@ impl Latencies {
     pub fn into_nanos(self) -> Vec<u64> {
         self.0
     }
-    /// How many.
+    /// Returns the number of samples.
     pub fn len(&self) -> usize {
         self.0.len()
     }
-    /// Whether there are none.
+    /// Returns whether there are no samples.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
     /// The duration that this fraction of the calls did not exceed; zero without calls.
     pub fn percentile(&self, fraction: f64) -> Duration {
         let last = self.0.len().saturating_sub(1);
-        let at = ((last as f64) * fraction).round() as usize;
-        Duration::from_nanos(self.0.get(at.min(last)).copied().unwrap_or_default())
+        let index = ((last as f64) * fraction).round() as usize;
+        Duration::from_nanos(self.0.get(index.min(last)).copied().unwrap_or_default())
     }
 }
 
-/// The middle of these values; zero without values.
+/// Returns the median, or zero if there are no values.
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
-/// A duration for a table.
-pub fn shown(duration: Duration) -> String {
+/// Formats a duration for a table.
+pub fn format_duration(duration: Duration) -> String {
     let micros = duration.as_nanos() as f64 / 1_000.0;
     if micros >= 10_000.0 {
         format!("{:.0} ms", micros / 1_000.0)
