@@ -2,7 +2,7 @@
 # Makes Jaeger available, for the test that shows an exported trace in it.
 #
 # Installs conda-forge's package with micromamba, and keeps it in ORAMA_TOOLS_DIR, by default ~/.cache/orama-tools.
-# Says on stderr what it does; the last line on stdout is the path of `jaeger-all-in-one`.
+# Progress goes to stderr, and the last line on stdout is the path of `jaeger-all-in-one`.
 set -euo pipefail
 tools="${ORAMA_TOOLS_DIR:-${HOME:?}/.cache/orama-tools}"
 version=1.31.0

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs Debian packages: as root, or through sudo, which asks for a password only on a
-# terminal. Where neither is possible it prints the command for somebody who may, and fails.
+# Installs Debian packages as root or through sudo, which prompts for a password only on a terminal. If neither works,
+# it prints the command for an administrator and fails.
 #
 #   scripts/install-packages.sh PACKAGE...
 set -euo pipefail
@@ -25,7 +25,7 @@ if [ "$(id -u)" -ne 0 ]; then
     fi
 fi
 say "$install"
-# Nobody is asked anything, and nothing but errors is printed.
+# Install without prompts, and print only errors.
 apt() { "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 "$@" </dev/null >/dev/null; }
 apt update
 apt install --yes --no-install-recommends "$@"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes promtool available, for testing the alerts. With the argument `prometheus`, the server instead.
+# Installs promtool, for testing the alerts. With the argument `prometheus`, it installs the server instead.
 #
-# Does nothing when version 2.42 or newer is on PATH. Otherwise takes it out of Debian's package of Prometheus and
-# keeps it in ORAMA_TOOLS_DIR, by default ~/.cache/orama-tools. The package is not installed:
-# that would start a server on port 9090, which is a node's own.
-# Says on stderr what it does; the last line on stdout is the path of the program.
+# Does nothing if version 2.42 or newer is on PATH. Otherwise extracts it from Debian's Prometheus package into
+# ORAMA_TOOLS_DIR, by default ~/.cache/orama-tools. Installing the package would start a server on port 9090, which is a
+# node's metrics port.
+# Progress goes to stderr, and the last line on stdout is the path of the binary.
 set -euo pipefail
 tool="${1:-promtool}"
 tools="${ORAMA_TOOLS_DIR:-${HOME:?}/.cache/orama-tools}"
@@ -23,11 +23,11 @@ if [ ! -x "$tools/$tool" ]; then
     command -v apt-get >/dev/null || fail "no $tool on PATH, and no apt-get: install Prometheus"
     say "unpacking $tool from Debian's package into $tools"
     mkdir -p "$tools"
-    # Made beside its place and renamed, so that an interrupted run leaves no half binary.
+    # Unpack next to the destination and rename, so that an interrupted run leaves no partial binary.
     part="$(mktemp -d "$tools/$tool.XXXXXX")"
     trap 'rm -rf "$part"' EXIT
     cd "$part"
-    # Downloading needs no root; a machine whose lists of packages are missing does.
+    # Downloading needs root only if the package lists must be fetched first.
     apt-get -qq download prometheus >/dev/null 2>&1 ||
         { apt-get -qq update && apt-get -qq download prometheus; } >&2 ||
         fail "cannot download it: run 'apt-get update' as root, then this again"

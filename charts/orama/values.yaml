@@ -156,7 +156,7 @@ gke:
   enabled: false
   # The longest request or WebSocket connection. Replaces httpRoute.requestTimeout.
   timeoutSeconds: 3600
-  # The least drainDelaySeconds: this load balancer takes longer to notice a terminating pod.
+  # The minimum for drainDelaySeconds, because this load balancer takes longer to notice a terminating pod.
   drainDelaySeconds: 40
 
 # A CronJob that runs `orama backup` and prunes old backups. See docs/operations/kubernetes.md.

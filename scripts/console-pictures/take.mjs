@@ -1,4 +1,4 @@
-// Starts `orama dev`, sends it the sample's traffic, and photographs the console. Run it with scripts/take-pictures.
+// Starts `orama dev`, sends it sample traffic, and takes screenshots of the console. Run it with scripts/take-pictures.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ const ended = once(node, "exit");
 let output = "";
 node.stdout.on("data", (data) => (output += data));
 
-/** @param {string} link of `orama dev` */
+/** @param {string} link the sign-in link that `orama dev` prints */
 async function photograph(link) {
   const browser = await chromium.launch({ executablePath: browserPath });
   const page = await browser.newPage({
@@ -31,7 +31,7 @@ async function photograph(link) {
   });
   const devtools = await page.context().newCDPSession(page);
   const open = (/** @type {string} */ path) => page.goto(new URL(path, link).href);
-  /** @param {string} name @param {string} selector of something that the finished page has */
+  /** @param {string} name @param {string} selector matches an element once the page has loaded */
   async function save(name, selector, colorScheme = "light") {
     await page.emulateMedia({ colorScheme });
     await page.waitForSelector(selector);

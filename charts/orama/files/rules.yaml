@@ -301,7 +301,7 @@ groups:
           description: >-
             `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
 
-  # Only members are asked, because all nodes report the same limits and usage.
+  # Only members are queried, because all nodes report the same limits and usage.
   - name: orama-tenants
     rules:
       - record: orama:member
