@@ -64,7 +64,7 @@ pub(crate) fn data(error: DataError) -> ApiError {
         DataError::Unknown(group) => unavailable(format!(
             "group {group} did not respond in time; whether this change was made is not known"
         )),
-        DataError::Limit { what, .. } if what.contains("value") => {
+        DataError::Limit { what, .. } if what.is_value_size() => {
             ApiError::new(ErrorCode::PayloadTooLarge, error.to_string())
         }
         DataError::Limit { .. } => ApiError::validation(error.to_string()),
@@ -95,6 +95,7 @@ pub(crate) fn live(error: &LiveError) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+use orama_cluster::data::LimitCause;
     use super::*;
     use orama_proto::{ContentId, GroupId};
 
@@ -111,7 +112,7 @@ mod tests {
         let unknown = data(DataError::Unknown(group));
         assert!(unknown.message.contains("not known") && unknown.retryable);
         let limit = |what| status(data(DataError::Limit { what, limit: 1 }));
-        assert_eq!((limit("value bytes"), limit("key bytes")), (413, 400));
+        assert_eq!((limit(LimitCause::ValueSize), limit(LimitCause::KeySize)), (413, 400));
         assert_eq!(status(data(DataError::Full(group))), 507);
         let stopped = data(DataError::Stopped {
             group,

@@ -1,15 +1,20 @@
-//! Decides what a tenant's statement may touch. SQLite asks while it prepares the statement.
+//! Decides which actions a tenant's statement may perform. SQLite calls it while preparing the statement.
 //!
-//! One function decides; `authorizer/tests.rs` is the table of what is allowed. Two aims:
-//! nothing leaves the tenant's own tables, and nothing that is written depends on the
-//! connection, the process or the host.
+//! [`decide`] has two goals: statements access only the tenant's tables, and writes never depend on the connection, the
+//! process or the host. `authorizer/tests.rs` lists the allowed statements.
 
+mod functions;
+mod pragmas;
 #[cfg(test)]
 mod tests;
 
 use rusqlite::hooks::{AuthAction, AuthContext};
 
-use super::dump::pragma_of;
+pub(super) use self::functions::check_alter_functions;
+use self::functions::check_function;
+use self::pragmas::check_pragma;
+pub use self::pragmas::refused_pragma;
+pub(super) use self::pragmas::{CHECKS_ROWS, is_skipped};
 use super::tokens::{Token, Tokens};
 
 /// On whose behalf a statement is prepared.
@@ -34,8 +39,7 @@ impl From<u8> for Mode {
     }
 }
 
-/// The word a statement begins with, as far as it matters: some statements write SQLite's own
-/// tables on the way, which no other may.
+/// A statement's first keyword. It matters because only some statements may write SQLite's internal tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum FirstWord {
@@ -69,7 +73,7 @@ impl FirstWord {
         let Token::Word(word) = first else {
             return Some(Self::Other);
         };
-        // SQLite refuses `vacuum_1`. Replicas have always refused it as they do VACUUM, and have to go on.
+        // SQLite rejects `vacuum_1`. Replicas have always rejected it like VACUUM, and that must not change.
         let mut letters = word.split(|byte| !byte.is_ascii_alphabetic());
         Some(match letters.next().unwrap_or_default() {
             b"alter" => Self::Alter,
@@ -100,14 +104,14 @@ const RANKING_FUNCTION: &str = "bm25";
 /// What a statement may do with full-text tables.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Search {
-    /// Whether the entry's rules have them, and the vector functions.
+    /// Whether the entry's rules support full-text tables and vector functions.
     pub(super) may_create: bool,
-    /// Whether one is in use. Then all members support them, whatever the entry's rules are.
+    /// Whether a full-text table is in use. Then all members support them, regardless of the entry's rules.
     pub(super) is_connected: bool,
 }
 
-/// Whether an action may happen; if so, whether it changes the schema or the planner's statistics. If not,
-/// why, for the tenant.
+/// Allows an action and returns whether it changes the schema or the planner's statistics, or rejects it with a message
+/// for the tenant.
 pub(super) fn decide(
     context: &AuthContext<'_>,
     mode: Mode,
@@ -118,8 +122,8 @@ pub(super) fn decide(
     if mode == Mode::Open {
         return Ok(false);
     }
-    reserved(action)?;
-    // `CREATE TABLE temp.t` is told as CREATE TABLE. ALTER goes over the temporary schema too.
+    check_reserved_names(action)?;
+    // `CREATE TABLE temp.t` is reported as CREATE TABLE. ALTER also visits the temporary schema.
     let temporary = context
         .database_name
         .is_some_and(|name| name.eq_ignore_ascii_case("temp"));
@@ -128,17 +132,17 @@ pub(super) fn decide(
     }
     match *action {
         AuthAction::Select | AuthAction::Recursive => Ok(false),
-        AuthAction::Read { table_name, .. } => readable(table_name),
+        AuthAction::Read { table_name, .. } => check_read(table_name),
         AuthAction::Function { function_name }
             if (mode == Mode::Read || search.may_create)
-                && crate::functions::vector::is_one(function_name) =>
+                && crate::functions::vector::is_vector_function(function_name) =>
         {
             Ok(false)
         }
         AuthAction::Function { function_name } => match search.is_connected {
             true if SEARCH_FUNCTIONS.contains(&function_name) => Ok(false),
-            true if function_name.eq_ignore_ascii_case(RANKING_FUNCTION) => ranking(mode),
-            _ => function(function_name, mode, word),
+            true if function_name.eq_ignore_ascii_case(RANKING_FUNCTION) => check_ranking(mode),
+            _ => check_function(function_name, mode, word),
         },
         AuthAction::Pragma {
             pragma_name,
@@ -153,12 +157,14 @@ pub(super) fn decide(
         AuthAction::Pragma {
             pragma_name,
             pragma_value,
-        } => pragma(pragma_name, pragma_value, mode),
+        } => check_pragma(pragma_name, pragma_value, mode),
 
         AuthAction::Attach { .. } | AuthAction::Detach { .. } => {
             Err("ATTACH and DETACH are not allowed: a namespace has one database".into())
         }
-        AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => Err(BRACKETS.into()),
+        AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => {
+            Err(TRANSACTION_CONTROL.into())
+        }
         AuthAction::CreateTempIndex { .. }
         | AuthAction::CreateTempTable { .. }
         | AuthAction::CreateTempTrigger { .. }
@@ -171,7 +177,7 @@ pub(super) fn decide(
         | AuthAction::DropVtable { module_name, .. }
             if mode == Mode::Write =>
         {
-            virtual_table(module_name, search)
+            check_virtual_table(module_name, search)
         }
 
         // EXPLAIN shows these, and does not run them.
@@ -183,7 +189,7 @@ pub(super) fn decide(
         _ if mode == Mode::Read => Err(CHANGES.into()),
         AuthAction::Insert { table_name }
         | AuthAction::Delete { table_name }
-        | AuthAction::Update { table_name, .. } => writable(table_name, word),
+        | AuthAction::Update { table_name, .. } => check_write(table_name, word),
         AuthAction::DropTable { table_name } if is_statistics(table_name) => {
             Err(format!("{table_name} is SQLite's own: use ANALYZE"))
         }
@@ -202,7 +208,7 @@ pub(super) fn decide(
     }
 }
 
-fn virtual_table(module: &str, search: Search) -> Result<bool, String> {
+fn check_virtual_table(module: &str, search: Search) -> Result<bool, String> {
     if !search.may_create {
         return Err(NO_VIRTUAL_TABLES.into());
     }
@@ -220,10 +226,11 @@ pub fn needs_search_rules(message: &str) -> bool {
         .or_else(|| message.strip_prefix("unknown function: "))
         .or_else(|| message.strip_prefix("the function "))
         .and_then(|rest| rest.split('(').next());
-    message == NO_VIRTUAL_TABLES || function.is_some_and(crate::functions::vector::is_one)
+    message == NO_VIRTUAL_TABLES
+        || function.is_some_and(crate::functions::vector::is_vector_function)
 }
 
-fn ranking(mode: Mode) -> Result<bool, String> {
+fn check_ranking(mode: Mode) -> Result<bool, String> {
     match mode {
         Mode::Read => Ok(false),
         _ => Err(
@@ -236,7 +243,8 @@ fn ranking(mode: Mode) -> Result<bool, String> {
 /// The error for a read that writes. Each surface adds its own advice (`SqlHint`).
 pub(super) const CHANGES: &str = "this changes the database";
 /// The error for statements that begin or end transactions.
-pub(super) const BRACKETS: &str = "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed";
+pub(super) const TRANSACTION_CONTROL: &str =
+    "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed";
 const NO_VIRTUAL_TABLES: &str = "virtual tables are not allowed";
 const TEMPORARY: &str = "temporary tables, views and triggers are not allowed: use a table or WITH";
 
@@ -250,30 +258,14 @@ fn is_reading(action: &AuthAction<'_>) -> bool {
     )
 }
 
-/// Whether a name begins like those of our own tables.
+/// Whether a name has the prefix of the platform's tables.
 fn is_reserved(name: &str) -> bool {
     name.get(..7)
         .is_some_and(|begin| begin.eq_ignore_ascii_case("_orama_"))
 }
 
-/// Whether a read asks for the structure of one of our own tables or indexes. Such a PRAGMA returns no rows instead
-/// of failing, because drivers run it for every name in `sqlite_schema`.
-pub(super) fn is_skipped(action: &AuthAction<'_>, mode: Mode) -> bool {
-    let AuthAction::Pragma {
-        pragma_name,
-        pragma_value: Some(value),
-    } = *action
-    else {
-        return false;
-    };
-    let mut pragmas = SCHEMA_PRAGMAS.iter().chain(&COLUMN_PRAGMAS);
-    mode == Mode::Read
-        && is_reserved(value)
-        && pragmas.any(|known| known.eq_ignore_ascii_case(pragma_name))
-}
-
-/// Refuses whatever names one of our own tables.
-fn reserved(action: &AuthAction<'_>) -> Result<(), String> {
+/// Rejects any action that names a platform table.
+fn check_reserved_names(action: &AuthAction<'_>) -> Result<(), String> {
     let names = match *action {
         AuthAction::CreateIndex {
             index_name,
@@ -310,7 +302,7 @@ fn reserved(action: &AuthAction<'_>) -> Result<(), String> {
         } => [value, ""],
         _ => return Ok(()),
     };
-    // ANALYZE and REINDEX without a name go over all tables; ours has one row.
+    // ANALYZE and REINDEX without a name visit all tables. That is harmless for the one-row state table.
     let all = matches!(
         action,
         AuthAction::Analyze { .. } | AuthAction::Reindex { .. }
@@ -332,7 +324,7 @@ const HIDDEN_TABLES: [&str; 7] = [
     "tables_used",
 ];
 
-fn readable(table: &str) -> Result<bool, String> {
+fn check_read(table: &str) -> Result<bool, String> {
     if HIDDEN_TABLES
         .iter()
         .any(|name| name.eq_ignore_ascii_case(table))
@@ -348,167 +340,11 @@ fn is_statistics(table: &str) -> bool {
         .is_some_and(|begin| begin.eq_ignore_ascii_case("sqlite_stat"))
 }
 
-fn writable(table: &str, word: FirstWord) -> Result<bool, String> {
-    // A connection that is open would not notice and plan otherwise than one that opens the file later.
+fn check_write(table: &str, word: FirstWord) -> Result<bool, String> {
+    // An open connection would miss the change, and plan differently from a connection opened later.
     if is_statistics(table) && !word.keeps_statistics() {
         return Err(format!("{table} is SQLite's own: use ANALYZE"));
     }
-    // SQLite refuses to write its schema table but for statements about the schema;
-    // sqlite_sequence is an ordinary table.
+    // SQLite itself protects its schema table, and sqlite_sequence is an ordinary table.
     Ok(false)
 }
-
-/// SQLite itself asks for this PRAGMA, to check the rows of a table that gets a column with a CHECK, or that is
-/// STRICT.
-pub(super) const CHECKS_ROWS: &str = "quick_check";
-/// PRAGMAs that show the schema, which is the same on every replica.
-const SCHEMA_PRAGMAS: [&str; 5] = [
-    "foreign_key_check",
-    "foreign_key_list",
-    "index_info",
-    "index_list",
-    "index_xinfo",
-];
-/// PRAGMAs that show columns, of views too. In reads only, for two reasons. When more than five columns have the
-/// same name SQLite draws names for the others at random, on each replica different ones. And a connection learns
-/// a view's columns when it first needs them, which takes steps and memory of that statement.
-const COLUMN_PRAGMAS: [&str; 3] = ["table_info", "table_list", "table_xinfo"];
-/// PRAGMAs for numbers in the file's header that are the tenant's own.
-const NUMBER_PRAGMAS: [&str; 2] = ["application_id", "user_version"];
-/// PRAGMAs that show the file or the library: in reads only, and only without a value.
-const READ_PRAGMAS: [&str; 9] = [
-    "collation_list",
-    "compile_options",
-    "encoding",
-    "foreign_keys",
-    "freelist_count",
-    "function_list",
-    "page_count",
-    "page_size",
-    "schema_version",
-];
-
-/// Why a transaction refuses a PRAGMA, for whoever wants to know before it is sent. `None`: it takes it, or
-/// the statement is none.
-pub fn refused_pragma(sql: &str) -> Option<String> {
-    let unquoted = |text| str::trim_matches(text, ['"', '\'', '`', '[', ']']);
-    let (name, value) = pragma_of(sql)?;
-    pragma(unquoted(name), value.map(unquoted), Mode::Write).err()
-}
-
-fn pragma(name: &str, value: Option<&str>, mode: Mode) -> Result<bool, String> {
-    let among = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-    if among(&COLUMN_PRAGMAS) && mode == Mode::Write {
-        return Err(format!(
-            "PRAGMA {name} is not allowed in a write: its answer can differ between nodes, ask it with a query"
-        ));
-    }
-    if among(&SCHEMA_PRAGMAS)
-        || among(&COLUMN_PRAGMAS)
-        || (among(&NUMBER_PRAGMAS) && (value.is_none() || mode == Mode::Write))
-        || (among(&READ_PRAGMAS) && value.is_none() && mode == Mode::Read)
-    {
-        return Ok(false);
-    }
-    // Writes know what to do with them.
-    let keys = among(&["foreign_keys", "defer_foreign_keys"]) && value.is_some();
-    if mode == Mode::Read && (among(&NUMBER_PRAGMAS) || keys) {
-        return Err(CHANGES.into());
-    }
-    if mode == Mode::Write && among(&["defer_foreign_keys"]) && value.is_some_and(is_on) {
-        // Statements are compiled otherwise then, as after a change of the schema. It ends with the
-        // entry (`Connection::settle_foreign_keys`); OFF would forget what was violated.
-        return Ok(true);
-    }
-    if mode == Mode::Write && among(&["foreign_keys"]) && value.is_some() {
-        return Err(
-            "PRAGMA foreign_keys = OFF must be the first of a transaction's ops: it holds for those after it, and no longer".into(),
-        );
-    }
-    Err(format!("PRAGMA {name} is not allowed here"))
-}
-
-fn is_on(value: &str) -> bool {
-    ["on", "1", "true", "yes"]
-        .iter()
-        .any(|on| on.eq_ignore_ascii_case(value))
-}
-
-fn not_in_writes(name: &str) -> String {
-    format!("the function {name}() is not allowed in a write: its answer can differ between nodes")
-}
-
-/// Whether an ALTER may call these. SQLite does not ask for those in the CHECK or the expression of a column that
-/// it adds: it reads them with the schema.
-pub(super) fn altering(called: &[String]) -> Result<(), String> {
-    let refused = |name: &&String| READ_FUNCTIONS.binary_search(&name.as_str()).is_ok();
-    match called.iter().find(refused) {
-        Some(name) => Err(not_in_writes(name)),
-        None => Ok(()),
-    }
-}
-
-fn function(name: &str, mode: Mode, word: FirstWord) -> Result<bool, String> {
-    let among = |names: &[&str]| {
-        names
-            .binary_search(&name.to_ascii_lowercase().as_str())
-            .is_ok()
-    };
-    if among(&FUNCTIONS)
-        || (mode == Mode::Read && among(&READ_FUNCTIONS))
-        || (word == FirstWord::Alter && among(&ALTER_FUNCTIONS))
-    {
-        return Ok(false);
-    }
-    if among(&READ_FUNCTIONS) {
-        return Err(not_in_writes(name));
-    }
-    if name.eq_ignore_ascii_case("sqlite_add_constraint") {
-        return Err(
-            "a CHECK or NOT NULL cannot be added to a table that exists: make it anew".into(),
-        );
-    }
-    Err(format!("the function {name}() is not allowed"))
-}
-
-/// Functions whose answer depends on arguments, rows and the entry only. Sorted.
-/// A list of what is allowed, so that one that a later SQLite brings is looked at first.
-#[rustfmt::skip]
-const FUNCTIONS: [&str; 113] = [
-    "->", "->>", "abs", "avg", "ceil", "ceiling", "changes", "char", "coalesce", "concat", "concat_ws",
-    "count", "cume_dist", "current_date", "current_time", "current_timestamp", "date", "datetime", "degrees",
-    "dense_rank", "first_value", "floor", "format", "glob", "group_concat", "hex", "if", "ifnull", "iif",
-    "instr", "json", "json_array", "json_array_insert", "json_array_length", "json_error_position",
-    "json_extract", "json_group_array", "json_group_object", "json_insert", "json_object", "json_patch",
-    "json_pretty", "json_quote", "json_remove", "json_replace", "json_set", "json_type", "json_valid",
-    "jsonb", "jsonb_array", "jsonb_array_insert", "jsonb_extract", "jsonb_group_array", "jsonb_group_object",
-    "jsonb_insert", "jsonb_object", "jsonb_patch", "jsonb_remove", "jsonb_replace", "jsonb_set", "julianday",
-    "lag", "last_insert_rowid", "last_value", "lead", "length", "like", "likelihood", "likely", "lower",
-    "ltrim", "max", "min", "mod", "nth_value", "ntile", "nullif", "octet_length", "percent_rank", "pi",
-    "printf", "quote", "radians", "random", "randomblob", "rank", "replace", "round", "row_number", "rtrim",
-    "sign", "soundex", "sqrt", "strftime", "string_agg", "substr", "substring", "subtype", "sum", "time",
-    "timediff", "total", "trim", "trunc", "typeof", "unhex", "unicode", "unistr", "unistr_quote", "unixepoch",
-    "unlikely", "upper", "zeroblob",
-];
-
-/// Functions that tell builds or connections apart, and those of mathematics whose last digits depend on the
-/// system's library. Sorted.
-#[rustfmt::skip]
-const READ_FUNCTIONS: [&str; 25] = [
-    "acos", "acosh", "asin", "asinh", "atan", "atan2", "atanh", "cos", "cosh", "exp", "ln", "log", "log10",
-    "log2", "pow", "power", "sin", "sinh", "sqlite_compileoption_get", "sqlite_compileoption_used",
-    "sqlite_source_id", "sqlite_version", "tan", "tanh", "total_changes",
-];
-
-/// What ALTER TABLE calls inside; SQLite knows them in its own statements only. Sorted. Not among them is
-/// `sqlite_add_constraint`: rows are held to a CHECK that is added by SQLite's own functions, not by ours.
-const ALTER_FUNCTIONS: [&str; 8] = [
-    "sqlite_drop_column",
-    "sqlite_drop_constraint",
-    "sqlite_fail",
-    "sqlite_find_constraint",
-    "sqlite_rename_column",
-    "sqlite_rename_quotefix",
-    "sqlite_rename_table",
-    "sqlite_rename_test",
-];

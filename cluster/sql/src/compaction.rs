@@ -10,11 +10,11 @@ use rusqlite::{Connection as Sqlite, OpenFlags};
 
 use super::raw;
 
-/// The platform's statement that compacts a database. It is alone in its transaction, and every replica carries
-/// it out at the same place of the log, because pages must stay alike. Since
+/// The platform's statement that compacts a database. It is alone in its transaction, and every replica runs it at the
+/// same log index, because pages must stay identical. Since
 /// [`SqlRules::LargeSorts`](orama_proto::sql::SqlRules::LargeSorts).
 pub const COMPACT: &str = "VACUUM";
-/// KiB of pages that are kept in memory meanwhile.
+/// The page cache size during a compaction.
 const CACHE_KIB: i64 = 8192;
 
 /// Writes a database to a new file without its free pages.
@@ -30,7 +30,7 @@ pub(super) fn write_compact(from: &Path, to: &Path) -> rusqlite::Result<()> {
         .map(drop)
 }
 
-/// Writes the mark into a new file, so that it is taken over in the same transaction as the contents.
+/// Writes the mark into a new file, so that it is installed in the same transaction as the contents.
 pub(super) fn set_mark(path: &Path, mark: crate::Mark) -> rusqlite::Result<()> {
     let file = Sqlite::open(path)?;
     file.execute_batch("PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF")?;
@@ -40,7 +40,7 @@ pub(super) fn set_mark(path: &Path, mark: crate::Mark) -> rusqlite::Result<()> {
         .map(drop)
 }
 
-/// Replaces all that a database has with the contents of a file, in one transaction.
+/// Replaces a database's contents with a file's, in one transaction.
 pub(super) fn take_contents(from: &Path, to: &mut Sqlite) -> rusqlite::Result<StepResult> {
     to.flush_prepared_statement_cache();
     let source = Sqlite::open_with_flags_and_vfs(from, OpenFlags::SQLITE_OPEN_READ_ONLY, raw::VFS)?;

@@ -6,32 +6,27 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-/// Changes are refused when less than this is free. A write that fails for lack
-/// of room stops the group until it is opened again; refusing earlier keeps the
-/// group alive, and it takes changes again as soon as there is room.
-/// Half of it is for sled, which fills up a segment of 16 MiB when it is
-/// opened: a node must be able to start again on a full disk.
+/// Writes are rejected when less than this is free. A write that hits a full disk stops its group until it is reopened,
+/// whereas a group that rejects writes resumes as soon as there is space. Half of the reserve is for the 16 MiB segment
+/// that sled allocates on open, so that a node can restart on a full disk.
 pub const RESERVED_BYTES: u64 = 32 << 20;
 
-/// What takes much room (blobs, compiled modules, the journal) leaves this
-/// free: the metadata's reserve, and as much again for changes of the metadata.
-/// So a full disk is first of all one on which functions can still be deleted.
+/// Bulk data (blobs, compiled modules, the journal) leaves this much free: the reserve, and as much again for metadata
+/// changes. Functions can therefore still be deleted on a full disk.
 pub const BULK_RESERVED_BYTES: u64 = 2 * RESERVED_BYTES;
 
-/// Whether `bytes` fit on the file system of `path` and the reserve stays. A
-/// file system that does not answer is given the benefit of the doubt.
+/// Whether `bytes` fit on the file system of `path` besides the reserve. True if the free space is unknown.
 pub fn has_room(path: &Path, bytes: u64) -> bool {
     leaves(path, bytes, RESERVED_BYTES)
 }
 
-/// Whether `bytes` of a blob, a compiled module or the journal fit, and leave
-/// the metadata its room.
+/// Whether `bytes` of bulk data fit besides the space reserved for metadata.
 pub fn has_space_for_bulk(path: &Path, bytes: u64) -> bool {
     leaves(path, bytes, BULK_RESERVED_BYTES)
 }
 
-/// Whether `bytes` of a tenant's file fit, and leave a tenth of the disk, up to 1 GiB: databases grow
-/// there too, and a file can only be deleted while they take changes.
+/// Whether `bytes` of a tenant's file fit and leave a tenth of the disk, up to 1 GiB. Databases need that space, and
+/// deleting a file is a database write.
 pub fn has_space_for_files(path: &Path, bytes: u64) -> bool {
     leaves(path, bytes, reserve_for_files(path))
 }
@@ -43,18 +38,19 @@ pub(crate) fn reserve_for_files(path: &Path) -> u64 {
 }
 
 /// Whether `reserve` stays free after `bytes` were written.
+// RENAME leaves leaves_free
 pub fn leaves(path: &Path, bytes: u64, reserve: u64) -> bool {
     free_bytes(path).is_none_or(|free| free >= reserve.saturating_add(bytes))
 }
 
-/// Bytes that are free on the file system of `path`, when it says so.
+/// The free bytes on the file system of `path`, if known.
 pub fn free_bytes(path: &Path) -> Option<u64> {
     let stat = rustix::fs::statvfs(path).ok()?;
     Some(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
-/// Makes a directory and its parents, readable by this user alone. One that
-/// is there already keeps its mode: it may be a volume that is not ours to change.
+/// Creates a directory and its parents with mode 0700. An existing directory keeps its mode, because it may be a
+/// mounted volume.
 pub fn make_dir(path: &Path) -> io::Result<()> {
     match DirBuilder::new().recursive(true).mode(0o700).create(path) {
         Err(e) if e.kind() == ErrorKind::AlreadyExists => {
@@ -82,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_what_the_file_system_says_less_the_reserve() {
+    fn available_space_excludes_the_reserve() {
         let dir = tempfile::tempdir().unwrap();
         let stat = rustix::fs::statvfs(dir.path()).unwrap();
         let free = stat.f_bavail * stat.f_frsize;

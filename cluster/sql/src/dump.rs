@@ -3,9 +3,9 @@
 //! The file is opened read-only and checked first. Nothing in it is executed (no view, trigger or generated
 //! column), and a schema definition is passed on only if it is a single statement.
 
+mod chunks;
 mod lines;
 mod literals;
-mod pieces;
 mod row;
 mod schema;
 mod search;
@@ -18,9 +18,9 @@ use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, OpenFlags};
 
+use self::chunks::ChunkTable;
 pub use self::lines::{SqlLines, SqlStatement, SqlTooLong};
 pub use self::literals::with_arguments;
-use self::pieces::Pieces;
 use self::schema::{Schema, Table};
 pub use self::search::is_search_table;
 pub(super) use self::search::{external_content, inserts_document};
@@ -33,10 +33,10 @@ use super::raw;
 /// A file that cannot be dumped.
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {
-    /// SQLite says why.
+    /// SQLite cannot read the file.
     #[error("{0}")]
     File(String),
-    /// Something in it that SQL text or our databases cannot have.
+    /// The file contains something that SQL text or our databases cannot represent.
     #[error("{0}")]
     Unsupported(String),
 }
@@ -47,7 +47,7 @@ impl From<rusqlite::Error> for DumpError {
     }
 }
 
-/// One statement that makes a part of the database again.
+/// One statement of a dump.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DumpStatement {
     /// The statement, with a `?` for every argument.
@@ -69,33 +69,33 @@ impl DumpStatement {
         &self.args
     }
 
-    /// As text, values written out; without a semicolon, which may follow directly. No longer than a
-    /// statement may be, but for one of a schema that is.
+    /// The statement with its values inlined, ready for a semicolon to be appended. Only a schema definition can exceed
+    /// the statement size limit.
     pub fn to_sql(&self) -> String {
-        let mut text = row::written_out(&self.sql, &self.args);
+        let mut text = row::inline_arguments(&self.sql, &self.args);
         text.push_str(split::end_of_comment(&self.sql));
         text
     }
 }
 
-/// Statements that make a database again.
+/// The statements that recreate a database.
 pub struct Dump {
     conn: Connection,
     schema: Schema,
 }
 
 impl Dump {
-    /// Opens and checks any SQLite file. Blocks for as long as reading all of it takes.
+    /// Opens an SQLite file and checks its integrity. Blocks while it reads the whole file.
     ///
-    /// Refused are damaged files and ones with virtual tables other than full-text tables. Tables of
-    /// ours and SQLite's own are left out.
+    /// Damaged files, and virtual tables other than full-text tables, are rejected. The platform's and SQLite's tables
+    /// are omitted.
     pub fn open(path: &Path) -> Result<Self, DumpError> {
         Self::open_selected(path, None)
     }
 
     /// Like [`Self::open`]. With the name of a table, the dump has only that table with its indexes and triggers.
     pub fn open_selected(path: &Path, only: Option<&str>) -> Result<Self, DumpError> {
-        // Before the process opens its first file, wherever that is.
+        // This must precede the process's first use of SQLite.
         raw::register().map_err(|fault| DumpError::File(fault.to_string()))?;
         let conn = Connection::open_with_flags(
             path,
@@ -106,19 +106,20 @@ impl Dump {
 
     /// Runs the output of sqlite3's `.dump` in a temporary database, and dumps that. The shell writes a virtual table
     /// as a row of the schema and the rows of its shadow tables, which no tenant may write.
+    // RENAME of_shell_dump from_shell_dump
     pub fn of_shell_dump(text: &str) -> Result<Self, DumpError> {
         raw::register().map_err(|fault| DumpError::File(fault.to_string()))?;
         let conn = Connection::open("")?;
         // Without ATTACH, the text reaches no other file.
         conn.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         crate::functions::vector::install(&conn)?;
-        for piece in sql_pieces(text) {
-            conn.execute_batch(piece.sql).map_err(|error| {
+        for statement in sql_pieces(text) {
+            conn.execute_batch(statement.sql).map_err(|error| {
                 let why = match error {
                     rusqlite::Error::SqlInputError { msg, .. } => msg,
                     other => other.to_string(),
                 };
-                DumpError::File(format!("line {}: {why}", piece.line))
+                DumpError::File(format!("line {}: {why}", statement.line))
             })?;
         }
         conn.execute_batch("PRAGMA writable_schema=RESET")?;
@@ -138,13 +139,13 @@ impl Dump {
         conn.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         conn.set_limit(Limit::SQLITE_LIMIT_WORKER_THREADS, 0)?;
         conn.busy_timeout(std::time::Duration::from_secs(5))?;
-        // One moment for everything that follows.
+        // The whole dump reads one snapshot.
         conn.execute_batch("BEGIN")?;
         let found = conn.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
         match found {
             Ok(found) if found == "ok" => {}
             Ok(damage) => return Err(DumpError::File(format!("the file is damaged: {damage}"))),
-            // A generated column has no value for some row. Rows are looked at after the pages.
+            // A generated column failed for some row. SQLite checks pages before rows, so the pages are intact.
             Err(rusqlite::Error::SqliteFailure(error, _))
                 if error.extended_code == rusqlite::ffi::SQLITE_ERROR => {}
             Err(error) => return Err(error.into()),
@@ -153,15 +154,14 @@ impl Dump {
         Ok(Self { conn, schema })
     }
 
-    /// Hands over the statements, in an order in which they can be run one after the other: tables (those
-    /// that others refer to first) and indexes, rows, full-text tables, counters of AUTOINCREMENT, views, triggers, the
-    /// numbers of the header. Indexes come before the rows: to sort all keys of a large table at once
-    /// takes more than a transaction may.
+    /// Passes the statements to `take` in execution order: tables (parents first), indexes, rows, full-text tables,
+    /// AUTOINCREMENT counters, views, triggers and header fields. Indexes precede rows, because sorting a large table's
+    /// keys at once would exceed a transaction's limits.
     ///
-    /// No order serves foreign keys between rows that refer to each other, or to later rows of their own table:
-    /// whoever runs the statements does not enforce them (see [`turns_foreign_keys_off`]).
+    /// No order satisfies circular or forward references between rows, so the importer must turn foreign keys off (see
+    /// [`turns_foreign_keys_off`]).
     ///
-    /// A row too long for a statement goes in pieces through a table that is made and dropped for it.
+    /// A row that is too long for a statement is inserted in chunks through a helper table.
     ///
     /// # Errors
     /// Stops at the first error from the file or from `take`.
@@ -176,19 +176,19 @@ impl Dump {
         for sql in &schema.indexes {
             take(plain(sql.clone()))?;
         }
-        let mut pieces = Pieces::beside(&schema.names);
+        let mut chunks = ChunkTable::new(&schema.names);
         for table in &schema.tables {
-            self.rows(table, "", &mut pieces, &mut take)?;
+            self.rows(table, "", &mut chunks, &mut take)?;
         }
         for table in &schema.search_tables {
-            self.search_table(table, &mut pieces, &mut take)?;
+            self.search_table(table, &mut chunks, &mut take)?;
         }
         for sql in &schema.shadow_indexes {
             take(plain(sql.clone()))?;
         }
-        pieces.end(&mut take)?;
+        chunks.end(&mut take)?;
         for table in schema.tables.iter().filter(|table| table.autoincrement) {
-            // The rows have set it to the largest rowid that is there now.
+            // Inserting the rows has set the counter to the largest rowid.
             take(DumpStatement {
                 sql: "DELETE FROM sqlite_sequence WHERE name = ?".to_owned(),
                 args: vec![SqlValue::Text(table.name.clone())],
@@ -215,7 +215,7 @@ impl Dump {
         &self,
         table: &Table,
         filter: &str,
-        pieces: &mut Pieces,
+        chunks: &mut ChunkTable,
         take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
         let file = |e: rusqlite::Error| DumpError::from(e);
@@ -225,7 +225,7 @@ impl Dump {
         let columns = statement.column_count();
         let mut rows = statement.raw_query();
         while let Some(row) = rows.next().map_err(file)? {
-            pieces.insert(&table.name, &insert, row::cells(row, columns)?, take)?;
+            chunks.insert(&table.name, &insert, row::cells(row, columns)?, take)?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! The rolling hash of what entries did: equal on replicas that did the same.
+//! The rolling hash of the effects of entries, which is equal on replicas that agree.
 //!
-//! Of every row that changes, the connection sums up table, kind of change, rowids and all
-//! values; of every entry its index and its outcome (codes, counts, ids, rows, statement texts) go in.
+//! It covers each changed row (table, kind of change, rowids, values), and each entry's index and outcome (codes,
+//! counts, ids, rows, statement texts).
 
 use orama_proto::sql::{OpDone, OpKind, SqlOutcome, SqlTransaction};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_counts() {
+    fn hash_covers_every_effect_but_not_messages() {
         let rolled_back = |failed, code, message: &str| SqlOutcome::RolledBack {
             failed,
             error: SqlError::new(code, message),
@@ -124,7 +124,7 @@ mod tests {
         ] {
             assert!(seen.insert(hash));
         }
-        // Words may change from version to version, and requests have ids of their own.
+        // Error messages and request ids are not hashed.
         assert_eq!(
             chain(0, 1, 0, &a, &rolled_back(0, SqlCode::Internal, "x")),
             chain(

@@ -9,8 +9,8 @@ use super::compaction::write_compact;
 
 const PAGE: usize = 4096;
 
-/// The file of a database that was never written to. A file without bytes is the same to SQLite,
-/// but not to whoever looks whether a backup is there.
+/// The file of a database that was never written to. SQLite would accept zero bytes, but that looks like a failed
+/// backup.
 ///
 /// It is the first page, as SQLite makes it (<https://www.sqlite.org/fileformat.html>, 1.3 and 1.6): the
 /// header, and the root of a schema without rows.
@@ -23,11 +23,11 @@ pub fn empty_file() -> Bytes {
         }
     };
     put(0, b"SQLite format 3\0");
-    // Size of a page; a rollback journal; the fixed shares of payload.
+    // The page size, rollback journal mode and the fixed payload fractions.
     put(16, &[0x10, 0, 1, 1, 0, 64, 32, 32]);
-    // Changes, pages.
+    // The change counter and the page count.
     put(24, &[0, 0, 0, 1, 0, 0, 0, 1]);
-    // Changes when the number of pages was written, and by whom.
+    // The change counter for which the page count is valid, and SQLite's version.
     put(92, &[0, 0, 0, 1]);
     put(96, &version);
     // A leaf of a table without cells; its content would end with the page.
@@ -35,7 +35,7 @@ pub fn empty_file() -> Bytes {
     Bytes::from(page)
 }
 
-/// Makes a copy a plain SQLite file without anything of ours; answers its length.
+/// Removes the platform's tables from a copy, and returns its length.
 pub fn make_plain(path: &Path) -> io::Result<u64> {
     let compact = path.with_extension("compact");
     let strip = || {
@@ -49,7 +49,7 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
             .collect::<Result<Vec<_>, _>>()?;
         let drop = |name: &String| format!("DROP TABLE \"{name}\";");
         conn.execute_batch(&names.iter().map(drop).collect::<String>())?;
-        // What was deleted is still in the free pages, the platform's own rows too.
+        // Free pages still contain deleted rows, including the platform's.
         write_compact(path, &compact)
     };
     let made = strip().map_err(io::Error::other);
@@ -58,7 +58,7 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
     Ok(std::fs::metadata(path)?.len())
 }
 
-/// Makes a copy a file that can be read by itself, without a write-ahead log; answers its length.
+/// Makes a copy readable without a write-ahead log, and returns its length.
 pub fn make_readable(path: &Path) -> io::Result<u64> {
     let change = || {
         let conn = rusqlite::Connection::open(path)?;
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sqlite_makes_the_same() {
+    fn empty_file_equals_a_file_created_by_sqlite() {
         super::super::raw::register().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let (own, made) = (dir.path().join("own.db"), dir.path().join("made.db"));

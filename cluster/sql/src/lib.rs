@@ -32,8 +32,8 @@ mod writer;
 pub use authorizer::{needs_search_rules, refused_pragma};
 pub use compaction::COMPACT;
 pub use databases::{
-    Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, HistoryOptions,
-    Metrics, PastError, SaveFault, Staged,
+    Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, Histories,
+    HistoryOptions, Metrics, PastError, RestoreFiles, SaveFault, Staged,
 };
 pub use dump::{
     Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlPiece, SqlStatement, SqlTooLong,
@@ -53,18 +53,18 @@ pub use writer::{Applied, Item, Mark};
 use reader::Reader;
 use writer::Writer;
 
-/// Stack of a thread on which SQLite runs. It resolves and compiles what is nested by calling itself, so
-/// views on views, as deep as they may be, take megabytes of it; a thread that runs out ends the process.
+/// The stack size of threads that run SQLite. It compiles recursively, so deeply nested views take megabytes, and a
+/// stack overflow aborts the process.
 pub const SQL_STACK_BYTES: usize = 32 << 20;
 
-/// Something other than the statement is wrong: the replica may not go on as if
-/// the statement had failed, because on the others it did not.
+/// A failure of this replica. It must not be treated as a failed statement, because the statement succeeded on other
+/// replicas.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EngineFault {
-    /// The file system has no room.
+    /// The file system is full.
     #[error("the disk is full")]
     Full,
-    /// The process, or the machine, has as many files open as it may.
+    /// The process or the host has run out of file descriptors.
     #[error(
         "there are no file handles left: raise the limit of open files of the process (ulimit -n, LimitNOFILE= of the service) or of the machine (fs.file-max)"
     )]
@@ -72,7 +72,7 @@ pub enum EngineFault {
     /// The file system or memory failed.
     #[error("{0}")]
     Io(String),
-    /// The file is not what was written.
+    /// The file is corrupt.
     #[error("the file is damaged: {0}")]
     Damaged(String),
 }

@@ -7,57 +7,55 @@
 
 use std::cell::Cell;
 
-/// Bytes looked at or produced that cost as much as one step.
-pub(super) const BYTES_A_STEP: u64 = 64;
+/// How many bytes of work cost one step.
+pub(super) const BYTES_PER_STEP: u64 = 64;
 
 thread_local! {
     static WORK: Cell<u64> = const { Cell::new(0) };
     static LEFT: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Notes work on this many bytes: a function's arguments, or what it compares them with, or memory
-/// that SQLite asks for to fill it.
+/// Records work on this many bytes, such as a function's input or an allocation that SQLite fills.
 pub(super) fn work(bytes: usize) {
     WORK.set(WORK.get().saturating_add(bytes as u64));
 }
 
-/// Takes the steps that the work since the last call is worth; the rest stays noted.
+/// Converts the recorded work to steps, and keeps the remainder.
 pub(super) fn take_steps() -> u64 {
     let bytes = WORK.get();
-    WORK.set(bytes % BYTES_A_STEP);
-    bytes / BYTES_A_STEP
+    WORK.set(bytes % BYTES_PER_STEP);
+    bytes / BYTES_PER_STEP
 }
 
-/// The steps that the noted work is worth.
+/// The recorded work in steps.
 pub(super) fn noted_steps() -> u64 {
-    WORK.get() / BYTES_A_STEP
+    WORK.get() / BYTES_PER_STEP
 }
 
-/// Forgets what was noted: a statement begins to run. What was noted while it was compiled was noted
-/// only where it was not cached.
+/// Discards the recorded work before a statement runs. Work during compilation depends on the statement cache.
 pub(super) fn reset() {
     WORK.set(0);
 }
 
-/// Another entry begins, with this many steps.
+/// Starts an entry with this many steps.
 pub(super) fn begin(steps: u64) {
     reset();
     LEFT.set(steps);
 }
 
-/// Charges this many steps and the work that was noted. Answers whether the entry may go on.
+/// Charges these steps and the recorded work. Returns whether the entry is within its budget.
 pub(super) fn charge(steps: u64) -> bool {
     let left = LEFT.get().checked_sub(steps.saturating_add(take_steps()));
     LEFT.set(left.unwrap_or(0));
     left.is_some()
 }
 
-/// Whether the work noted since the last charge is more than what is left.
+/// Whether the recorded work exceeds the remaining budget.
 pub(super) fn overdrawn() -> bool {
     noted_steps() > LEFT.get()
 }
 
-/// What is left of the entry's steps.
+/// The entry's remaining steps.
 #[cfg(test)]
 pub(super) fn left() -> u64 {
     LEFT.get()
@@ -68,25 +66,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_is_taken_once() {
+    fn work_is_charged_once() {
         reset();
-        work(BYTES_A_STEP as usize * 3 + 1);
+        work(BYTES_PER_STEP as usize * 3 + 1);
         assert_eq!(take_steps(), 3);
         assert_eq!(take_steps(), 0);
-        work(BYTES_A_STEP as usize - 1);
-        assert_eq!(take_steps(), 1, "rests add up");
+        work(BYTES_PER_STEP as usize - 1);
+        assert_eq!(take_steps(), 1, "remainders add up");
         work(usize::MAX);
         reset();
         assert_eq!(take_steps(), 0);
     }
 
     #[test]
-    fn a_budget_ends_exactly() {
+    fn budget_is_exhausted_at_the_exact_step() {
         begin(10);
-        work(BYTES_A_STEP as usize * 4);
+        work(BYTES_PER_STEP as usize * 4);
         assert!(charge(5));
         assert_eq!(left(), 1);
-        work(BYTES_A_STEP as usize * 2 - 1);
+        work(BYTES_PER_STEP as usize * 2 - 1);
         assert!(!overdrawn());
         assert!(charge(0));
         assert_eq!(left(), 0);
@@ -94,7 +92,7 @@ mod tests {
         work(1);
         assert!(overdrawn());
         assert!(!charge(0));
-        assert!(!charge(1), "nothing comes back");
+        assert!(!charge(1), "the budget stays exhausted");
         begin(1);
         assert!(charge(1) && !overdrawn());
     }

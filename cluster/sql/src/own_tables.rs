@@ -1,5 +1,5 @@
-//! Tables that the platform keeps in a namespace's database: events of triggers, calls that nobody waits for,
-//! devices for push, files. Statements of [`orama_proto::sql::OpKind::Own`] use them; tenants can neither name nor see them.
+//! The platform's tables in a namespace's database: trigger events, asynchronous invocations, push devices and files.
+//! Statements of [`orama_proto::sql::OpKind::Own`] use them. Tenants cannot access them.
 //!
 //! They are made by the first entry that has such a statement, in that entry. So they are the same on every
 //! replica, and a database that needs none has none. A release that adds or changes one needs a new value of
@@ -9,8 +9,8 @@ use orama_proto::sql::SqlRules;
 
 use super::{COMPACT, durable_tables};
 
-/// The tables and indexes, each with its name. SQLite keeps the texts as they are written here, by
-/// which they are known again: a tenant's table that was given such a name has another text.
+/// The name and definition of each object. SQLite stores definitions verbatim, which distinguishes them from a tenant's
+/// table that was renamed to such a name.
 const TABLES: &[(&str, &str)] = &[
     (
         "_orama_queue",
@@ -110,7 +110,7 @@ const PUSH_TOKENS: &[(&str, &str)] = &[(
     "CREATE INDEX _orama_devices_token ON _orama_devices (token)",
 )];
 
-/// Earlier releases let several users keep a phone. Whoever registered it last has it.
+/// Earlier releases let several users register the same phone. The latest registration wins.
 const FORGET_FORMER_OWNERS: &str = "DELETE FROM _orama_devices WHERE EXISTS \
     (SELECT 1 FROM _orama_devices AS later WHERE later.token = _orama_devices.token \
     AND later.provider = _orama_devices.provider \
@@ -161,7 +161,7 @@ const EVENT_COUNTS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Counts what earlier releases left.
+/// Counts the rows from earlier releases.
 const COUNT_EVENTS: &str = "INSERT INTO _orama_event_counts (function, waiting, waiting_bytes) \
     SELECT function, count(*), sum(length(input) + 256) FROM _orama_events GROUP BY function";
 const COUNT_DEAD_LETTERS: &str = "INSERT INTO _orama_event_counts (function, dead, dead_bytes) \
@@ -225,7 +225,7 @@ const CALL_USAGE: &[(&str, &str)] = &[
     ),
 ];
 
-/// Counts what earlier releases left. They did not record which results belong to anonymous callers.
+/// Counts the rows from earlier releases, which did not record whether a result's caller was anonymous.
 const COUNT_RESULTS: &str = "INSERT INTO _orama_call_usage \
     SELECT 0, ifnull(sum(ifnull(length(output), 0) + ifnull(length(error), 0) + 256), 0) FROM _orama_calls";
 const COUNT_ANONYMOUS_EVENTS: &str = "INSERT INTO _orama_call_usage SELECT 1, ifnull(sum(size + 256), 0) FROM \
@@ -234,7 +234,7 @@ const COUNT_ANONYMOUS_EVENTS: &str = "INSERT INTO _orama_call_usage SELECT 1, if
 
 /// Tables that are made together.
 pub(super) struct Set {
-    /// The table or index whose presence says that all are there.
+    /// If this table or index exists, the whole set does.
     pub(super) first: &'static str,
     tables: &'static [(&'static str, &'static str)],
     /// Statements that fill the new tables.
@@ -300,15 +300,14 @@ pub(super) fn sets(rules: SqlRules) -> impl Iterator<Item = &'static Set> {
 
 impl Set {
     /// The statements that make the tables, in order.
-    pub(super) fn making(&self) -> impl Iterator<Item = &'static str> + use<> {
+    pub(super) fn create_statements(&self) -> impl Iterator<Item = &'static str> + use<> {
         let tables = self.tables.iter().map(|(_, text)| *text);
         tables.chain(self.rows.iter().copied())
     }
 }
 
-/// The oldest rules under which a statement of the platform's own has the tables that it needs, and the
-/// newest that bring it anything. What needs few tables must not fail because a full database has no room
-/// for the others.
+/// The oldest rules that have the tables which a platform statement needs, and the newest rules that affect it. A
+/// statement must not fail because a full database has no space for unrelated tables.
 pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
     if sql == COMPACT {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
@@ -331,9 +330,9 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
     }
 }
 
-/// Whether something with a reserved name is one of these.
-pub(super) fn is_one(name: &str, text: Option<&str>) -> bool {
+/// Whether a schema object with a reserved name belongs to the platform.
+pub(super) fn is_platform_object(name: &str, text: Option<&str>) -> bool {
     let all = SETS.iter().flat_map(|(_, set)| set.tables);
     let mut all = all.chain([&crate::restore::COUNTERS_ANCHOR]);
-    all.any(|(known, made)| *known == name && text == Some(made))
+    all.any(|(known, definition)| *known == name && text == Some(definition))
 }

@@ -13,17 +13,17 @@ use super::dump::DumpError;
 use super::raw;
 
 /// How a table's rows are read and written.
-struct Kept {
+struct BackupTable {
     table: &'static str,
     read: &'static str,
-    /// Writing a row twice does what writing it once does. The queue counts its events by itself.
+    /// An idempotent write. Triggers maintain the queue's event count.
     write: &'static str,
 }
 
 /// A table that is kept with all its columns.
-macro_rules! whole {
+macro_rules! all_columns {
     ($table:literal, $values:literal) => {
-        Kept {
+        BackupTable {
             table: $table,
             read: concat!("SELECT * FROM ", $table),
             write: concat!(
@@ -37,13 +37,13 @@ macro_rules! whole {
     };
 }
 
-const KEPT: [Kept; 12] = [
-    Kept {
+const BACKUP_TABLES: [BackupTable; 12] = [
+    BackupTable {
         table: "_orama_queue",
         read: "SELECT sequence FROM _orama_queue WHERE id = 1",
         write: "UPDATE _orama_queue SET sequence = ?1 WHERE id = 1",
     },
-    Kept {
+    BackupTable {
         table: "_orama_events",
         read: "SELECT id, event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, \
             input FROM _orama_events",
@@ -51,7 +51,7 @@ const KEPT: [Kept; 12] = [
             at, due, attempts, input) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14) \
             ON CONFLICT DO NOTHING",
     },
-    Kept {
+    BackupTable {
         table: "_orama_dead_letters",
         read: "SELECT id, event, function, version, kind, source, topic, depth, calls, caller, at, attempts, \
             failed_at, error, input FROM _orama_dead_letters",
@@ -59,19 +59,19 @@ const KEPT: [Kept; 12] = [
             caller, at, attempts, failed_at, error, input) \
             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15) ON CONFLICT DO NOTHING",
     },
-    Kept {
+    BackupTable {
         table: "_orama_triggers",
         read: "SELECT id, ticked_at, missed, last_run_at, last_status, last_error FROM _orama_triggers",
         write: "INSERT INTO _orama_triggers (id, ticked_at, missed, last_run_at, last_status, last_error) \
             VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT DO NOTHING",
     },
-    Kept {
+    BackupTable {
         table: "_orama_calls",
         read: "SELECT id, function, version, status, at, ended_at, duration_ms, error, output FROM _orama_calls",
         write: "INSERT INTO _orama_calls (id, function, version, status, at, ended_at, duration_ms, error, output) \
             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9) ON CONFLICT DO NOTHING",
     },
-    Kept {
+    BackupTable {
         table: "_orama_devices",
         read: "SELECT id, user, device, provider, token, platform, app_version, created_at, updated_at, last_seen \
             FROM _orama_devices",
@@ -79,24 +79,27 @@ const KEPT: [Kept; 12] = [
             updated_at, last_seen) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10) ON CONFLICT DO NOTHING",
     },
     // Events with keys need the triggers that come with this table, even if the following ones are empty.
-    Kept {
+    BackupTable {
         table: "_orama_dispatch",
         read: "SELECT epoch FROM _orama_dispatch",
         write: "UPDATE _orama_dispatch SET epoch = ?1",
     },
-    whole!("_orama_timers", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
-    whole!("_orama_invocation_ids", "?, ?, ?, ?"),
-    whole!("_orama_runs", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
-    whole!("_orama_steps", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
-    whole!("_orama_signals", "?, ?, ?, ?, ?"),
+    all_columns!("_orama_timers", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    all_columns!("_orama_invocation_ids", "?, ?, ?, ?"),
+    all_columns!("_orama_runs", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    all_columns!("_orama_steps", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    all_columns!("_orama_signals", "?, ?, ?, ?, ?"),
 ];
 
 /// The statement that writes a row of a backup; `None` for a table that this release does not know.
+// RENAME restoring restore_row_op
 pub fn restoring(row: OwnRow) -> Option<SqlOp> {
-    let kept = KEPT.iter().find(|kept| kept.table == row.table)?;
+    let backup = BACKUP_TABLES
+        .iter()
+        .find(|backup| backup.table == row.table)?;
     Some(SqlOp {
         kind: OpKind::Own,
-        sql: kept.write.to_owned(),
+        sql: backup.write.to_owned(),
         args: row.values,
     })
 }
@@ -112,7 +115,7 @@ impl PlatformRows {
         Ok(Self(Connection::open_with_flags(path, flags)?))
     }
 
-    /// Hands over the rows, in an order in which they can be written.
+    /// Passes the rows to `take`, in an order in which they can be restored.
     ///
     /// # Errors
     /// Stops at the first error from the file or from `take`.
@@ -121,19 +124,19 @@ impl PlatformRows {
         mut take: impl FnMut(OwnRow) -> Result<(), E>,
     ) -> Result<(), E> {
         let file = |error: rusqlite::Error| DumpError::from(error);
-        for kept in &KEPT {
+        for backup in &BACKUP_TABLES {
             // A database that never had an event has no such tables.
-            if !self.0.table_exists(None, kept.table).map_err(file)? {
+            if !self.0.table_exists(None, backup.table).map_err(file)? {
                 continue;
             }
-            let mut statement = self.0.prepare(kept.read).map_err(file)?;
+            let mut statement = self.0.prepare(backup.read).map_err(file)?;
             let columns = statement.column_count();
             let mut rows = statement.raw_query();
             while let Some(row) = rows.next().map_err(file)? {
                 let values = (0..columns).map(|column| row.get_ref(column).map(value));
                 let values: Result<Vec<SqlValue>, rusqlite::Error> = values.collect();
                 take(OwnRow {
-                    table: kept.table.to_owned(),
+                    table: backup.table.to_owned(),
                     values: values.map_err(file)?,
                 })?;
             }
@@ -166,7 +169,7 @@ mod tests {
         raw::register().unwrap();
         let conn = Connection::open(path).unwrap();
         for set in own_tables::sets(SqlRules::known_by(env!("CARGO_PKG_VERSION"))) {
-            set.making()
+            set.create_statements()
                 .for_each(|text| conn.execute_batch(text).unwrap());
         }
         conn
@@ -174,17 +177,18 @@ mod tests {
 
     fn rows(path: &Path) -> Vec<OwnRow> {
         let mut rows = Vec::new();
-        let kept = PlatformRows::open(path).unwrap();
-        kept.each::<DumpError>(|row| {
-            rows.push(row);
-            Ok(())
-        })
-        .unwrap();
+        let backup = PlatformRows::open(path).unwrap();
+        backup
+            .each::<DumpError>(|row| {
+                rows.push(row);
+                Ok(())
+            })
+            .unwrap();
         rows
     }
 
     #[test]
-    fn every_row_comes_back_once_however_often_it_is_written() {
+    fn restoring_rows_is_idempotent() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from.db"), dir.path().join("to.db"));
         let conn = database(&from);
@@ -202,10 +206,10 @@ mod tests {
             INSERT INTO _orama_signals VALUES (7, 'r', 'paid', 1, 'true');",
         )
         .unwrap();
-        let kept = rows(&from);
-        assert_eq!(kept.len(), KEPT.len());
+        let backup = rows(&from);
+        assert_eq!(backup.len(), BACKUP_TABLES.len());
         let conn = database(&to);
-        for row in kept.iter().chain(&kept) {
+        for row in backup.iter().chain(&backup) {
             let op = restoring(row.clone()).unwrap();
             let args = op.args.into_iter().map(|arg| match arg {
                 SqlValue::Null => Value::Null,
@@ -216,7 +220,7 @@ mod tests {
             });
             conn.execute(&op.sql, params_from_iter(args)).unwrap();
         }
-        assert!(rows(&to) == kept);
+        assert!(rows(&to) == backup);
         let waiting: i64 = conn
             .query_row("SELECT waiting FROM _orama_queue", [], |row| row.get(0))
             .unwrap();

@@ -1,10 +1,9 @@
-//! The one place that talks to SQLite's C interface directly: the clock that
-//! statements see, values of changed rows, scratch files, what a statement holds of
-//! memory, LIKE and GLOB, which write failed for lack of room, and which open for lack of file handles.
+//! All direct use of SQLite's C API: the clock, changed rows, scratch files, memory accounting, LIKE and GLOB, and the
+//! detection of a full disk or exhausted file descriptors.
 //!
 //! # Safety
 //!
-//! Seven kinds of things happen below, each in a file of its own:
+//! Each kind of unsafe code has its own module:
 //!
 //! - [`vfs`]: a `sqlite3_vfs` is registered. It is a field-by-field copy of the default one (so
 //!   every method that is not replaced gets what it expects: `pAppData`, `szOsFile`), lives for
@@ -12,28 +11,25 @@
 //! - [`writes`]: the default VFS's `pwrite` is replaced by a function of the same C type that calls
 //!   the one it replaces with the same arguments, and looks at `errno`. [`opens`]: the same for `open`.
 //!   [`nowait`]: the same for `pread`, whose buffer it may fill itself during the call.
-//! - [`scratch`]: temporary files. SQLite hands us `szOsFile` bytes for a `sqlite3_file`; ours is
-//!   smaller, is written before `xOpen` answers, and is the first field of nothing else. SQLite
-//!   calls its methods one at a time with this pointer, and `xClose` last.
+//! - [`scratch`]: temporary files. SQLite provides `szOsFile` bytes for a `sqlite3_file`. Ours is smaller, is
+//!   initialized before `xOpen` returns, and is not embedded in another struct. SQLite calls its methods one at a time
+//!   with this pointer, and `xClose` last.
 //! - [`rows`]: the preupdate hook. Its state is owned by the connection (`sqlite3_set_clientdata`
 //!   with a destructor), so it lives as long as the hook can be called. Values are read inside the
 //!   call and borrowed for it only.
-//! - [`alloc`]: SQLite's allocator is replaced by functions of the same C types that call the ones they
-//!   replace, with the same arguments and for the same blocks, or answer null, which SQLite is made to
-//!   bear from any allocation. They keep sizes by address and never look into a block. No account is
-//!   borrowed while the original runs anything of ours.
+//! - [`alloc`]: SQLite's allocator is wrapped by functions of the same C types. They forward their arguments or return
+//!   null, which SQLite tolerates from any allocation. They track sizes by address and never read a block. The original
+//!   allocator never calls our code while an account is borrowed.
 //! - [`patterns`]: LIKE and GLOB. SQLite gives them their arguments for the time of the call, and texts
 //!   that end with NUL.
 //! - [`search`]: our patches of FTS5 call a function that only counts, and set a flag that the connection owns.
 //!
-//! No callback lets a panic out (`extern "C"` functions abort instead of unwinding into C; what
-//! callers give us runs in `catch_unwind`), and none calls back into the connection that calls
-//! it, but for the `sqlite3_preupdate_*` functions that are made for that.
+//! No callback unwinds into C: `extern "C"` functions abort, and observers run in `catch_unwind`. None re-enters its
+//! connection, except through the `sqlite3_preupdate_*` functions.
 //!
-//! Registration writes process-wide settings of SQLite that are not guarded by a mutex (the
-//! allocator, the system calls and the replacement of `localtime`). It runs once and before any
-//! connection is opened, because every way to open one goes through [`register`] first. Should something
-//! else in the process have used SQLite before, SQLite refuses the first of them, and no database is opened.
+//! Registration changes process-wide settings that no mutex guards: the allocator, the system calls and `localtime`. It
+//! runs once and before any connection, because every open calls [`register`] first. If other code has already used
+//! SQLite, the first setting fails and no database is opened.
 #![allow(unsafe_code)]
 
 mod alloc;
@@ -65,7 +61,7 @@ pub(super) use opens::{is_no_handles, take_no_handles};
 pub(super) use patterns::install as install_patterns;
 pub(super) use rows::{RowChange, RowObserver, observe_rows};
 #[cfg(test)]
-pub(super) use scratch::refuse_scratch_memory;
+pub(super) use scratch::deny_scratch_memory;
 pub(super) use scratch::{Scratch, ScratchLimits, limit_scratch, scratch_on_disk};
 pub(super) use search::{TokenLists, begin_statement, observe_search};
 pub(super) use vfs::set_clock;
@@ -78,26 +74,26 @@ use super::EngineFault;
 /// Name of the VFS to open every connection with.
 pub(super) const VFS: &std::ffi::CStr = c"orama";
 
-// `OPTIONS`: what build.rs had SQLite built with.
+// Defines `OPTIONS`, the compile options that build.rs used.
 include!("../sqlite_options.rs");
 
-/// Whether the SQLite that the linker found is the one that build.rs compiled. Another one might refuse
-/// other statements, or plan otherwise, than those of the other replicas.
-fn is_ours() -> Result<(), EngineFault> {
-    let another = |what: String| {
+/// Checks that the linked SQLite is the build from build.rs. Another build might accept or plan statements differently
+/// from the other replicas.
+fn check_linked_sqlite() -> Result<(), EngineFault> {
+    let mismatch = |what: String| {
         EngineFault::Io(format!(
             "this binary was linked with a different SQLite than the bundled one: {what}"
         ))
     };
     let version = rusqlite::version();
     if version.as_bytes() != ffi::SQLITE_VERSION.to_bytes() {
-        return Err(another(format!("it has version {version}")));
+        return Err(mismatch(format!("it has version {version}")));
     }
     for option in OPTIONS {
-        let name = CString::new(option).map_err(|e| another(e.to_string()))?;
+        let name = CString::new(option).map_err(|e| mismatch(e.to_string()))?;
         // SAFETY: a C string that outlives the call, which compares it with constants.
         if unsafe { ffi::sqlite3_compileoption_used(name.as_ptr()) } == 0 {
-            return Err(another(format!("it lacks the option {option}")));
+            return Err(mismatch(format!("it lacks the option {option}")));
         }
     }
     Ok(())
@@ -107,9 +103,9 @@ fn is_ours() -> Result<(), EngineFault> {
 pub(super) fn register() -> Result<(), EngineFault> {
     static DONE: OnceLock<Result<(), EngineFault>> = OnceLock::new();
     DONE.get_or_init(|| {
-        // SAFETY: the first use of SQLite in the process; see the head.
+        // SAFETY: this is the process's first use of SQLite; see the module documentation.
         unsafe {
-            is_ours()?;
+            check_linked_sqlite()?;
             alloc::install()?;
             search::install();
             vfs::utc_is_local_time();
@@ -136,7 +132,7 @@ pub(super) fn set_last_insert_rowid(conn: &Connection, rowid: i64) {
 pub(super) fn foreign_keys_violated(conn: &Connection) -> bool {
     let (mut now, mut high) = (0, 0);
     // SAFETY: the handle is open for as long as `conn` is borrowed; both integers outlive the call.
-    let answer = unsafe {
+    let code = unsafe {
         ffi::sqlite3_db_status(
             conn.handle(),
             ffi::SQLITE_DBSTATUS_DEFERRED_FKS,
@@ -145,5 +141,5 @@ pub(super) fn foreign_keys_violated(conn: &Connection) -> bool {
             0,
         )
     };
-    answer != ffi::SQLITE_OK || now != 0
+    code != ffi::SQLITE_OK || now != 0
 }

@@ -9,7 +9,7 @@ use orama_proto::sql::{RowFormat, Rows, SessionState, SqlCode, SqlError, SqlHint
 
 use super::connection::{Connection, Failure};
 use super::rows::{self, Caps};
-use super::statements::Ran;
+use super::statements::StatementTiming;
 use super::{EngineFault, raw};
 
 /// The error for a statement that would change something.
@@ -21,9 +21,9 @@ const INLINE_CAPS: Caps = Caps {
     bytes: 64 << 10,
 };
 
-/// Bytes of rows that are handed out at a time.
-const HANDED_BYTES: usize = 1 << 20;
-/// The time for a query on a file of one's own.
+/// The size of each batch of streamed rows.
+const STREAM_BATCH_BYTES: usize = 1 << 20;
+/// The timeout of a query on an exported file.
 const FILE_READ_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone)]
@@ -31,7 +31,7 @@ pub struct Query {
     pub sql: String,
     /// The arguments, in the order of the parameters.
     pub args: Vec<SqlValue>,
-    /// Whether the platform asks, which may read its own tables.
+    /// Whether the query may read the platform's tables.
     pub own: bool,
 }
 
@@ -50,9 +50,8 @@ impl Reader {
         Connection::empty().map(|conn| Self { conn })
     }
 
-    /// Runs the queries in one read transaction: all see the same moment. Each is answered for
-    /// itself; `bytes` are shared by all. A query that would write is refused with a
-    /// hint of the way.
+    /// Runs the queries in one read transaction. Each has its own result, and all share the limit of `bytes`. A query
+    /// that would write is rejected with a hint.
     pub(crate) fn run(
         &mut self,
         queries: &[Query],
@@ -61,19 +60,19 @@ impl Reader {
         deadline: Instant,
         cancelled: &Arc<AtomicBool>,
     ) -> Result<Vec<Result<Rows, SqlError>>, EngineFault> {
-        if !self.conn.transaction_gone() {
+        if !self.conn.is_autocommit() {
             self.internal("ROLLBACK")?;
         }
-        // Also for one: it is weighed by the schema that it sees.
+        // Even one query needs a transaction, so that its expansion is checked against the schema that it runs on.
         self.internal("BEGIN")?;
         self.conn.begin_read(deadline, Arc::clone(cancelled));
-        let answers = self.answers(queries, Caps { rows, bytes }, deadline, cancelled);
+        let results = self.run_queries(queries, Caps { rows, bytes }, deadline, cancelled);
         self.conn.end_read();
-        if !self.conn.transaction_gone() {
+        if !self.conn.is_autocommit() {
             let ended = self.internal("COMMIT");
-            return answers.and_then(|answers| ended.map(|()| answers));
+            return results.and_then(|results| ended.map(|()| results));
         }
-        answers
+        results
     }
 
     /// Like [`Self::run`] for a tenant's queries, but on a thread that must not wait. Returns `None` unless all of
@@ -90,7 +89,7 @@ impl Reader {
             return None;
         }
         let mut caps = INLINE_CAPS;
-        let answers = queries.map(|(sql, args)| {
+        let results = queries.map(|(sql, args)| {
             // Short queries are over before SQLite looks at the clock.
             if Instant::now() >= deadline {
                 return None;
@@ -101,37 +100,37 @@ impl Reader {
         });
         raw::without_waiting(deadline, || {
             self.internal("BEGIN").ok()?;
-            let answers: Option<Vec<Rows>> = match conn.begin_inline(deadline) {
-                true => answers.collect(),
+            let results: Option<Vec<Rows>> = match conn.begin_inline(deadline) {
+                true => results.collect(),
                 false => None,
             };
             conn.end_read();
-            if !conn.transaction_gone() {
+            if !conn.is_autocommit() {
                 self.internal("COMMIT").ok()?;
             }
-            answers
+            results
         })
     }
 
-    /// What the queries took since this was last asked.
-    pub(crate) fn take_notes(&self) -> Vec<Ran> {
-        self.conn.take_notes()
+    /// The query timings since the last call.
+    pub(crate) fn take_timings(&self) -> Vec<StatementTiming> {
+        self.conn.take_timings()
     }
 
-    fn answers(
+    fn run_queries(
         &self,
         queries: &[Query],
         caps: Caps,
         deadline: Instant,
         cancelled: &AtomicBool,
     ) -> Result<Vec<Result<Rows, SqlError>>, EngineFault> {
-        let mut answers = Vec::with_capacity(queries.len());
+        let mut results = Vec::with_capacity(queries.len());
         let rows = caps.rows;
-        let mut room = caps.bytes;
+        let mut bytes_left = caps.bytes;
         let mut ended_by = SqlCode::PayloadTooLarge;
         for query in queries {
             // Short queries are over before SQLite looks at the clock.
-            let answer = if self.conn.transaction_gone() {
+            let result = if self.conn.is_autocommit() {
                 // SQLite ends a transaction in which it had no memory left.
                 Err(Failure::Statement(SqlError::new(
                     ended_by,
@@ -143,11 +142,17 @@ impl Reader {
                     "the time for the read is over",
                 )))
             } else {
-                self.answer(query, Caps { rows, bytes: room })
+                self.run_query(
+                    query,
+                    Caps {
+                        rows,
+                        bytes: bytes_left,
+                    },
+                )
             };
-            answers.push(match answer {
+            results.push(match result {
                 Ok(rows) => {
-                    room = room.saturating_sub(rows::bytes_of(&rows));
+                    bytes_left = bytes_left.saturating_sub(rows::bytes_of(&rows));
                     Ok(rows)
                 }
                 Err(Failure::Statement(error)) => {
@@ -157,10 +162,10 @@ impl Reader {
                 Err(Failure::Fault(fault)) => return Err(fault),
             });
         }
-        Ok(answers)
+        Ok(results)
     }
 
-    fn answer(&self, query: &Query, caps: Caps) -> Result<Rows, Failure> {
+    fn run_query(&self, query: &Query, caps: Caps) -> Result<Rows, Failure> {
         let _platform = query.own.then(|| self.conn.as_platform());
         let (format, sql) = RowFormat::of(&query.sql);
         let (session, sql) = SessionState::of(sql);
@@ -192,14 +197,14 @@ impl Reader {
         Ok(rows)
     }
 
-    fn hand_out(&self, query: &Query, take: impl FnMut(&Rows) -> bool) -> Result<(), Failure> {
+    fn stream(&self, query: &Query, take: impl FnMut(&Rows) -> bool) -> Result<(), Failure> {
         let mut statement = self.conn.prepare(&query.sql)?;
         if !statement.readonly() {
             return Err(Failure::Statement(SqlError::invalid(CHANGES)));
         }
         rows::bind(&self.conn, &mut statement, &query.args)?;
         self.conn
-            .run_tenant(|| rows::hand_out(&mut statement, HANDED_BYTES, take))
+            .run_tenant(|| rows::stream(&mut statement, STREAM_BATCH_BYTES, take))
             .map_err(|e| self.conn.failure(e))?;
         self.conn.verify_statement()
     }
@@ -213,22 +218,22 @@ impl Reader {
     }
 }
 
-/// Runs a query on an exported database, and hands out any number of rows some at a time, until `take` answers
-/// false. Blocks.
+/// Runs a query on an exported database, and passes any number of rows to `take` in batches until it returns false.
+/// Blocks.
 pub fn query_file(
     path: &Path,
     query: &Query,
     take: impl FnMut(&Rows) -> bool,
 ) -> Result<(), SqlError> {
-    let faulty = |fault: EngineFault| SqlError::new(SqlCode::Internal, fault.to_string());
-    let reader = Reader::open(path).map_err(faulty)?;
+    let internal_error = |fault: EngineFault| SqlError::new(SqlCode::Internal, fault.to_string());
+    let reader = Reader::open(path).map_err(internal_error)?;
     let (deadline, cancelled) = (Instant::now() + FILE_READ_MAX, Arc::default());
     reader.conn.begin_read(deadline, cancelled);
-    let done = reader.hand_out(query, take);
+    let done = reader.stream(query, take);
     reader.conn.end_read();
     done.map_err(|failure| match failure {
         Failure::Statement(error) => error,
-        Failure::Fault(fault) => faulty(fault),
+        Failure::Fault(fault) => internal_error(fault),
     })
 }
 

@@ -64,7 +64,7 @@ impl Restore {
     }
 
     /// The inverse of [`Self::op`].
-    pub(crate) fn of(op: &SqlOp) -> Option<Self> {
+    pub(crate) fn from_op(op: &SqlOp) -> Option<Self> {
         use SqlValue::{Blob, Integer};
         let [Blob(sum), Integer(expires), Integer(version), tables @ ..] = &op.args[..] else {
             return None;

@@ -19,7 +19,7 @@ pub(super) struct Caps {
     pub(super) bytes: usize,
 }
 
-/// A name of a column costs so much beside its letters.
+/// The size that a column name counts for beyond its length.
 const NAME_BYTES: usize = 8;
 /// Up to this many names are compared with each other, which is faster than hashing them.
 const FEW_COLUMNS: usize = 32;
@@ -34,7 +34,7 @@ pub(super) fn bind(
     if wanted != args.len() {
         return Err(Failure::Statement(SqlError::invalid(format!(
             "the statement has {}, {} given",
-            counted(wanted, "parameter"),
+            pluralize(wanted, "parameter"),
             match args.len() {
                 1 => "1 argument was".to_owned(),
                 n => format!("{n} arguments were"),
@@ -68,11 +68,11 @@ pub(super) fn bind(
     Ok(())
 }
 
-fn counted(n: usize, what: &str) -> String {
+fn pluralize(n: usize, noun: &str) -> String {
     match n {
-        0 => format!("no {what}s"),
-        1 => format!("1 {what}"),
-        n => format!("{n} {what}s"),
+        0 => format!("no {noun}s"),
+        1 => format!("1 {noun}"),
+        n => format!("{n} {noun}s"),
     }
 }
 
@@ -85,64 +85,63 @@ impl rusqlite::ToSql for Bound<'_> {
     }
 }
 
-/// Steps through a bound statement. With more rows than `caps` the answer is cut
-/// (`Rows::cut`) and the rest not computed.
+/// Collects the rows of a bound statement. At the limits in `caps` it stops and sets `Rows::cut`.
 pub(super) fn collect(
     statement: &mut Statement<'_>,
     format: RowFormat,
     caps: Caps,
 ) -> rusqlite::Result<Rows> {
     let names = |statement: &Statement<'_>| match format {
-        RowFormat::Objects => unique(statement),
+        RowFormat::Objects => unique_column_names(statement),
         RowFormat::Arrays => column_names(statement),
     };
-    let mut answer = Rows {
+    let mut result = Rows {
         json: b"[".to_vec(),
         ..Rows::default()
     };
     let mut encoder = None;
-    // What the columns' names leave of the bytes.
+    // The bytes that remain after the column names.
     let mut bytes = caps.bytes;
     let mut rows = statement.raw_query();
     while let Some(row) = rows.next()? {
-        if answer.count as usize >= caps.rows {
-            answer.cut = true;
+        if result.count as usize >= caps.rows {
+            result.cut = true;
             break;
         }
         // Only now: before its first step a cached statement may have the columns of an older schema.
         let encoder = encoder.get_or_insert_with(|| {
-            answer.columns = names(row.as_ref());
-            bytes = caps.bytes.saturating_sub(names_bytes(&answer.columns));
-            json::Encoder::new(format, &answer.columns)
+            result.columns = names(row.as_ref());
+            bytes = caps.bytes.saturating_sub(names_bytes(&result.columns));
+            json::Encoder::new(format, &result.columns)
         });
-        let before = answer.json.len();
+        let before = result.json.len();
         if before > 1 {
-            answer.json.push(b',');
+            result.json.push(b',');
         }
-        // A text without an end mark is copied to get one, and rusqlite does not expect that to fail.
-        // There are no more of them than the answer has room for.
-        if !raw::uncounted(|| encoder.row(row, &mut answer.json, bytes))? {
-            answer.json.truncate(before);
-            answer.cut = true;
+        // SQLite copies a text to add a NUL terminator, and rusqlite does not expect that to fail. The result's size
+        // limit bounds these copies.
+        if !raw::uncounted(|| encoder.row(row, &mut result.json, bytes))? {
+            result.json.truncate(before);
+            result.cut = true;
             break;
         }
-        answer.count += 1;
+        result.count += 1;
     }
     drop(rows);
-    answer.json.push(b']');
+    result.json.push(b']');
     if encoder.is_none() {
-        answer.columns = names(statement);
+        result.columns = names(statement);
     }
-    if names_bytes(&answer.columns) > caps.bytes {
-        answer.columns.clear();
-        answer.cut = true;
+    if names_bytes(&result.columns) > caps.bytes {
+        result.columns.clear();
+        result.cut = true;
     }
-    Ok(answer)
+    Ok(result)
 }
 
-/// Steps through a bound statement and hands its rows out in parts of about this many bytes, at least one, until
-/// `take` answers false.
-pub(super) fn hand_out(
+/// Passes the rows of a bound statement to `take` in batches of about this many bytes, until it returns false. There is
+/// at least one batch.
+pub(super) fn stream(
     statement: &mut Statement<'_>,
     bytes: usize,
     mut take: impl FnMut(&Rows) -> bool,
@@ -152,7 +151,7 @@ pub(super) fn hand_out(
     let mut rows = statement.raw_query();
     while let Some(row) = rows.next()? {
         let encoder = encoder.get_or_insert_with(|| {
-            part.columns = unique(row.as_ref());
+            part.columns = unique_column_names(row.as_ref());
             json::Encoder::new(RowFormat::Objects, &part.columns)
         });
         part.json.push(if part.count == 0 { b'[' } else { b',' });
@@ -169,7 +168,7 @@ pub(super) fn hand_out(
     }
     drop(rows);
     if encoder.is_none() {
-        part.columns = unique(statement);
+        part.columns = unique_column_names(statement);
     }
     if part.count == 0 {
         part.json.push(b'[');
@@ -184,7 +183,7 @@ fn names_bytes(columns: &[String]) -> usize {
     columns.iter().map(|name| name.len() + NAME_BYTES).sum()
 }
 
-/// Bytes that count as answered.
+/// The size that counts against the result limit.
 pub(super) fn bytes_of(rows: &Rows) -> usize {
     rows.json.len() + names_bytes(&rows.columns)
 }
@@ -193,36 +192,36 @@ fn column_names(statement: &Statement<'_>) -> Vec<String> {
     statement.column_names().map(str::to_owned).collect()
 }
 
-/// The columns' names; of equal ones the later get numbers.
-fn unique(statement: &Statement<'_>) -> Vec<String> {
+/// The column names, with a number appended to duplicates.
+fn unique_column_names(statement: &Statement<'_>) -> Vec<String> {
     let mut names = column_names(statement);
     let is_first = |(at, name): (usize, &String)| !names[..at].contains(name);
     if names.len() <= FEW_COLUMNS && names.iter().enumerate().all(is_first) {
         return names;
     }
-    // A name as it stands goes before one that we make.
+    // Original names take precedence over generated names.
     let mut taken: HashMap<String, usize> = HashMap::with_capacity(names.len());
-    let mut again = Vec::new();
+    let mut duplicates = Vec::new();
     for (at, name) in names.iter().enumerate() {
         if taken.insert(name.clone(), 0).is_some() {
-            again.push(at);
+            duplicates.push(at);
         }
     }
-    for at in again {
+    for at in duplicates {
         let Some(name) = names.get_mut(at) else {
             continue;
         };
         let mut number = taken.get(name).copied().unwrap_or(0);
-        let made = loop {
+        let numbered = loop {
             number += 1;
-            let made = format!("{name}:{number}");
-            if !taken.contains_key(&made) {
-                break made;
+            let numbered = format!("{name}:{number}");
+            if !taken.contains_key(&numbered) {
+                break numbered;
             }
         };
         taken.insert(name.clone(), number);
-        taken.insert(made.clone(), 0);
-        *name = made;
+        taken.insert(numbered.clone(), 0);
+        *name = numbered;
     }
     names
 }

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use orama_proto::sql::{OpKind, SqlCode, SqlError, SqlTransaction};
+use orama_proto::sql::{OpKind, SqlCode, SqlError, SqlTransaction, quote_identifier};
 use rusqlite::{Connection as Sqlite, OpenFlags, ffi};
 
 use super::compaction::write_compact;
@@ -53,10 +53,10 @@ fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
         .collect::<Result<_, _>>()?;
     let mut failed = None;
     for table in tables {
-        let name = table.replace('"', "\"\"");
+        let name = quote_identifier(&table);
         let statement = match table.as_str() {
             "sqlite_stat4" => "DELETE FROM sqlite_stat4".to_owned(),
-            _ => format!("INSERT INTO \"{name}\"(\"{name}\") VALUES ('optimize')"),
+            _ => format!("INSERT INTO {name}({name}) VALUES ('optimize')"),
         };
         match sql.execute(&statement, []) {
             Ok(_) => {}

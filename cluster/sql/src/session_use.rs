@@ -18,6 +18,7 @@ pub struct SessionUse {
 }
 
 impl SessionUse {
+    // RENAME of from_sql
     pub fn of(sql: &str) -> Self {
         let mut tokens = Tokens(sql.as_bytes());
         let mut verb = tokens.next();

@@ -10,22 +10,22 @@ use orama_proto::sql::StatementUse;
 
 use super::dump::{without_literals, without_quoted_strings};
 
-/// Statements that are remembered of a database. A new one takes the place of the one that took least.
+/// How many statements are tracked per database. A new statement evicts the statement with the least total time.
 pub(super) const STATEMENTS_MAX: usize = 50;
 /// Bytes of a text that are remembered.
 pub(super) const TEXT_MAX_BYTES: usize = 1000;
-/// Bytes of a text that are looked at, of which values may be left out.
-const LOOKED_AT_BYTES: usize = 4 * TEXT_MAX_BYTES;
+/// How much of a text is scanned, before its values are removed.
+const SCANNED_BYTES: usize = 4 * TEXT_MAX_BYTES;
 
-/// A statement that ran.
-pub(super) struct Ran {
+/// The timing of one execution.
+pub(super) struct StatementTiming {
     text: String,
     took: Duration,
     /// Rows that were read because there was no index to find the right ones.
     scanned: u64,
 }
 
-impl Ran {
+impl StatementTiming {
     pub(super) fn new(sql: &str, took: Duration, scanned: u64) -> Self {
         Self {
             text: without_values(sql),
@@ -37,8 +37,8 @@ impl Ran {
 
 /// The beginning of a statement, with a `?` for every value.
 pub(super) fn without_values(sql: &str) -> String {
-    let looked_at = sql.get(..sql.floor_char_boundary(LOOKED_AT_BYTES));
-    let mut text = without_literals(looked_at.unwrap_or_default());
+    let prefix = sql.get(..sql.floor_char_boundary(SCANNED_BYTES));
+    let mut text = without_literals(prefix.unwrap_or_default());
     text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
     text
 }
@@ -48,34 +48,34 @@ pub(super) fn without_values(sql: &str) -> String {
 pub(super) struct Statements(HashMap<String, StatementUse>);
 
 impl Statements {
-    pub(super) fn add(&mut self, ran: Vec<Ran>) {
-        for one in ran {
-            let micros = u64::try_from(one.took.as_micros()).unwrap_or(u64::MAX);
-            if self.0.len() >= STATEMENTS_MAX && !self.0.contains_key(&one.text) {
-                let least = self.0.iter().min_by_key(|(_, known)| known.micros);
+    pub(super) fn add(&mut self, timings: Vec<StatementTiming>) {
+        for timing in timings {
+            let micros = u64::try_from(timing.took.as_micros()).unwrap_or(u64::MAX);
+            if self.0.len() >= STATEMENTS_MAX && !self.0.contains_key(&timing.text) {
+                let least = self.0.iter().min_by_key(|(_, stats)| stats.micros);
                 let least = least.map(|(text, _)| text.clone());
                 least.and_then(|text| self.0.remove(&text));
             }
-            let known = self.0.entry(one.text);
-            let known = known.or_insert_with_key(|sql| StatementUse {
+            let stats = self.0.entry(timing.text);
+            let stats = stats.or_insert_with_key(|sql| StatementUse {
                 sql: sql.clone(),
                 ..StatementUse::default()
             });
-            known.add(&StatementUse {
+            stats.add(&StatementUse {
                 sql: String::new(),
                 runs: 1,
                 micros,
                 longest_micros: micros,
-                scanned: one.scanned,
+                scanned: timing.scanned,
             });
         }
     }
 
     pub(super) fn all(&self) -> Vec<StatementUse> {
         // Not when a statement runs, because this is slow.
-        let shown = |known: &StatementUse| StatementUse {
-            sql: without_quoted_strings(&known.sql),
-            ..known.clone()
+        let shown = |stats: &StatementUse| StatementUse {
+            sql: without_quoted_strings(&stats.sql),
+            ..stats.clone()
         };
         self.0.values().map(shown).collect()
     }
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_no_part_of_a_statement() {
+    fn literals_are_removed_from_statement_text() {
         for (sql, text) in [
             (
                 "SELECT  *\nFROM t WHERE a='it''s' AND b = -1.5 -- why\n AND c = x'ab'",
@@ -97,7 +97,7 @@ mod tests {
                 "INSERT INTO \"a b\"(c1) VALUES (?, ?, ?, :name)",
             ),
         ] {
-            assert_eq!(Ran::new(sql, Duration::ZERO, 0).text, text);
+            assert_eq!(StatementTiming::new(sql, Duration::ZERO, 0).text, text);
         }
     }
 
@@ -107,7 +107,7 @@ mod tests {
             Statements::default(),
             r#"SELECT "t"."a" FROM "t" WHERE b = "secret""#,
         );
-        statements.add(vec![Ran::new(sql, Duration::ZERO, 0)]);
+        statements.add(vec![StatementTiming::new(sql, Duration::ZERO, 0)]);
         assert_eq!(
             statements.all()[0].sql,
             r#"SELECT "t"."a" FROM "t" WHERE b = ?"#
@@ -115,26 +115,27 @@ mod tests {
     }
 
     #[test]
-    fn those_that_take_most_are_kept() {
+    fn slowest_statements_survive_eviction() {
         let mut statements = Statements::default();
-        let ran = |name: &str, millis| Ran::new(name, Duration::from_millis(millis), 7);
-        statements.add(vec![ran("slow", 1000), ran("slow", 2000)]);
+        let timings =
+            |name: &str, millis| StatementTiming::new(name, Duration::from_millis(millis), 7);
+        statements.add(vec![timings("slow", 1000), timings("slow", 2000)]);
         for n in 0..3 * STATEMENTS_MAX {
-            statements.add(vec![ran(&format!("quick_{n}"), 1)]);
+            statements.add(vec![timings(&format!("quick_{n}"), 1)]);
         }
         let all = statements.all();
         assert_eq!(all.len(), STATEMENTS_MAX);
-        let slow = all.iter().find(|known| known.sql == "slow").unwrap();
+        let slow = all.iter().find(|stats| stats.sql == "slow").unwrap();
         assert_eq!(
             (slow.runs, slow.micros, slow.longest_micros, slow.scanned),
             (2, 3_000_000, 2_000_000, 14)
         );
-        statements.add(vec![ran(&"é".repeat(5000), 1)]);
+        statements.add(vec![timings(&"é".repeat(5000), 1)]);
         assert!(
             statements
                 .all()
                 .iter()
-                .all(|known| known.sql.len() <= TEXT_MAX_BYTES)
+                .all(|stats| stats.sql.len() <= TEXT_MAX_BYTES)
         );
     }
 }

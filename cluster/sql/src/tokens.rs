@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-/// A piece; names and texts in lower case.
+/// A token. Names and strings are in lower case.
 #[derive(Debug)]
 pub(super) enum Token<'a> {
     /// A name or a keyword without quotes.
@@ -23,7 +23,7 @@ impl Token<'_> {
     pub(super) fn length(&self) -> usize {
         self.name().map_or(1, <[u8]>::len)
     }
-    /// What it names, if it is in a place for a name.
+    /// The name that it stands for where a name is expected.
     pub(super) fn name(&self) -> Option<&[u8]> {
         match self {
             Self::Word(name) | Self::Quoted(name) | Self::Text(name) => Some(name),
@@ -43,10 +43,10 @@ impl Token<'_> {
 /// Splits a text as SQLite does, as far as it matters.
 pub(super) struct Tokens<'a>(pub(super) &'a [u8]);
 
-/// U+FEFF, which is a space to SQLite where a piece begins.
-const MARK: &[u8] = &[0xef, 0xbb, 0xbf];
+/// U+FEFF, which SQLite treats as whitespace at the start of a token.
+const BYTE_ORDER_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
 
-/// A vertical tab is a space after another one only; where it is not, SQLite refuses the text.
+/// SQLite accepts a vertical tab only after other whitespace, and otherwise rejects the text.
 fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | 0x0b | 0x0c | b'\r')
 }
@@ -67,7 +67,7 @@ impl<'a> Tokens<'a> {
         let length = self.0.iter().position(|byte| !is(*byte));
         self.take(length.unwrap_or(self.0.len()))
     }
-    /// A name or a text in quotes; the end quote twice is one of its characters.
+    /// A quoted name or string. A doubled quote is an escape.
     fn quoted(&mut self, end: u8) -> Cow<'a, [u8]> {
         self.take(1);
         let mut name = Cow::Borrowed(self.take_while(|byte| byte != end));
@@ -81,7 +81,7 @@ impl<'a> Tokens<'a> {
         }
         lower(name)
     }
-    /// `:name`, and what SQLite takes for one: `:a::b(…)`, up to the bracket's end whatever stands in it.
+    /// Skips a parameter: `:name`, or `:a::b(…)` with any content in the parentheses.
     fn variable(&mut self) {
         self.take(1);
         let mut named = false;
@@ -122,15 +122,15 @@ impl<'a> Iterator for Tokens<'a> {
             } else if self.0.starts_with(b"/*") {
                 let end = memchr::memmem::find(self.0.get(2..)?, b"*/");
                 self.take(end.map_or(self.0.len(), |end| end + 4));
-            } else if self.0.starts_with(MARK) {
-                self.take(MARK.len());
+            } else if self.0.starts_with(BYTE_ORDER_MARK) {
+                self.take(BYTE_ORDER_MARK.len());
             } else {
                 break;
             }
         }
         let first = *self.0.first()?;
         Some(match first {
-            // A blob; what is no blob's is refused.
+            // A blob. SQLite rejects invalid digits.
             b'x' | b'X' if self.0.get(1) == Some(&b'\'') => {
                 self.take(1);
                 Token::Text(self.quoted(b'\''))

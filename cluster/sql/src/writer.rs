@@ -17,12 +17,12 @@ use std::time::{Duration, Instant};
 use orama_proto::sql::{OpDone, OpKind, SqlOutcome, SqlTransaction, Stamp};
 use rusqlite::backup::StepResult;
 
-use self::entry::Ran;
+use self::entry::EntryResult;
 use super::compaction::{self, COMPACT};
 use super::connection::{Connection, Failure};
 use super::{EngineFault, effects, restores, scrubs, statements};
 
-/// How far a database is, as its own file says.
+/// A database's applied index and hash, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub struct Mark {
     /// Index of the last entry applied to it; 0 before the first.
@@ -39,7 +39,7 @@ pub struct Item<'a> {
     /// The leader's clock and seed.
     pub stamp: Stamp,
     pub transaction: &'a SqlTransaction,
-    /// Whether anybody gets the answer here. Its rows are not kept otherwise: a batch may have
+    /// Whether a caller on this node waits for the result. Otherwise its rows are discarded, because a batch may have
     /// gigabytes of them.
     pub asked: bool,
 }
@@ -53,16 +53,16 @@ pub struct Applied {
     pub outcome: Option<SqlOutcome>,
     /// The rolling hash after it.
     pub hash: u128,
-    /// How long its statements ran here; of one that ended a batch's transaction, what the
-    /// others had run for nothing too.
+    /// How long its statements ran here. For an entry that aborted a batch, this includes the wasted time of the
+    /// earlier entries.
     pub took: Duration,
 }
 
 /// The time that an entry took is not part of the comparison: it differs from replica to replica.
 impl PartialEq for Applied {
     fn eq(&self, other: &Self) -> bool {
-        let of = |a: &Self| (a.index, a.hash);
-        of(self) == of(other) && self.outcome == other.outcome
+        let key = |a: &Self| (a.index, a.hash);
+        key(self) == key(other) && self.outcome == other.outcome
     }
 }
 
@@ -72,20 +72,19 @@ pub(crate) struct Writer {
     path: PathBuf,
     mark: Mark,
     /// Set after a fault: a transaction may be open, and the mark must be read from the file again.
-    unsettled: bool,
+    needs_recovery: bool,
 }
 
 /// The result of applying a batch.
 enum Batch {
     /// This many entries are in the file.
     Committed(usize),
-    /// The transaction ended in this entry, which is to have one of its own, after this long; nothing of the batch
-    /// is in the file.
-    Ended(usize, Duration),
+    /// The entry at this position aborted the transaction after this long, and must run alone. Nothing was committed.
+    Aborted(usize, Duration),
 }
 
 impl Writer {
-    /// Opens or makes the file. `check`: read all of it first (`quick_check`).
+    /// Opens or creates the file. With `check`, it first runs `quick_check`.
     pub(crate) fn open(path: &Path, check: bool) -> Result<Self, EngineFault> {
         let conn = Connection::writer(path)?;
         if check {
@@ -96,34 +95,34 @@ impl Writer {
             conn,
             path: path.to_owned(),
             mark,
-            unsettled: false,
+            needs_recovery: false,
         })
     }
 
-    /// What the statements took since this was last asked.
-    pub(crate) fn take_notes(&self) -> Vec<statements::Ran> {
-        self.conn.take_notes()
+    /// The statement timings since the last call.
+    pub(crate) fn take_timings(&self) -> Vec<statements::StatementTiming> {
+        self.conn.take_timings()
     }
 
-    /// How far the file is.
+    /// The applied index and hash.
     pub(crate) fn mark(&self) -> Mark {
         self.mark
     }
 
-    /// Applies entries in order. Those at or before the mark are skipped. On a fault the entry
-    /// it came in and those after it are not in the file; those before it are only if SQLite had
-    /// ended a transaction of the batch. The mark says which.
+    /// Applies entries in order, skipping any up to the mark. After a fault, the failed entry and later entries are not
+    /// applied. Earlier entries are applied only if the batch was split into several transactions, which the mark
+    /// shows.
     pub(crate) fn apply(&mut self, items: &[Item<'_>]) -> Result<Vec<Applied>, EngineFault> {
-        if self.unsettled {
-            self.settle()?;
+        if self.needs_recovery {
+            self.recover()?;
         }
         let mut done = Vec::with_capacity(items.len());
-        let there = items
+        let replayed = items
             .iter()
             .take_while(|item| item.index <= self.mark.applied)
             .count();
-        let (there, fresh) = items.split_at(there);
-        done.extend(there.iter().map(|item| Applied {
+        let (replayed, fresh) = items.split_at(replayed);
+        done.extend(replayed.iter().map(|item| Applied {
             index: item.index,
             outcome: None,
             hash: self.mark.hash,
@@ -133,23 +132,23 @@ impl Writer {
         match result {
             Ok(()) => Ok(done),
             Err(fault) => {
-                self.unsettled = true;
-                // What it says is no news: the next `apply` looks whether it worked.
-                let _ = self.settle();
+                self.needs_recovery = true;
+                // If this fails, the next `apply` retries it.
+                let _ = self.recover();
                 Err(fault)
             }
         }
     }
 
-    /// Ends what a fault left open and reads the mark again.
-    fn settle(&mut self) -> Result<(), EngineFault> {
-        if !self.conn.transaction_gone() {
+    /// Rolls back a transaction that a fault left open, and rereads the mark.
+    fn recover(&mut self) -> Result<(), EngineFault> {
+        if !self.conn.is_autocommit() {
             self.internal("ROLLBACK", &[])?;
         }
         self.conn.take_effects();
         self.conn.rolled_back();
         self.mark = read_mark(&self.conn)?;
-        self.unsettled = false;
+        self.needs_recovery = false;
         Ok(())
     }
 
@@ -185,14 +184,14 @@ impl Writer {
                     items = items.split_at(count).1;
                     continue;
                 }
-                Batch::Ended(at, wasted) => (at, wasted),
+                Batch::Aborted(at, wasted) => (at, wasted),
             };
             let (before, rest) = items.split_at(at);
             let Some((ended, after)) = rest.split_first() else {
                 return Ok(());
             };
             self.run_batches(before, done)?;
-            self.alone(ended, wasted, done)?;
+            self.run_alone(ended, wasted, done)?;
             items = after;
         }
         Ok(())
@@ -207,28 +206,31 @@ impl Writer {
         let mut last = begun;
         for (at, item) in items.iter().enumerate() {
             match entry::run(&self.conn, item)? {
-                Ran::Settled { crowded: true, .. } if at > 0 => {
+                EntryResult::Completed {
+                    scratch_exhausted: true,
+                    ..
+                } if at > 0 => {
                     self.internal("ROLLBACK", &[])?;
                     self.conn.rolled_back();
                     done.truncate(before);
-                    return Ok(Batch::Ended(at, begun.elapsed()));
+                    return Ok(Batch::Aborted(at, begun.elapsed()));
                 }
-                Ran::Settled {
+                EntryResult::Completed {
                     outcome, effects, ..
                 } => {
                     let now = Instant::now();
                     let took = now - last;
                     last = now;
-                    done.push(settled(&mut mark, item, effects, outcome, took));
+                    done.push(advance_mark(&mut mark, item, effects, outcome, took));
                     // Its tables stay connected until the transaction ends.
                     if self.conn.used_search() {
                         break;
                     }
                 }
-                Ran::Ended(_) => {
+                EntryResult::Aborted(_) => {
                     self.conn.rolled_back();
                     done.truncate(before);
-                    return Ok(Batch::Ended(at, begun.elapsed()));
+                    return Ok(Batch::Aborted(at, begun.elapsed()));
                 }
             }
         }
@@ -236,8 +238,8 @@ impl Writer {
         Ok(Batch::Committed(done.len() - before))
     }
 
-    /// Applies an entry in a transaction of its own; when SQLite ends that, it is recorded in another.
-    fn alone(
+    /// Applies an entry in its own transaction. If SQLite aborts that, a second transaction records the entry.
+    fn run_alone(
         &mut self,
         item: &Item<'_>,
         wasted: Duration,
@@ -247,10 +249,10 @@ impl Writer {
         self.internal("BEGIN IMMEDIATE", &[])?;
         let begun = Instant::now();
         let (outcome, effects) = match entry::run(&self.conn, item)? {
-            Ran::Settled {
+            EntryResult::Completed {
                 outcome, effects, ..
             } => (outcome, effects),
-            Ran::Ended(outcome) => {
+            EntryResult::Aborted(outcome) => {
                 self.conn.rolled_back();
                 self.internal("BEGIN IMMEDIATE", &[])?;
                 entry::record(&self.conn, item.index)?;
@@ -258,13 +260,13 @@ impl Writer {
             }
         };
         let took = wasted + begun.elapsed();
-        let applied = settled(&mut mark, item, effects, outcome, took);
+        let applied = advance_mark(&mut mark, item, effects, outcome, took);
         self.commit(mark)?;
         done.push(applied);
         Ok(())
     }
 
-    /// Writes the database anew without its free pages.
+    /// Rewrites the database without its free pages.
     fn compact(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
         let begun = Instant::now();
         let done = OpDone {
@@ -274,8 +276,8 @@ impl Writer {
             rows: None,
         };
         let (mut mark, outcome) = (self.mark, SqlOutcome::Committed(vec![done]));
-        let mut applied = settled(&mut mark, item, 0, outcome, Duration::ZERO);
-        // Should the process end meanwhile, the next start deletes it: no row names it.
+        let mut applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
+        // After a crash the next startup deletes it, because no row names it.
         let copy = self.path.with_extension("compact");
         let replaced = self.replace_by_compact(&copy, mark);
         for left in [&copy, &self.path.with_extension("compact-journal")] {
@@ -329,7 +331,7 @@ fn compacts(transaction: &SqlTransaction) -> bool {
     matches!(&transaction.ops[..], [op] if op.kind == OpKind::Own && op.sql == COMPACT)
 }
 
-fn settled(
+fn advance_mark(
     mark: &mut Mark,
     item: &Item<'_>,
     effects: u128,
@@ -376,9 +378,9 @@ fn read_mark(conn: &Connection) -> Result<Mark, EngineFault> {
     })
 }
 
-/// Reads all of the file.
+/// Checks the integrity of the whole file.
 fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
-    // A tenant's CHECK may answer otherwise now than when its row came: it is no part of the file.
+    // A tenant's CHECK may fail now although it passed when the row was written. That is not corruption.
     let checks = |on: bool| {
         conn.sql()
             .pragma_update(None, "ignore_check_constraints", !on)
@@ -393,7 +395,7 @@ fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
     match found {
         Ok(found) if found == "ok" => Ok(()),
         Ok(damage) => Err(EngineFault::Damaged(damage)),
-        // The tenant's generated column has no value for some row. Rows are looked at after the pages.
+        // A generated column failed for some row. SQLite checks pages before rows, so the pages are intact.
         Err(Failure::Statement(_)) => Ok(()),
         Err(failure) => Err(fault(failure)),
     }

@@ -1,5 +1,5 @@
 //! Applies a batch of committed entries from one queue: each database gets its entries in one call, and registers are
-//! written once. A drop ends what was collected for its database.
+//! written once. A drop first applies the pending entries of its database.
 //!
 //! Batches of different queues run concurrently. Only one of them at a time has register writes or drops.
 
@@ -11,15 +11,14 @@ use orama_proto::sql::{DatabaseId, OpKind, SqlOp, SqlTransaction, Stamp};
 use parking_lot::Mutex;
 
 use super::command::{Command, Reply};
-use super::dropped::{self, Dropped};
+use super::dropped::{self, Tombstones};
 use super::shape::{self, Shape};
 use super::state_machine::{DatabaseLocks, has_own};
 use super::{Expect, KEY_MAX_BYTES, REGISTERS_MAX, VALUE_MAX_BYTES};
 use orama_raft::CommittedEntry;
 use orama_sql::{Applied, Databases, EngineFault, Fenced, Item};
 
-/// Turns an engine's fault into an I/O error, by which the consensus layer tells a full disk from a
-/// broken one.
+/// Converts an engine fault to an I/O error whose kind lets Raft distinguish a full disk from a broken disk.
 pub(super) fn fault(fault: EngineFault) -> io::Error {
     match fault {
         EngineFault::Full => io::Error::new(io::ErrorKind::StorageFull, "the disk is full"),
@@ -28,9 +27,9 @@ pub(super) fn fault(fault: EngineFault) -> io::Error {
 }
 
 /// A transaction that waits until its database's other entries of the batch are collected.
-struct Waiting {
-    /// Its place in the batch.
-    place: usize,
+struct PendingTransaction {
+    /// Its position in the batch.
+    position: usize,
     index: u64,
     stamp: Stamp,
     transaction: SqlTransaction,
@@ -38,24 +37,24 @@ struct Waiting {
 }
 
 /// Called with the time that each newly applied entry took, and the part of the sum that is billed.
-pub(super) type Took<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)], Duration);
+pub(super) type OnApplied<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)], Duration);
 
-/// A batch of entries that is being applied. When a database proves damaged, `try_repair` tries to fix it
-/// at once, and answers whether the file is sound again with everything before the given index in it.
+/// A batch of entries that is being applied. If a database proves damaged, `try_repair` tries to rebuild it
+/// immediately, and returns whether it is healthy and has all entries before the given index.
 pub(super) struct Batch<'a, M> {
     databases: &'a Databases,
-    dropped: &'a Mutex<Dropped>,
+    dropped: &'a Mutex<Tombstones>,
     locks: &'a DatabaseLocks,
     try_repair: M,
-    took: Took<'a>,
+    took: OnApplied<'a>,
     replies: Vec<Reply>,
-    waiting: BTreeMap<DatabaseId, Vec<Waiting>>,
-    /// Databases with a transaction that has statements of the platform's own.
+    waiting: BTreeMap<DatabaseId, Vec<PendingTransaction>>,
+    /// Databases with a transaction that contains platform statements.
     own: BTreeSet<DatabaseId>,
     registers: Registers,
 }
 
-/// Registers as the batch leaves them.
+/// The batch's changes to registers.
 #[derive(Default)]
 struct Registers {
     changes: BTreeMap<String, String>,
@@ -66,10 +65,10 @@ struct Registers {
 impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
     pub(super) fn new(
         databases: &'a Databases,
-        dropped: &'a Mutex<Dropped>,
+        dropped: &'a Mutex<Tombstones>,
         locks: &'a DatabaseLocks,
         try_repair: M,
-        took: Took<'a>,
+        took: OnApplied<'a>,
     ) -> Self {
         Self {
             databases,
@@ -84,29 +83,29 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         }
     }
 
-    /// Applies the entries; one reply for each, empty for those without a command. Answers also in which
-    /// databases the platform's own tables may have changed.
+    /// Applies the entries. Returns a reply for each (empty without a command), and the databases whose platform tables
+    /// may have changed.
     pub(super) fn run(
         mut self,
         entries: &[CommittedEntry],
     ) -> io::Result<(Vec<Vec<u8>>, BTreeSet<DatabaseId>)> {
         let known = self.databases.registers_applied();
         self.replies = vec![Reply::Done; entries.len()];
-        for (place, entry) in entries.iter().enumerate() {
+        for (position, entry) in entries.iter().enumerate() {
             let Some(bytes) = &entry.command else {
                 continue;
             };
             let index = entry.at.index;
             let (command, stamp) = Command::decode(bytes).map_err(|e| {
-                let what = format!("entry {index} cannot be applied: {e}");
-                io::Error::new(io::ErrorKind::InvalidData, what)
+                let message = format!("entry {index} cannot be applied: {e}");
+                io::Error::new(io::ErrorKind::InvalidData, message)
             })?;
             match command {
                 Command::Transaction(transaction) => {
                     let dropped_by = self.dropped.lock().by(&transaction.database);
                     if let Some(by) = dropped_by {
-                        // Replayed: what it did went with the drop.
-                        self.replies[place] = match index > by {
+                        // An entry from before the drop is a replay, and its effects were deleted.
+                        self.replies[position] = match index > by {
                             true => Reply::Outcome(dropped::outcome()),
                             false => Reply::NotKnown,
                         };
@@ -116,13 +115,16 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                     if has_own(&transaction) {
                         self.own.insert(id.clone());
                     }
-                    self.waiting.entry(id).or_default().push(Waiting {
-                        place,
-                        index,
-                        stamp,
-                        transaction,
-                        asked: entry.asked,
-                    });
+                    self.waiting
+                        .entry(id)
+                        .or_default()
+                        .push(PendingTransaction {
+                            position,
+                            index,
+                            stamp,
+                            transaction,
+                            asked: entry.asked,
+                        });
                 }
                 Command::Drop(id) => {
                     if let Some(waiting) = self.waiting.remove(&id) {
@@ -137,10 +139,10 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                         self.registers.index = index;
                     }
                 }
-                // Told from their mark, as databases tell themselves.
+                // Skip replayed register writes. Databases check their own applied index.
                 Command::Register { .. } if index <= known => {}
                 Command::Register { key, value, expect } => {
-                    self.replies[place] =
+                    self.replies[position] =
                         self.registers
                             .set(self.databases, index, key, value, &expect);
                 }
@@ -170,7 +172,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         Ok((replies.collect::<io::Result<_>>()?, self.own))
     }
 
-    fn apply(&mut self, id: &DatabaseId, waiting: &[Waiting]) -> io::Result<()> {
+    fn apply(&mut self, id: &DatabaseId, waiting: &[PendingTransaction]) -> io::Result<()> {
         let items: Vec<Item<'_>> = waiting
             .iter()
             .map(|w| Item {
@@ -185,28 +187,28 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         };
         let locks = self.locks;
         let locked = locks.lock(id);
-        let mut begun = Instant::now();
+        let mut started = Instant::now();
         let mut applied = self.databases.apply(id, &items).map_err(fault)?;
         if let Err(fenced) = &applied
             && (self.try_repair)(fenced, first.index)
         {
             // The time of a repair is charged to no entry.
-            begun = Instant::now();
+            started = Instant::now();
             applied = self.databases.apply(id, &items).map_err(fault)?;
         }
         locked.passed(last.index);
         drop(locked);
         match applied {
             Ok(applied) => {
-                let costs = costs(waiting, &applied, begun.elapsed());
+                let costs = costs(waiting, &applied, started.elapsed());
                 (self.took)(id, &costs, billed(waiting, &applied, &costs));
                 for (w, done) in waiting.iter().zip(applied) {
-                    self.replies[w.place] = done.outcome.map_or(Reply::NotKnown, Reply::Outcome);
+                    self.replies[w.position] = done.outcome.map_or(Reply::NotKnown, Reply::Outcome);
                 }
             }
             Err(_) => {
                 for w in waiting {
-                    self.replies[w.place] = Reply::NotKnown;
+                    self.replies[w.position] = Reply::NotKnown;
                 }
             }
         }
@@ -214,25 +216,33 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
     }
 }
 
-/// How long each new entry took, with its part of what they took together (opening, committing).
-fn costs(waiting: &[Waiting], applied: &[Applied], whole: Duration) -> Vec<(Shape, Duration)> {
+/// The duration of each new entry, including its share of the overhead (opening, committing).
+fn costs(
+    waiting: &[PendingTransaction],
+    applied: &[Applied],
+    total: Duration,
+) -> Vec<(Shape, Duration)> {
     let fresh = waiting.iter().zip(applied);
     let fresh = fresh.filter(|(_, applied)| applied.outcome.is_some());
     let mut costs: Vec<_> = fresh
-        .map(|(w, applied)| (shape::of(&w.transaction), applied.took))
+        .map(|(w, applied)| (shape::from_transaction(&w.transaction), applied.took))
         .collect();
     let alone: Duration = costs.iter().map(|(_, took)| *took).sum();
     let count = u32::try_from(costs.len()).unwrap_or(u32::MAX).max(1);
-    let part = whole.saturating_sub(alone) / count;
+    let part = total.saturating_sub(alone) / count;
     for (_, took) in &mut costs {
         *took += part;
     }
     costs
 }
 
-/// The time of the new entries, except compactions. Only the leader is asked for replies, so neither
-/// other replicas nor a replay bill an entry again.
-fn billed(waiting: &[Waiting], applied: &[Applied], costs: &[(Shape, Duration)]) -> Duration {
+/// The time of the new entries, except compactions. Only the leader has callers waiting for replies, so neither other
+/// replicas nor a replay bill an entry again.
+fn billed(
+    waiting: &[PendingTransaction],
+    applied: &[Applied],
+    costs: &[(Shape, Duration)],
+) -> Duration {
     let fresh = waiting.iter().zip(applied);
     let fresh = fresh.filter(|(_, applied)| applied.outcome.is_some());
     let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
@@ -251,8 +261,8 @@ impl Registers {
         value: String,
         expect: &Expect,
     ) -> Reply {
-        let ours = key.starts_with(dropped::OURS);
-        if ours || key.len() > KEY_MAX_BYTES || value.len() > VALUE_MAX_BYTES {
+        let is_reserved = key.starts_with(dropped::RESERVED_PREFIX);
+        if is_reserved || key.len() > KEY_MAX_BYTES || value.len() > VALUE_MAX_BYTES {
             return Reply::TooLong;
         }
         let present = match self.changes.get(&key) {
@@ -268,9 +278,9 @@ impl Registers {
             return Reply::Differs(present);
         }
         if present.is_none() {
-            // The group's own does not count: it comes with the first drop, in whatever batch that is.
-            let theirs = databases.registers() - dropped::registers(databases);
-            if theirs + self.added >= REGISTERS_MAX {
+            // The tombstone register does not count, because its creation time depends on the batching.
+            let count = databases.registers() - dropped::registers(databases);
+            if count + self.added >= REGISTERS_MAX {
                 return Reply::Full;
             }
             self.added += 1;

@@ -1,12 +1,12 @@
-//! Entries of a data group's log: what they look like, what applying them answers.
+//! The encoding of a data group's log entries and their replies.
 //!
 //! ```text
 //! version ‖ kind ‖ clock (8, big endian, microseconds) ‖ seed (16) ‖ body (bincode)
 //! ```
 //!
-//! Clock and seed stand at a fixed place, so that the leader writes them without
-//! reading the rest. So does the version, which says by which rules replicas judge a transaction:
-//! whoever proposes writes the oldest, which every leader reads, and the leader writes those in force.
+//! The clock and seed have a fixed offset, so the leader writes them without decoding the rest. The version selects the
+//! SQL rules of a transaction. The proposer writes the oldest version, which every leader can read, and the leader
+//! replaces it with the cluster's current version.
 
 use orama_proto::Timestamp;
 use orama_proto::record;
@@ -59,7 +59,7 @@ pub(super) fn config() -> impl bincode::config::Config {
 /// A command that a data group replicates.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Command {
-    /// Sets a register when it is as expected.
+    /// Sets a register if it has the expected value.
     Register {
         key: String,
         value: String,
@@ -71,7 +71,7 @@ pub(super) enum Command {
     Drop(DatabaseId),
 }
 
-/// An entry that cannot be understood: perhaps a newer program wrote it.
+/// An entry cannot be decoded, perhaps because a newer release wrote it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
@@ -101,7 +101,7 @@ impl Command {
         entry(KIND_TRANSACTION, transaction)
     }
 
-    /// Reads an entry and what the leader stamped on it.
+    /// Decodes an entry and the leader's stamp.
     pub(super) fn decode(bytes: &[u8]) -> Result<(Self, Stamp), CommandError> {
         let (head, body) = bytes
             .split_at_checked(STAMP.end)
@@ -186,7 +186,7 @@ fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CommandError> {
     }
 }
 
-/// Where a leader takes clock and seeds from. One system call serves many entries.
+/// The leader's source of timestamps and random seeds. One system call serves many entries.
 pub(super) struct Stamper {
     seeds: Mutex<Seeds>,
 }
@@ -195,7 +195,7 @@ struct Seeds {
     bytes: [u8; Self::BYTES],
     next: usize,
     /// Entries stamped when the system gave no random bytes.
-    poor: u64,
+    fallbacks: u64,
 }
 
 impl Seeds {
@@ -206,8 +206,8 @@ impl Seeds {
         if self.next == Self::BYTES {
             if getrandom::fill(&mut self.bytes).is_err() {
                 // Never reused: the same seed twice would give two entries the same random numbers.
-                self.poor += 1;
-                return xxh3_128_with_seed(&clock.0.to_be_bytes(), self.poor).to_be_bytes();
+                self.fallbacks += 1;
+                return xxh3_128_with_seed(&clock.0.to_be_bytes(), self.fallbacks).to_be_bytes();
             }
             self.next = 0;
         }
@@ -223,21 +223,21 @@ impl Default for Stamper {
             seeds: Mutex::new(Seeds {
                 bytes: [0; Seeds::BYTES],
                 next: Seeds::BYTES,
-                poor: 0,
+                fallbacks: 0,
             }),
         }
     }
 }
 
 impl Stamper {
-    /// Writes clock and seed into an entry, and the rules into a transaction. What is no entry stays as it is.
+    /// Writes the clock and seed into an entry, and the rules into a transaction. Input that is too short is unchanged.
     pub(super) fn stamp(&self, command: &mut [u8], rules: SqlRules) {
-        let Some(place) = command.get_mut(STAMP) else {
+        let Some(field) = command.get_mut(STAMP) else {
             return;
         };
         let clock = Timestamp::now();
         let seed = self.seeds.lock().draw(clock);
-        let (at, rest) = place.split_at_mut(8);
+        let (at, rest) = field.split_at_mut(8);
         at.copy_from_slice(&clock.0.to_be_bytes());
         rest.copy_from_slice(&seed);
         if command[1] == KIND_TRANSACTION {
@@ -266,9 +266,9 @@ pub(super) enum Reply {
     Done,
     /// The register has another value.
     Differs(Option<String>),
-    /// There are as many registers as there may be.
+    /// The group has reached its limit of registers.
     Full,
-    /// A register's key or value is too long; whoever proposed it did not look.
+    /// A register's key or value is too long, and the proposer did not check it.
     TooLong,
     /// The outcome of a transaction.
     Outcome(SqlOutcome),
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_survive_and_the_stamp_is_the_leaders() {
+    fn commands_round_trip_with_the_leaders_stamp() {
         let stamper = Stamper::default();
         let mut seeds = std::collections::HashSet::new();
         for command in commands() {
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_command_is_refused_by_name() {
+    fn malformed_commands_are_rejected_with_a_specific_error() {
         let bytes = commands()[1].encode().unwrap();
         for cut in 0..bytes.len() {
             assert!(Command::decode(&bytes[..cut]).is_err(), "{cut}");
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_survive() {
+    fn replies_round_trip() {
         let outcome = Reply::Outcome(SqlOutcome::Committed(Vec::new()));
         for reply in [Reply::Done, Reply::NotKnown, outcome, Reply::Differs(None)] {
             assert_eq!(Reply::decode(&reply.encode().unwrap()).unwrap(), reply);

@@ -12,30 +12,30 @@ use orama_sql::{COMPACT, disk};
 use super::command::Command;
 use super::{DataGroups, Inner};
 
-/// Free bytes that are worth it.
+/// The minimum free space that justifies a compaction.
 const FREE_BYTES: u64 = 16 << 20;
-/// They must be this part of the database, since writing it anew takes as long as it has rows.
-const FREE_PART: u64 = 4;
-/// Times that a compaction took, until the next one of the same database.
-const REST: u32 = 100;
+/// At least one page in this many must be free, because a compaction rewrites all rows.
+const FREE_RATIO: u64 = 4;
+/// After a compaction, a database is left alone for this multiple of its duration.
+const COOLDOWN_FACTOR: u32 = 100;
 /// How long a compaction may take.
 const TIMEOUT: Duration = Duration::from_secs(300);
 const PAGE_BYTES: u64 = 4096;
 
 pub(super) async fn run(inner: Weak<Inner>, every: Duration) {
-    let mut rests = HashMap::<DatabaseId, Instant>::new();
+    let mut cooldowns = HashMap::<DatabaseId, Instant>::new();
     loop {
         tokio::time::sleep(every).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
-        rests.retain(|_, until| *until > Instant::now());
+        cooldowns.retain(|_, until| *until > Instant::now());
         for group in groups.led() {
-            let Some(id) = groups.most_wasteful(group, &rests).await else {
+            let Some(id) = groups.most_wasteful(group, &cooldowns).await else {
                 continue;
             };
             let began = Instant::now();
             groups.compact(group, &id).await;
-            rests.insert(id, Instant::now() + began.elapsed() * REST);
+            cooldowns.insert(id, Instant::now() + began.elapsed() * COOLDOWN_FACTOR);
         }
     }
 }
@@ -45,28 +45,28 @@ impl DataGroups {
     async fn most_wasteful(
         &self,
         group: GroupId,
-        rests: &HashMap<DatabaseId, Instant>,
+        cooldowns: &HashMap<DatabaseId, Instant>,
     ) -> Option<DatabaseId> {
         if self.0.meta.topology().sql_rules() < SqlRules::LargeSorts {
             return None;
         }
-        let databases = self.replica(group)?.keeper.databases()?;
+        let databases = self.replica(group)?.machine.databases()?;
         let dir = self.0.options.dir.clone();
-        let rests: Vec<DatabaseId> = rests.keys().cloned().collect();
-        let look = move || {
-            let large = databases.list().into_iter().filter(|known| {
-                known.fenced.is_none() && known.bytes >= FREE_BYTES && !rests.contains(&known.id)
+        let cooldowns: Vec<DatabaseId> = cooldowns.keys().cloned().collect();
+        let find = move || {
+            let large = databases.list().into_iter().filter(|info| {
+                info.fenced.is_none() && info.bytes >= FREE_BYTES && !cooldowns.contains(&info.id)
             });
-            let wasted = large.filter_map(|known| {
-                let (pages, free) = databases.pages(&known.id)?;
+            let wasted = large.filter_map(|info| {
+                let (pages, free) = databases.pages(&info.id)?;
                 let left = (pages - free.min(pages)) * PAGE_BYTES;
-                let worth = free * PAGE_BYTES >= FREE_BYTES && free * FREE_PART >= pages;
-                // It is there three times for a moment: as it was, anew, and in the log of changes.
-                (worth && disk::has_space_for_files(&dir, 3 * left)).then_some((free, known.id))
+                let worth = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
+                // Three copies exist for a moment: the old file, the new file and the write-ahead log.
+                (worth && disk::has_space_for_files(&dir, 3 * left)).then_some((free, info.id))
             });
             wasted.max_by_key(|(free, _)| *free).map(|(_, id)| id)
         };
-        tokio::task::spawn_blocking(look).await.ok().flatten()
+        tokio::task::spawn_blocking(find).await.ok().flatten()
     }
 
     async fn compact(&self, group: GroupId, id: &DatabaseId) {

@@ -19,75 +19,75 @@ use super::wire::{self, COMPARED_MAX, Request, Response};
 use super::{DataGroups, Inner, Replica};
 use orama_sql::{DatabaseInfo, Mark};
 
-/// How long another replica may take to answer.
+/// How long another replica may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of comparing this replica with the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// This replica agrees with the others.
-    Right,
-    /// There are too few answers to decide.
-    Open,
+    Agrees,
+    /// There are too few responses to decide.
+    Undecided,
     /// This replica differs from the majority, or from the leader.
-    Wrong,
+    Diverged,
 }
 
-/// Judges a hash by the other replicas' (`None`: not known). `leader`: the leader's hash when
-/// another one leads and its hash is known.
+/// Compares this replica's hash with the others' (`None` if unknown). `leader` is the leader's hash, if it is known and
+/// another node leads.
 pub(super) fn judge(mine: u128, others: &[Option<u128>], leader: Option<u128>) -> Verdict {
     let replicas = others.len() + 1;
     let same = 1 + others.iter().filter(|h| **h == Some(mine)).count();
     if same * 2 > replicas {
-        return Verdict::Right;
+        return Verdict::Agrees;
     }
     let most = others.iter().flatten().filter(|h| **h != mine);
     let most = most.map(|hash| others.iter().filter(|h| **h == Some(*hash)).count());
     if most.max().is_some_and(|count| count * 2 > replicas) {
-        return Verdict::Wrong;
+        return Verdict::Diverged;
     }
     if others.contains(&None) {
-        return Verdict::Open;
+        return Verdict::Undecided;
     }
     match leader {
-        Some(hash) if hash != mine => Verdict::Wrong,
-        // It leads itself, or agrees with who does, or nobody does.
-        _ => Verdict::Right,
+        Some(hash) if hash != mine => Verdict::Diverged,
+        // This node is the leader or agrees with it, or there is no leader.
+        _ => Verdict::Agrees,
     }
 }
 
 /// The marks of a database that were last found equal to the others': the latest one, and one at a
 /// boundary. Only later changes are compared again.
 #[derive(Debug, Default, Clone, Copy)]
-struct Right {
+struct VerifiedMark {
     mark: Mark,
     passed: Mark,
 }
 
-type VerifiedMarks = BTreeMap<DatabaseId, Right>;
-type Found = BTreeMap<GroupId, VerifiedMarks>;
+type VerifiedMarks = BTreeMap<DatabaseId, VerifiedMark>;
+type VerifiedByGroup = BTreeMap<GroupId, VerifiedMarks>;
 
 /// One comparison: a database and this replica's hash of it after one entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Point {
     id: DatabaseId,
     mark: Mark,
-    /// Whether it is a boundary, and not where the database is.
+    /// Whether the mark is a boundary rather than the database's latest entry.
     passed: bool,
 }
 
-/// Which hashes the others are asked about. Forgets databases that are gone.
-fn to_ask(listed: Vec<DatabaseInfo>, found: &mut VerifiedMarks) -> Vec<Point> {
-    let sound: Vec<DatabaseInfo> = listed.into_iter().filter(|d| d.fenced.is_none()).collect();
-    let there: BTreeSet<&DatabaseId> = sound.iter().map(|d| &d.id).collect();
-    found.retain(|id, _| there.contains(id));
+/// Selects the hashes to compare, and forgets deleted databases.
+fn points_to_compare(listed: Vec<DatabaseInfo>, verified: &mut VerifiedMarks) -> Vec<Point> {
+    let healthy: Vec<DatabaseInfo> = listed.into_iter().filter(|d| d.fenced.is_none()).collect();
+    let existing: BTreeSet<&DatabaseId> = healthy.iter().map(|d| &d.id).collect();
+    verified.retain(|id, _| existing.contains(id));
     let mut points = Vec::new();
-    for database in sound {
-        let right = found.get(&database.id).copied().unwrap_or_default();
-        if right.mark == database.mark {
+    for database in healthy {
+        let marks = verified.get(&database.id).copied().unwrap_or_default();
+        if marks.mark == database.mark {
             continue;
         }
-        if let Some(passed) = database.passed.filter(|p| *p != right.passed) {
+        if let Some(passed) = database.passed.filter(|p| *p != marks.passed) {
             points.push(Point {
                 id: database.id.clone(),
                 mark: passed,
@@ -105,33 +105,35 @@ fn to_ask(listed: Vec<DatabaseInfo>, found: &mut VerifiedMarks) -> Vec<Point> {
 
 /// Runs as long as the node.
 pub(super) async fn run(inner: Weak<Inner>, every: Duration) {
-    let mut found = Found::new();
+    let mut verified = VerifiedByGroup::new();
     loop {
         tokio::time::sleep(every).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
-        let here: Vec<GroupId> = groups.0.keepers.read().keys().copied().collect();
-        found.retain(|group, _| here.contains(group));
+        let here: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
+        verified.retain(|group, _| here.contains(group));
         for group in here {
-            groups.compare(group, found.entry(group).or_default()).await;
+            groups
+                .compare(group, verified.entry(group).or_default())
+                .await;
         }
     }
 }
 
 impl DataGroups {
-    async fn compare(&self, group: GroupId, found: &mut VerifiedMarks) {
+    async fn compare(&self, group: GroupId, verified: &mut VerifiedMarks) {
         let Some(replica) = self.replica(group) else {
             return;
         };
-        let Some(databases) = replica.keeper.databases() else {
+        let Some(databases) = replica.machine.databases() else {
             return;
         };
         let Ok(listed) = tokio::task::spawn_blocking(move || databases.list()).await else {
             return;
         };
-        let mut points = to_ask(listed, found);
+        let mut points = points_to_compare(listed, verified);
         if points.len() > COMPARED_MAX {
-            // Another part each time, so that some that stay open do not keep the rest waiting.
+            // Rotate, so that undecided comparisons do not starve the rest.
             let turn = self
                 .0
                 .turn
@@ -140,30 +142,29 @@ impl DataGroups {
             points.rotate_left(at);
             points.truncate(COMPARED_MAX);
         }
-        let mut wrong = Vec::new();
+        let mut diverged = Vec::new();
         for (point, verdict) in self.judge_all(group, &replica, points).await {
             match verdict {
-                Verdict::Right => {
-                    let right = found.entry(point.id).or_default();
+                Verdict::Agrees => {
+                    let marks = verified.entry(point.id).or_default();
                     match point.passed {
-                        true => right.passed = point.mark,
-                        false => right.mark = point.mark,
+                        true => marks.passed = point.mark,
+                        false => marks.mark = point.mark,
                     }
                 }
-                Verdict::Open => {}
-                Verdict::Wrong => wrong.push(point),
+                Verdict::Undecided => {}
+                Verdict::Diverged => diverged.push(point),
             }
         }
-        // Asked again at the same entry: an answer may have come from a copy that was just being
-        // replaced.
-        for (point, verdict) in self.judge_all(group, &replica, wrong).await {
-            if verdict == Verdict::Wrong {
-                self.fence_differing(group, &replica, point).await;
+        // Check again at the same index, because a hash may have come from a file that was being replaced.
+        for (point, verdict) in self.judge_all(group, &replica, diverged).await {
+            if verdict == Verdict::Diverged {
+                self.fence_diverged(group, &replica, point).await;
             }
         }
     }
 
-    /// Judges what this replica has by what the others have at the same entries.
+    /// Compares this replica's hashes with the others' at the same indexes.
     async fn judge_all(
         &self,
         group: GroupId,
@@ -174,12 +175,12 @@ impl DataGroups {
             return Vec::new();
         }
         let of = points.iter().map(|p| (p.id.clone(), p.mark.applied));
-        let answers = self.hashes_of_others(group, of.collect()).await;
+        let responses = self.hashes_of_others(group, of.collect()).await;
         let leader = replica.group.view().leader;
         let judged = points.into_iter().enumerate().map(|(n, point)| {
             let hash = |hashes: &Vec<Option<u128>>| hashes.get(n).copied().flatten();
-            let others: Vec<Option<u128>> = answers.iter().map(|(_, h)| hash(h)).collect();
-            let leaders = answers.iter().find(|(node, _)| Some(*node) == leader);
+            let others: Vec<Option<u128>> = responses.iter().map(|(_, h)| hash(h)).collect();
+            let leaders = responses.iter().find(|(node, _)| Some(*node) == leader);
             let leaders = leaders.and_then(|(_, h)| hash(h));
             let verdict = judge(point.mark.hash, &others, leaders);
             (point, verdict)
@@ -187,18 +188,18 @@ impl DataGroups {
         judged.collect()
     }
 
-    async fn fence_differing(&self, group: GroupId, replica: &Replica, point: Point) {
+    async fn fence_diverged(&self, group: GroupId, replica: &Replica, point: Point) {
         let Point { id, mark, .. } = point;
-        let (keeper, applied) = (Arc::clone(&replica.keeper), mark.applied);
+        let (machine, applied) = (Arc::clone(&replica.machine), mark.applied);
         let database = id.clone();
         let fenced = tokio::task::spawn_blocking(move || {
             // It may have been replaced meanwhile.
-            let here = keeper.databases().and_then(|d| d.hash_at(&id, applied));
+            let here = machine.databases().and_then(|d| d.hash_at(&id, applied));
             if here != Some(mark.hash) {
                 return Ok(false);
             }
             let why = format!("it differs from the other replicas' after entry {applied}");
-            keeper.fence(&id, &why).map(|()| true)
+            machine.fence(&id, &why).map(|()| true)
         });
         match fenced.await {
             Ok(Ok(true)) => {
@@ -213,8 +214,8 @@ impl DataGroups {
         }
     }
 
-    /// What the other replicas have: one answer for each that there is to be, in the order of
-    /// the question, empty from those that do not answer.
+    /// Returns the hashes of every other replica in request order. The list is empty for a replica that does not
+    /// respond.
     pub(super) async fn hashes_of_others(
         &self,
         group: GroupId,
@@ -228,16 +229,16 @@ impl DataGroups {
             return Vec::new();
         };
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let asked = others.map(|node| {
+        let calls = others.map(|node| {
             let body = body.clone();
             async move {
-                match self.ask_node(node, body, deadline).await {
+                match self.call_node(node, body, deadline).await {
                     Ok(Response::Hashes(hashes)) => (node, hashes),
                     _ => (node, Vec::new()),
                 }
             }
         });
-        futures::future::join_all(asked).await
+        futures::future::join_all(calls).await
     }
 
     /// This replica's hashes after these entries.
@@ -246,12 +247,12 @@ impl DataGroups {
         group: GroupId,
         of: Vec<(DatabaseId, u64)>,
     ) -> Option<Vec<Option<u128>>> {
-        let keeper = self.replica(group)?.keeper;
-        let databases = keeper.databases()?;
+        let machine = self.replica(group)?.machine;
+        let databases = machine.databases()?;
         let hashes = tokio::task::spawn_blocking(move || {
             let hashes = of.into_iter().map(|(id, index)| {
-                let sound = !keeper.is_fenced(&id);
-                sound.then(|| databases.hash_at(&id, index)).flatten()
+                let healthy = !machine.is_fenced(&id);
+                healthy.then(|| databases.hash_at(&id, index)).flatten()
             });
             hashes.collect()
         });
@@ -265,7 +266,7 @@ mod tests {
     use orama_proto::{Namespace, Timestamp};
 
     #[test]
-    fn what_never_rests_is_asked_about_at_its_boundaries() {
+    fn busy_database_is_compared_at_boundaries() {
         let mark = |applied| Mark {
             applied,
             hash: u128::from(applied),
@@ -281,53 +282,64 @@ mod tests {
             fenced: None,
         };
         let at = |points: &[Point]| points.iter().map(|p| p.mark.applied).collect::<Vec<_>>();
-        let mut found = VerifiedMarks::new();
-        assert_eq!(at(&to_ask(vec![info(7, 0)], &mut found)), [7]);
+        let mut verified = VerifiedMarks::new();
+        assert_eq!(at(&points_to_compare(vec![info(7, 0)], &mut verified)), [7]);
         assert_eq!(
-            at(&to_ask(vec![info(5000, 2048)], &mut found)),
+            at(&points_to_compare(vec![info(5000, 2048)], &mut verified)),
             [2048, 5000]
         );
-        let right = Right {
+        let marks = VerifiedMark {
             mark: mark(5000),
             passed: mark(2048),
         };
-        found.insert(info(1, 0).id, right);
-        assert!(to_ask(vec![info(5000, 2048)], &mut found).is_empty());
-        assert_eq!(at(&to_ask(vec![info(5001, 2048)], &mut found)), [5001]);
+        verified.insert(info(1, 0).id, marks);
+        assert!(points_to_compare(vec![info(5000, 2048)], &mut verified).is_empty());
         assert_eq!(
-            at(&to_ask(vec![info(9000, 7168)], &mut found)),
+            at(&points_to_compare(vec![info(5001, 2048)], &mut verified)),
+            [5001]
+        );
+        assert_eq!(
+            at(&points_to_compare(vec![info(9000, 7168)], &mut verified)),
             [7168, 9000]
         );
         let fenced = DatabaseInfo {
             fenced: Some("why".into()),
             ..info(9000, 7168)
         };
-        assert!(to_ask(vec![fenced], &mut found).is_empty() && found.is_empty());
+        assert!(points_to_compare(vec![fenced], &mut verified).is_empty() && verified.is_empty());
     }
 
     #[test]
-    fn a_majority_counts_and_the_leader_where_there_is_none() {
-        use Verdict::{Open, Right, Wrong};
+    fn majority_hash_wins_and_the_leader_breaks_ties() {
+        use Verdict::{Agrees, Diverged, Undecided};
         let judge = |others: &[Option<u128>], leader| super::judge(1, others, leader);
-        assert_eq!(judge(&[], None), Right, "alone");
-        assert_eq!(judge(&[Some(1), None], None), Right, "two of three agree");
+        assert_eq!(judge(&[], None), Agrees, "alone");
+        assert_eq!(judge(&[Some(1), None], None), Agrees, "two of three agree");
         assert_eq!(
             judge(&[Some(1), Some(2)], Some(2)),
-            Right,
+            Agrees,
             "the leader is wrong"
         );
-        assert_eq!(judge(&[Some(2), Some(2)], None), Wrong);
-        assert_eq!(judge(&[Some(2), None], Some(2)), Open, "the third decides");
-        assert_eq!(judge(&[None, None], None), Open);
+        assert_eq!(judge(&[Some(2), Some(2)], None), Diverged);
+        assert_eq!(
+            judge(&[Some(2), None], Some(2)),
+            Undecided,
+            "the third decides"
+        );
+        assert_eq!(judge(&[None, None], None), Undecided);
         assert_eq!(
             judge(&[Some(2)], Some(2)),
-            Wrong,
+            Diverged,
             "of two the leader is right"
         );
-        assert_eq!(judge(&[Some(2)], None), Right, "of two this one leads");
-        assert_eq!(judge(&[Some(2), Some(3)], Some(3)), Wrong, "three differ");
-        assert_eq!(judge(&[Some(2), Some(2), None, None], None), Open);
+        assert_eq!(judge(&[Some(2)], None), Agrees, "of two this one leads");
+        assert_eq!(
+            judge(&[Some(2), Some(3)], Some(3)),
+            Diverged,
+            "three differ"
+        );
+        assert_eq!(judge(&[Some(2), Some(2), None, None], None), Undecided);
         let five = [Some(2), Some(2), Some(2), None];
-        assert_eq!(judge(&five, None), Wrong);
+        assert_eq!(judge(&five, None), Diverged);
     }
 }

@@ -1,7 +1,7 @@
-//! Copies of whole databases: for clients that export one, for replicas that rebuild one.
+//! Copies of whole databases, for exports and for rebuilding replicas.
 //!
-//! A copy is a file of its own, made by SQLite's backup while applying goes on. It is
-//! deleted when nobody needs it, and at the next start after a crash.
+//! SQLite's backup API writes each copy to a temporary file while writes continue. The file is deleted after use, or at
+//! the next startup after a crash.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,30 +17,29 @@ use prometheus::IntGauge;
 use super::limiter::{ConcurrencyLimiter, Limits, Permit};
 use super::transfers::Source;
 use super::wire::{Copied, CopyFor, Request, Response};
-use super::{DataError, DataGroups, Replica, share_of};
+use super::{DataError, DataGroups, Replica, attempt_deadline};
 use crate::disk;
 use orama_sql::{Backup, empty_file, make_plain, make_readable};
 
 /// How many copies clients may have on a node; a copy counts until it was read.
 pub(super) const CLIENT_COPIES: Limits = Limits {
-    at_once: 4,
-    of_one: 2,
+    per_node: 4,
+    per_namespace: 2,
     waiting: 64,
 };
-/// The same for other replicas. They have places of their own, so that no client keeps a replica
-/// from being rebuilt.
+/// Copies for other replicas have separate limits, so that clients cannot block a rebuild.
 const REPLICA_COPIES: Limits = Limits {
-    at_once: 4,
-    of_one: 4,
+    per_node: 4,
+    per_namespace: 4,
     waiting: 64,
 };
-/// A copy is handed out in pieces of at most this many bytes, so that a slow receiver asks often
-/// enough: one that takes none for [`super::transfers::TRANSFER_TIMEOUT`] is given up.
-const HANDED_BYTES: usize = 64 << 10;
-/// Whether a copy can be made at all must be known within this time. Making it may take minutes.
+/// The chunk size of an export. It is small, so that a slow client still reads often enough to stay within
+/// [`super::transfers::TRANSFER_TIMEOUT`].
+const EXPORT_CHUNK_BYTES: usize = 64 << 10;
+/// How long a copy may wait to start. Writing it may take minutes.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a piece may take to arrive.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a chunk may take to arrive.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The directory for copies, and how many may be made at a time.
 pub(super) struct Copies {
@@ -53,7 +52,7 @@ pub(super) struct Copies {
 /// A file that is deleted when this is dropped.
 pub(super) struct TempCopy {
     path: PathBuf,
-    pub(super) room: Option<Permit>,
+    pub(super) permit: Option<Permit>,
 }
 
 impl TempCopy {
@@ -64,18 +63,18 @@ impl TempCopy {
 
 impl Drop for TempCopy {
     fn drop(&mut self) {
-        let (path, room) = (std::mem::take(&mut self.path), self.room.take());
+        let (path, permit) = (std::mem::take(&mut self.path), self.permit.take());
         let delete = move || {
             if let Err(error) = std::fs::remove_file(&path)
                 && error.kind() != io::ErrorKind::NotFound
             {
                 tracing::warn!(path = %path.display(), %error, "a copy was not deleted");
             }
-            // Its place is free when its bytes are.
-            drop(room);
+            // Release the permit only after the disk space is free.
+            drop(permit);
         };
-        // A large file takes a while to delete: not on a thread that others wait for. Should the
-        // runtime end before, the next start deletes it.
+        // Deleting a large file is slow, so do it on the blocking pool. If the runtime stops first, the next startup
+        // deletes the file.
         match tokio::runtime::Handle::try_current() {
             Ok(runtime) => drop(runtime.spawn_blocking(delete)),
             Err(_) => delete(),
@@ -84,7 +83,7 @@ impl Drop for TempCopy {
 }
 
 /// A database's copy.
-pub(super) struct Made {
+pub(super) struct DatabaseCopy {
     pub(super) copy: TempCopy,
     pub(super) backup: Backup,
     /// Everything up to this entry is in it.
@@ -93,16 +92,16 @@ pub(super) struct Made {
 
 impl Copies {
     pub(super) fn new(groups: &Path, waiting: &IntGauge) -> Self {
-        let gate = |limits| Arc::new(ConcurrencyLimiter::new(limits, waiting.clone()));
+        let limiter = |limits| Arc::new(ConcurrencyLimiter::new(limits, waiting.clone()));
         Self {
             dir: groups.join("copies"),
-            for_clients: gate(CLIENT_COPIES),
-            for_replicas: gate(REPLICA_COPIES),
+            for_clients: limiter(CLIENT_COPIES),
+            for_replicas: limiter(REPLICA_COPIES),
             next: AtomicU64::new(0),
         }
     }
 
-    /// Deletes what an earlier process left behind. Blocks.
+    /// Deletes the copies of an earlier process. Blocks.
     pub(super) fn sweep(&self) -> io::Result<()> {
         match std::fs::remove_dir_all(&self.dir) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -111,23 +110,23 @@ impl Copies {
     }
 
     /// A path for a new file. Blocks.
-    pub(super) fn place(&self, room: Option<Permit>) -> io::Result<TempCopy> {
+    pub(super) fn new_file(&self, permit: Option<Permit>) -> io::Result<TempCopy> {
         disk::make_dir(&self.dir)?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         Ok(TempCopy {
             path: self.dir.join(format!("{number}.db")),
-            room,
+            permit,
         })
     }
 
-    fn gate(&self, copy_for: CopyFor) -> &Arc<ConcurrencyLimiter> {
+    fn limiter(&self, copy_for: CopyFor) -> &Arc<ConcurrencyLimiter> {
         match copy_for {
             CopyFor::Client | CopyFor::Backup => &self.for_clients,
             CopyFor::Replica(_) => &self.for_replicas,
         }
     }
 
-    /// How many copies clients may have made at present.
+    /// How many more copies clients may start.
     #[cfg(test)]
     pub(super) fn free_for_clients(&self) -> usize {
         self.for_clients.free()
@@ -139,20 +138,19 @@ impl Copies {
     }
 }
 
-/// A copy of a database, to be read piece by piece. One of which nothing is taken for half a
-/// minute is lost.
+/// A copy of a database that is read in chunks. It expires after 30 seconds without a read.
 pub struct Export {
     /// Its length in bytes.
     pub bytes: u64,
     group: GroupId,
     offset: u64,
     /// Bytes that were fetched and not handed out yet.
-    piece: Bytes,
-    from: From,
+    chunk: Bytes,
+    from: ExportSource,
 }
 
-enum From {
-    /// Nothing is left to fetch: all of it is in `piece`.
+enum ExportSource {
+    /// Nothing is left to fetch: all of it is in `chunk`.
     Nothing,
     /// A transfer, on this node or another one.
     Transfer(Transfer),
@@ -165,21 +163,21 @@ struct Transfer {
 }
 
 impl Transfer {
-    /// The transfer's file if it is on this node. Asking for it keeps it from being thrown away.
+    /// The transfer's file, if it is on this node. The lookup resets its idle timeout.
     fn here(&self) -> io::Result<Option<Arc<Source>>> {
         let here = self.groups.0.node;
         if self.node != here {
             return Ok(None);
         }
-        let gone = || io::Error::other("it expired because it was not read in time");
+        let expired = || io::Error::other("it expired because it was not read in time");
         let source = self.groups.0.transfers.get(self.token, here);
-        source.ok_or_else(gone).map(Some)
+        source.ok_or_else(expired).map(Some)
     }
 }
 
 impl Drop for Transfer {
     fn drop(&mut self) {
-        // It would be thrown away after a while; this frees the place at once.
+        // Free the slot now rather than when the transfer expires.
         let (groups, node, token) = (self.groups.clone(), self.node, self.token);
         if node == groups.0.node {
             groups.0.transfers.release(token, node);
@@ -198,70 +196,71 @@ impl std::fmt::Debug for Export {
 }
 
 impl Export {
-    /// The next piece; `None` at the end.
+    /// The next chunk; `None` at the end.
     ///
     /// # Errors
     /// If the replica that has the copy is lost, the export must be restarted.
     pub async fn next(&mut self) -> Result<Option<Bytes>, DataError> {
         if self.offset >= self.bytes {
-            self.from = From::Nothing;
+            self.from = ExportSource::Nothing;
             return Ok(None);
         }
         let lost = |why: String| {
             tracing::info!(group = %self.group, why, "a copy of a database was lost");
             DataError::Unavailable(self.group)
         };
-        if let From::Transfer(parcel) = &self.from {
-            let here = parcel.here().map_err(|e| lost(e.to_string()))?;
-            if self.piece.is_empty() {
-                self.piece = match here {
+        if let ExportSource::Transfer(transfer) = &self.from {
+            let here = transfer.here().map_err(|e| lost(e.to_string()))?;
+            if self.chunk.is_empty() {
+                self.chunk = match here {
                     Some(source) => {
                         let offset = self.offset;
-                        tokio::task::spawn_blocking(move || source.piece(offset))
+                        tokio::task::spawn_blocking(move || source.chunk(offset))
                             .await
                             .unwrap_or_else(|e| Err(io::Error::other(e)))
                             .map_err(|e| lost(e.to_string()))?
                     }
                     None => {
-                        let deadline = Instant::now() + PIECE_TIMEOUT;
-                        let (node, token) = (parcel.node, parcel.token);
-                        let piece = parcel.groups.piece(node, token, self.offset, deadline);
-                        piece.await.map_err(|e| lost(e.to_string()))?
+                        let deadline = Instant::now() + CHUNK_TIMEOUT;
+                        let (node, token) = (transfer.node, transfer.token);
+                        let chunk = transfer.groups.chunk(node, token, self.offset, deadline);
+                        chunk.await.map_err(|e| lost(e.to_string()))?
                     }
                 };
             }
         }
-        let piece = self.piece.split_to(self.piece.len().min(HANDED_BYTES));
-        if piece.is_empty() {
+        let chunk = self
+            .chunk
+            .split_to(self.chunk.len().min(EXPORT_CHUNK_BYTES));
+        if chunk.is_empty() {
             return Err(lost("it is truncated".into()));
         }
-        self.offset += piece.len() as u64;
-        Ok(Some(piece))
+        self.offset += chunk.len() as u64;
+        Ok(Some(chunk))
     }
 }
 
 impl DataGroups {
-    /// A consistent copy of a whole database, as an SQLite file; linearizable. Of a database
-    /// that was never written to it is one with nothing in it.
+    /// Exports a linearizable copy of a database as an SQLite file. It is empty if the database was never written to.
     pub async fn export(
         &self,
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Export, DataError> {
-        self.copied_for(CopyFor::Client, database, deadline).await
+        self.export_for(CopyFor::Client, database, deadline).await
     }
 
-    /// The same with the tables that the platform keeps in it. Every member must know
+    /// Like [`Self::export`], including the platform's tables. Every member must support
     /// [`Release::BACKUPS`](orama_proto::topology::Release::BACKUPS).
     pub async fn export_whole(
         &self,
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Export, DataError> {
-        self.copied_for(CopyFor::Backup, database, deadline).await
+        self.export_for(CopyFor::Backup, database, deadline).await
     }
 
-    async fn copied_for(
+    async fn export_for(
         &self,
         copy_for: CopyFor,
         database: &DatabaseId,
@@ -271,9 +270,9 @@ impl DataGroups {
         let fallback = match self.replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {
-                let try_until = share_of(deadline, self.tries());
+                let try_until = attempt_deadline(deadline, self.tries());
                 let made = self.copy_here(group, &replica, database, copy_for, try_until);
-                match made.await.and_then(|made| self.local(group, made)) {
+                match made.await.and_then(|made| self.export_local(group, made)) {
                     Ok(export) => return Ok(export),
                     Err(error) => error,
                 }
@@ -284,23 +283,32 @@ impl DataGroups {
             database: database.clone(),
             copy_for,
         };
-        match self.ask_read(group, &request, deadline, fallback).await? {
+        match self
+            .forward_read(group, &request, deadline, fallback)
+            .await?
+        {
             (Response::Copied(copied), node) => {
-                Ok(self.parcel(group, node, copied.token, copied.bytes))
+                Ok(self.export_transfer(group, node, copied.token, copied.bytes))
             }
-            (Response::NoDatabase { .. }, _) => self.local(group, None),
+            (Response::NoDatabase { .. }, _) => self.export_local(group, None),
             _ => Err(DataError::Unavailable(group)),
         }
     }
 
-    pub(super) fn parcel(&self, group: GroupId, node: NodeId, token: u128, bytes: u64) -> Export {
+    pub(super) fn export_transfer(
+        &self,
+        group: GroupId,
+        node: NodeId,
+        token: u128,
+        bytes: u64,
+    ) -> Export {
         let groups = self.clone();
         Export {
             bytes,
             group,
             offset: 0,
-            piece: Bytes::new(),
-            from: From::Transfer(Transfer {
+            chunk: Bytes::new(),
+            from: ExportSource::Transfer(Transfer {
                 groups,
                 node,
                 token,
@@ -308,22 +316,26 @@ impl DataGroups {
         }
     }
 
-    /// An export of a copy that was made here. It waits to be fetched, like one for another node.
-    fn local(&self, group: GroupId, made: Option<Made>) -> Result<Export, DataError> {
+    /// Exports a local copy through a transfer, as for another node.
+    fn export_local(
+        &self,
+        group: GroupId,
+        made: Option<DatabaseCopy>,
+    ) -> Result<Export, DataError> {
         let Some(made) = made else {
-            let piece = empty_file();
+            let chunk = empty_file();
             return Ok(Export {
-                bytes: piece.len() as u64,
+                bytes: chunk.len() as u64,
                 group,
                 offset: 0,
-                piece,
-                from: From::Nothing,
+                chunk,
+                from: ExportSource::Nothing,
             });
         };
         let node = self.0.node;
         let token = self.0.transfers.put(Source::File(made.copy.into()), node);
         let token = token.ok_or(DataError::Unavailable(group))?;
-        Ok(self.parcel(group, node, token, made.backup.bytes))
+        Ok(self.export_transfer(group, node, token, made.backup.bytes))
     }
 
     /// Copies a database of this node's replica; `None` when it does not exist.
@@ -334,47 +346,51 @@ impl DataGroups {
         id: &DatabaseId,
         copy_for: CopyFor,
         deadline: Instant,
-    ) -> Result<Option<Made>, DataError> {
+    ) -> Result<Option<DatabaseCopy>, DataError> {
         let unavailable = || DataError::Unavailable(group);
-        let begun = deadline.min(Instant::now() + BEGIN_TIMEOUT);
+        let start_by = deadline.min(Instant::now() + BEGIN_TIMEOUT);
         match copy_for {
             CopyFor::Client | CopyFor::Backup => {
-                let queue = replica.keeper.queue_of(id);
-                let confirmed = replica.group.confirm_in(queue, begun).await;
-                confirmed.map_err(|fault| DataError::of_read(group, fault))?;
+                let queue = replica.machine.queue_of(id);
+                let confirmed = replica.group.confirm_in(queue, start_by).await;
+                confirmed.map_err(|fault| DataError::from_read_fault(group, fault))?;
             }
             CopyFor::Replica(index) => {
-                if !replica.group.wait_applied(index, begun).await {
+                if !replica.group.wait_applied(index, start_by).await {
                     return Err(unavailable());
                 }
             }
         }
-        let gate = self.0.copies.gate(copy_for);
-        let room = gate.turn(&id.namespace, begun).await;
-        let room = room.map_err(|_| unavailable())?;
-        let databases = replica.keeper.databases().ok_or_else(unavailable)?;
-        // Before the copy is begun: it has at least this much.
+        let limiter = self.0.copies.limiter(copy_for);
+        let permit = limiter.acquire(&id.namespace, start_by).await;
+        let permit = permit.map_err(|_| unavailable())?;
+        let databases = replica.machine.databases().ok_or_else(unavailable)?;
+        // Read the index first, so that the copy contains at least these entries.
         let at = replica.group.applied_index();
         let (groups, id) = (self.clone(), id.clone());
-        let keeper = Arc::clone(&replica.keeper);
+        let machine = Arc::clone(&replica.machine);
         let made = tokio::task::spawn_blocking(move || {
-            let Some(known) = databases.find(&id) else {
+            let Some(info) = databases.find(&id) else {
                 return Ok(None);
             };
-            if let Some(why) = known.fenced {
+            if let Some(why) = info.fenced {
                 return Err(DataError::Fenced(why));
             }
-            if !groups.0.copies.has_room(known.bytes) {
+            if !groups.0.copies.has_room(info.bytes) {
                 return Err(DataError::Full(group));
             }
             let failed = |error: &dyn std::fmt::Display| {
                 tracing::warn!(%group, database = %id, %error, "a database cannot be copied");
                 DataError::Unavailable(group)
             };
-            let copy = groups.0.copies.place(Some(room)).map_err(|e| failed(&e))?;
+            let copy = groups
+                .0
+                .copies
+                .new_file(Some(permit))
+                .map_err(|e| failed(&e))?;
             let began = Instant::now();
             let backup = databases.backup(&id, copy.path()).map_err(|e| {
-                keeper.noticed(&id);
+                machine.queue_repair(&id);
                 failed(&e)
             })?;
             let Some(mut backup) = backup else {
@@ -390,7 +406,7 @@ impl DataGroups {
                 }
                 CopyFor::Replica(_) => {}
             }
-            Ok(Some(Made { copy, backup, at }))
+            Ok(Some(DatabaseCopy { copy, backup, at }))
         });
         let made = made.await.unwrap_or_else(|_| Err(unavailable()))?;
         if made.is_some() {
@@ -399,7 +415,7 @@ impl DataGroups {
         Ok(made)
     }
 
-    /// The same for another node, which fetches it.
+    /// Copies a database for another node to fetch.
     pub(super) async fn copy_for(
         &self,
         group: GroupId,

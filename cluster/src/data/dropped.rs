@@ -12,29 +12,29 @@ use orama_proto::{Namespace, Timestamp};
 
 use orama_sql::Databases;
 
-/// Registers that begin so are the group's own.
-pub(super) const OURS: char = '\0';
+/// The key prefix of internal registers.
+pub(super) const RESERVED_PREFIX: char = '\0';
 pub(super) const KEY: &str = "\0dropped";
-/// How many drops are remembered; the oldest go first. An entry that comes later than that is not
-/// to be expected, and the next look for deleted namespaces would drop what it made.
+/// How many tombstones are kept. The oldest are evicted first. An even later entry is unlikely, and the next orphan
+/// cleanup would drop the database that it creates.
 pub(super) const DROPPED_MAX: usize = 1024;
 
-/// How many registers of ours there are.
+/// The number of internal registers.
 pub(super) fn registers(databases: &Databases) -> usize {
     usize::from(databases.register(KEY).is_some())
 }
 
 /// The dropped databases, with the index of the entry that dropped them.
 #[derive(Debug, Default)]
-pub(super) struct Dropped {
+pub(super) struct Tombstones {
     /// By index, so that the oldest comes first.
     all: BTreeMap<u64, DatabaseId>,
-    /// The same the other way round: every transaction is looked up.
+    /// The reverse index, in which every transaction is looked up.
     by: HashMap<DatabaseId, u64>,
     changed: bool,
 }
 
-impl Dropped {
+impl Tombstones {
     /// Reads the drops from the registers.
     pub(super) fn read(databases: &Databases) -> Self {
         let text = databases.register(KEY).unwrap_or_default();
@@ -61,7 +61,7 @@ impl Dropped {
         self.by.get(id).copied()
     }
 
-    /// Notes a drop.
+    /// Records a drop.
     pub(super) fn note(&mut self, index: u64, id: DatabaseId) {
         self.insert(index, id);
         while self.all.len() > DROPPED_MAX {
@@ -72,7 +72,7 @@ impl Dropped {
         self.changed = true;
     }
 
-    /// The register and its value, when it is to be written.
+    /// The register's key and value, if they have changed since the last call.
     pub(super) fn changed(&mut self) -> Option<(String, String)> {
         if !std::mem::take(&mut self.changed) {
             return None;
@@ -94,7 +94,7 @@ fn line(line: &str) -> Option<(u64, DatabaseId)> {
     Some((index, DatabaseId { namespace, born }))
 }
 
-/// The answer to a transaction for a dropped database.
+/// The outcome of a transaction on a dropped database.
 pub(super) fn outcome() -> SqlOutcome {
     let why = "the namespace was deleted; nothing was changed";
     SqlOutcome::RolledBack {
@@ -115,10 +115,10 @@ mod tests {
         }
     }
 
-    /// A snapshot's body takes registers of a megabyte (`sql/databases/snapshot_stream.rs`).
+    /// A snapshot allows 1 MiB per register (`sql/databases/snapshot_stream.rs`).
     #[test]
-    fn their_text_fits_a_snapshot() {
-        let mut dropped = Dropped::default();
+    fn tombstone_register_fits_in_a_snapshot() {
+        let mut dropped = Tombstones::default();
         for n in 0..=DROPPED_MAX as u64 {
             let namespace = Namespace::parse(&format!("{n:040}")).unwrap();
             let born = Timestamp(u64::MAX - n);
@@ -129,17 +129,17 @@ mod tests {
     }
 
     #[test]
-    fn so_many_are_remembered_and_survive_as_text() {
-        let mut dropped = Dropped::default();
+    fn tombstones_are_bounded_and_round_trip() {
+        let mut dropped = Tombstones::default();
         assert_eq!(dropped.changed(), None);
         for n in 1..=DROPPED_MAX as u64 + 5 {
             dropped.note(n * 2, id(n));
         }
         dropped.note(9_000, id(7));
         let (key, text) = dropped.changed().unwrap();
-        assert!(key.starts_with(OURS));
+        assert!(key.starts_with(RESERVED_PREFIX));
         assert_eq!(dropped.changed(), None, "it is written once");
-        let read = Dropped::parse(&text);
+        let read = Tombstones::parse(&text);
         assert_eq!((&read.all, &read.by), (&dropped.all, &dropped.by));
         assert_eq!(
             (dropped.all.len(), dropped.by.len()),

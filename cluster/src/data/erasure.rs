@@ -61,7 +61,7 @@ impl DataGroups {
 
     /// The drops and the scrubs that this node's replica has applied; `None` while none runs.
     pub(crate) fn deletions(&self, group: GroupId) -> Option<Deletions> {
-        let databases = self.0.keepers.read().get(&group)?.databases()?;
+        let databases = self.0.machines.read().get(&group)?.databases()?;
         let hash = |key| {
             databases
                 .register(key)
@@ -72,8 +72,8 @@ impl DataGroups {
 
     /// The databases of deleted namespaces that this node still has.
     pub(crate) fn undropped(&self) -> Vec<DatabaseId> {
-        let keepers: Vec<_> = self.0.keepers.read().values().cloned().collect();
-        let open = keepers.iter().filter_map(|keeper| keeper.databases());
+        let machines: Vec<_> = self.0.machines.read().values().cloned().collect();
+        let open = machines.iter().filter_map(|machine| machine.databases());
         let ids = open.flat_map(|databases| databases.list()).map(|it| it.id);
         ids.filter(|id| self.is_orphan(id)).collect()
     }
@@ -102,8 +102,10 @@ impl DataGroups {
         groups
             .purge_through(&running, index, &no_op()?, deadline)
             .await?;
-        self.evict_past_copy().await;
-        self.delete_restore_files(group, index, deadline).await?;
+        self.histories().evict_past_copy().await;
+        self.restores()
+            .delete_restore_files(group, index, deadline)
+            .await?;
         let erase = move || {
             databases.erase_set_aside()?;
             match was_scrubbed {
@@ -115,8 +117,8 @@ impl DataGroups {
     }
 
     fn running_here(&self, group: GroupId) -> io::Result<(Group, Arc<Databases>)> {
-        let keeper = self.0.keepers.read().get(&group).cloned();
-        let databases = keeper.and_then(|keeper| keeper.databases());
+        let machine = self.0.machines.read().get(&group).cloned();
+        let databases = machine.and_then(|machine| machine.databases());
         let running = self.0.groups.get(group).zip(databases);
         running.ok_or_else(|| io::Error::other("the group is not running"))
     }

@@ -1,4 +1,4 @@
-//! Entries of data groups, and what nodes say to each other about them, stay what they are.
+//! The encodings of log entries and messages of data groups must not change.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn transaction() -> SqlTransaction {
 }
 
 #[test]
-fn samples_of_transactions_have_everything() {
+fn transaction_samples_cover_every_variant() {
     has_every_variant(&values());
     // The platform's own statements have samples of their own.
     let own = &OpKind::Own;
@@ -99,7 +99,7 @@ fn register(expect: Expect) -> Command {
     }
 }
 
-/// With a stamp whose bytes tell where they stand.
+/// Encodes a command with a fixed stamp.
 fn stamped(command: &Command, clock: u64, seed: [u8; 16]) -> Vec<u8> {
     let mut bytes = command.encode().unwrap();
     bytes[2..10].copy_from_slice(&clock.to_be_bytes());
@@ -118,7 +118,7 @@ fn golden_entries() {
         ("transaction", Command::Transaction(transaction())),
         ("drop", Command::Drop(database())),
     ];
-    // It has a format of its own, whose kinds are told apart here.
+    // Commands have a custom encoding, so their variants are counted here.
     let kinds = commands.iter().map(|(_, command)| match command {
         Command::Register { .. } => 0,
         Command::Transaction(_) => 1,
@@ -228,7 +228,7 @@ fn golden_replies_to_entries() {
 }
 
 #[test]
-fn golden_questions_about_data() {
+fn golden_data_requests() {
     let mut golden = Golden::open("data-asks");
     let query = || SqlQuery {
         sql: "SELECT ?".into(),
@@ -268,7 +268,7 @@ fn golden_questions_about_data() {
         group: GROUP,
         of: vec![(database(), 300)],
     };
-    let piece = Request::Piece {
+    let chunk = Request::Chunk {
         token: 1 << 100,
         offset: 300,
     };
@@ -310,7 +310,7 @@ fn golden_questions_about_data() {
         token: 1 << 100,
         bytes: 8192,
     };
-    let asks = [
+    let requests = [
         ("history", history),
         ("past-export", past(wire::PastFor::Export)),
         ("past-query", past(wire::PastFor::Query(Vec::new()))),
@@ -326,23 +326,23 @@ fn golden_questions_about_data() {
         ("query-linearizable", read(ReadLevel::Linearizable)),
         ("databases", Request::Databases { group: GROUP }),
         ("hashes", hashes),
-        ("sound", Request::Sound { group: GROUP }),
+        ("sound", Request::Healthy { group: GROUP }),
         ("copy-for-client", copy(CopyFor::Client)),
         ("copy-for-replica", copy(CopyFor::Replica(300))),
         ("copy-for-backup", copy(CopyFor::Backup)),
-        ("piece", piece),
+        ("piece", chunk),
         ("release", Request::Release { token: 1 << 100 }),
     ];
-    has_every_variant(asks.iter().map(|(_, it)| it));
-    has_every_variant(asks.iter().filter_map(|(_, it)| match it {
+    has_every_variant(requests.iter().map(|(_, it)| it));
+    has_every_variant(requests.iter().filter_map(|(_, it)| match it {
         Request::Query { read, .. } => Some(&read.level),
         _ => None,
     }));
-    has_every_variant(asks.iter().filter_map(|(_, it)| match it {
+    has_every_variant(requests.iter().filter_map(|(_, it)| match it {
         Request::Copy { copy_for, .. } => Some(copy_for),
         _ => None,
     }));
-    for (sample, request) in asks {
+    for (sample, request) in requests {
         golden.holds(sample, &wire::encode(&request).unwrap(), |bytes| {
             wire::encode(&wire::read_request(bytes).unwrap())
                 .unwrap()
@@ -352,7 +352,7 @@ fn golden_questions_about_data() {
 }
 
 #[test]
-fn golden_answers_about_data() {
+fn golden_data_responses() {
     let mut golden = Golden::open("data-tells");
     let status = DatabaseStatus {
         database: database(),
@@ -379,7 +379,7 @@ fn golden_answers_about_data() {
         longest_micros: 302,
         scanned: 303,
     };
-    let parcel = Response::Transfer {
+    let transfer = Response::Transfer {
         token: 1 << 100,
         bytes: 8192,
     };
@@ -393,7 +393,7 @@ fn golden_answers_about_data() {
             statement: "RESTORE".into(),
         }],
     };
-    let answers = [
+    let responses = [
         ("history", Response::History(history)),
         ("before", Response::Before(Some(Timestamp(300)))),
         ("rejected", Response::Rejected(error(SqlCode::Internal))),
@@ -413,16 +413,16 @@ fn golden_answers_about_data() {
         ("fenced", Response::Fenced("why".into())),
         ("databases", Response::Databases(vec![status])),
         ("hashes", Response::Hashes(vec![Some(1 << 99), None])),
-        ("sound", Response::Sound(true)),
+        ("sound", Response::Healthy(true)),
         ("copied", Response::Copied(copied)),
         ("no-database", Response::NoDatabase { at: 300 }),
         ("busy", Response::Busy(Duration::from_millis(1500))),
         ("statements", Response::Statements(vec![used])),
-        ("piece", Response::Piece(ByteBuf::from(vec![1, 2, 3]))),
-        ("parcel", parcel),
+        ("piece", Response::Chunk(ByteBuf::from(vec![1, 2, 3]))),
+        ("parcel", transfer),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, response) in answers {
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
         golden.holds(sample, &wire::encode(&response).unwrap(), |bytes| {
             wire::encode(&wire::read_response(bytes).unwrap())
                 .unwrap()

@@ -15,59 +15,59 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
     /// How many run at once on a node.
-    pub(super) at_once: usize,
+    pub(super) per_node: usize,
     /// How many of them may belong to one namespace.
-    pub(super) of_one: usize,
-    /// How many may wait on a node, half of them of one namespace. Further ones are refused.
+    pub(super) per_namespace: usize,
+    /// How many may wait on a node, at most half of them from one namespace. Further requests are rejected.
     pub(super) waiting: usize,
 }
 
 /// The limits of reads.
 pub(super) const READS: Limits = Limits {
-    at_once: 64,
-    of_one: 32,
+    per_node: 64,
+    per_namespace: 32,
     waiting: 4096,
 };
 
-/// A read was not begun.
+/// Why no permit was granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NoPermit {
     /// The queue is full.
-    Crowded,
-    /// The deadline passed before its turn came.
-    Late,
+    QueueFull,
+    /// The deadline passed while waiting.
+    TimedOut,
 }
 
 struct Share {
-    room: Arc<Semaphore>,
+    semaphore: Arc<Semaphore>,
     users: usize,
 }
 
-/// Lets in as many at a time as the limits say.
+/// Grants permits within the [`Limits`].
 pub(super) struct ConcurrencyLimiter {
     limits: Limits,
     all: Arc<Semaphore>,
     shares: Mutex<HashMap<Namespace, Share>>,
     waiting: AtomicUsize,
-    shown: IntGauge,
+    gauge: IntGauge,
 }
 
 /// A concurrency slot, released on drop.
 pub(super) struct Permit {
-    _place: Reservation,
+    _reservation: Reservation,
     _share: OwnedSemaphorePermit,
     _all: OwnedSemaphorePermit,
 }
 
 /// One running or waiting read, counted for its namespace until this is dropped.
 struct Reservation {
-    gate: Arc<ConcurrencyLimiter>,
+    limiter: Arc<ConcurrencyLimiter>,
     namespace: Namespace,
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut shares = self.gate.shares.lock();
+        let mut shares = self.limiter.shares.lock();
         if let Some(share) = shares.get_mut(&self.namespace) {
             share.users -= 1;
             if share.users == 0 {
@@ -83,19 +83,19 @@ struct Waiting<'a>(&'a ConcurrencyLimiter);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.0.waiting.fetch_sub(1, Ordering::AcqRel);
-        self.0.shown.dec();
+        self.0.gauge.dec();
     }
 }
 
 impl ConcurrencyLimiter {
-    /// `shown` counts who waits.
-    pub(super) fn new(limits: Limits, shown: IntGauge) -> Self {
+    /// `gauge` counts the waiting requests.
+    pub(super) fn new(limits: Limits, gauge: IntGauge) -> Self {
         Self {
             limits,
-            all: Arc::new(Semaphore::new(limits.at_once)),
+            all: Arc::new(Semaphore::new(limits.per_node)),
             shares: Mutex::default(),
             waiting: AtomicUsize::new(0),
-            shown,
+            gauge,
         }
     }
 
@@ -105,59 +105,61 @@ impl ConcurrencyLimiter {
         self.all.available_permits()
     }
 
-    /// Answers how many of the namespace were there before, too.
+    /// Counts a request for its namespace. Also returns the namespace's semaphore and its previous count.
     fn enter(self: &Arc<Self>, namespace: &Namespace) -> (Reservation, Arc<Semaphore>, usize) {
         let mut shares = self.shares.lock();
         let share = shares.entry(namespace.clone()).or_insert_with(|| Share {
-            room: Arc::new(Semaphore::new(self.limits.of_one)),
+            semaphore: Arc::new(Semaphore::new(self.limits.per_namespace)),
             users: 0,
         });
-        let (room, before) = (Arc::clone(&share.room), share.users);
+        let (semaphore, before) = (Arc::clone(&share.semaphore), share.users);
         share.users += 1;
-        let place = Reservation {
-            gate: Arc::clone(self),
+        let reservation = Reservation {
+            limiter: Arc::clone(self),
             namespace: namespace.clone(),
         };
-        (place, room, before)
+        (reservation, semaphore, before)
     }
 
-    /// Waits for a turn: first among the namespace's own, then among all.
-    pub(super) async fn turn(
+    /// Waits for a permit of the namespace, and then for a permit of the node.
+    pub(super) async fn acquire(
         self: &Arc<Self>,
         namespace: &Namespace,
         deadline: Instant,
     ) -> Result<Permit, NoPermit> {
-        let (place, room, others) = self.enter(namespace);
-        if let Ok(share) = Arc::clone(&room).try_acquire_owned()
+        let (reservation, semaphore, others) = self.enter(namespace);
+        if let Ok(share) = Arc::clone(&semaphore).try_acquire_owned()
             && let Ok(all) = Arc::clone(&self.all).try_acquire_owned()
         {
             return Ok(Permit {
-                _place: place,
+                _reservation: reservation,
                 _share: share,
                 _all: all,
             });
         }
         let before = self.waiting.fetch_add(1, Ordering::AcqRel);
-        self.shown.inc();
+        self.gauge.inc();
         let _waiting = Waiting(self);
         let Limits {
-            of_one, waiting, ..
+            per_namespace,
+            waiting,
+            ..
         } = self.limits;
-        if before >= waiting || others >= of_one + waiting / 2 {
-            return Err(NoPermit::Crowded);
+        if before >= waiting || others >= per_namespace + waiting / 2 {
+            return Err(NoPermit::QueueFull);
         }
         let both = async {
-            let share = room.acquire_owned().await.ok()?;
+            let share = semaphore.acquire_owned().await.ok()?;
             let all = Arc::clone(&self.all).acquire_owned().await.ok()?;
             Some((share, all))
         };
         match tokio::time::timeout_at(deadline.into(), both).await {
             Ok(Some((share, all))) => Ok(Permit {
-                _place: place,
+                _reservation: reservation,
                 _share: share,
                 _all: all,
             }),
-            _ => Err(NoPermit::Late),
+            _ => Err(NoPermit::TimedOut),
         }
     }
 }
@@ -167,7 +169,7 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn gate() -> Arc<ConcurrencyLimiter> {
+    fn limiter() -> Arc<ConcurrencyLimiter> {
         Arc::new(ConcurrencyLimiter::new(
             READS,
             IntGauge::new("waiting", "of a test").unwrap(),
@@ -182,45 +184,48 @@ mod tests {
 
     #[tokio::test]
     async fn one_namespace_leaves_room_for_others() {
-        let (gate, greedy, other) = (gate(), name("greedy"), name("other"));
-        let mut turns = Vec::new();
-        for _ in 0..READS.of_one {
-            turns.push(gate.turn(&greedy, soon()).await.ok().unwrap());
+        let (limiter, greedy, other) = (limiter(), name("greedy"), name("other"));
+        let mut permits = Vec::new();
+        for _ in 0..READS.per_namespace {
+            permits.push(limiter.acquire(&greedy, soon()).await.ok().unwrap());
         }
-        assert_eq!(gate.turn(&greedy, soon()).await.err(), Some(NoPermit::Late));
-        let beside = gate.turn(&other, soon()).await.ok().unwrap();
-        drop(turns.pop());
-        assert!(gate.turn(&greedy, soon()).await.is_ok());
-        drop((turns, beside));
-        assert!(gate.shares.lock().is_empty(), "nothing is kept of them");
-        assert_eq!(gate.waiting.load(Ordering::Relaxed), 0);
+        assert_eq!(
+            limiter.acquire(&greedy, soon()).await.err(),
+            Some(NoPermit::TimedOut)
+        );
+        let beside = limiter.acquire(&other, soon()).await.ok().unwrap();
+        drop(permits.pop());
+        assert!(limiter.acquire(&greedy, soon()).await.is_ok());
+        drop((permits, beside));
+        assert!(limiter.shares.lock().is_empty(), "nothing is kept of them");
+        assert_eq!(limiter.waiting.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]
-    async fn so_many_wait_and_no_more_and_half_of_them_of_one_namespace() {
-        let gate = gate();
+    async fn queue_is_bounded_per_node_and_per_namespace() {
+        let limiter = limiter();
         let late = Instant::now() + Duration::from_secs(60);
-        let (mut turns, mut waiting) = (Vec::new(), Vec::new());
+        let (mut permits, mut waiting) = (Vec::new(), Vec::new());
         for namespace in [name("greedy"), name("other")] {
-            for _ in 0..READS.of_one {
-                turns.push(gate.turn(&namespace, soon()).await.ok().unwrap());
+            for _ in 0..READS.per_namespace {
+                permits.push(limiter.acquire(&namespace, soon()).await.ok().unwrap());
             }
             for _ in 0..READS.waiting / 2 {
-                let (gate, namespace) = (Arc::clone(&gate), namespace.clone());
-                let mut turn = Box::pin(async move { gate.turn(&namespace, late).await });
-                assert!(futures::poll!(&mut turn).is_pending());
-                waiting.push(turn);
+                let (limiter, namespace) = (Arc::clone(&limiter), namespace.clone());
+                let mut acquire = Box::pin(async move { limiter.acquire(&namespace, late).await });
+                assert!(futures::poll!(&mut acquire).is_pending());
+                waiting.push(acquire);
             }
             assert_eq!(
-                gate.turn(&namespace, late).await.err(),
-                Some(NoPermit::Crowded)
+                limiter.acquire(&namespace, late).await.err(),
+                Some(NoPermit::QueueFull)
             );
         }
-        let third = gate.turn(&name("third"), late).await;
-        assert_eq!(third.err(), Some(NoPermit::Crowded));
+        let third = limiter.acquire(&name("third"), late).await;
+        assert_eq!(third.err(), Some(NoPermit::QueueFull));
         drop(waiting);
-        assert_eq!(gate.waiting.load(Ordering::Relaxed), 0);
-        drop(turns);
-        assert!(gate.turn(&name("third"), late).await.is_ok());
+        assert_eq!(limiter.waiting.load(Ordering::Relaxed), 0);
+        drop(permits);
+        assert!(limiter.acquire(&name("third"), late).await.is_ok());
     }
 }

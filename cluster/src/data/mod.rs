@@ -14,17 +14,16 @@ mod erasure;
 #[cfg(test)]
 mod golden_tests;
 mod history;
+mod limit_cause;
 mod limiter;
 mod maintenance;
 mod metrics;
 mod net;
-mod past;
 mod reads;
 mod rebuild;
 pub(crate) mod recovered;
 mod registers;
 mod repair;
-mod restore;
 mod scheduler;
 mod shape;
 mod sql;
@@ -50,6 +49,7 @@ use tokio::sync::Notify;
 
 use crate::meta::MetaStore;
 use copies::Copies;
+use history::{past, restore};
 use limiter::ConcurrencyLimiter;
 use metrics::Metrics;
 use orama_mesh::Mesh;
@@ -60,14 +60,15 @@ use orama_raft::{
 use orama_sql::DatabasesOptions;
 use scheduler::QueueBudget;
 use state_machine::{
-    DataStateMachine, NodeShared, OwnWrites, PUT_OFF_LEAVES_BYTES, SqlTime, StateMachineOptions,
+    DataStateMachine, NodeShared, OwnWrites, POSTPONE_MIN_FREE_BYTES, SqlTime, StateMachineOptions,
 };
 use threads::Threads;
 use transfers::Transfers;
 use writes::Writes;
 
 pub use copies::Export;
-pub use history::{HistoryError, Restored};
+pub use history::{Histories, HistoryError, Restored};
+pub use limit_cause::LimitCause;
 pub use reads::{QueryResponse, SqlQuery};
 pub use sql::Written;
 pub use status::DatabaseStatus;
@@ -91,23 +92,24 @@ pub enum DataError {
     /// group), or a transaction over 1 MiB.
     #[error("{what}: the limit is {limit}")]
     Limit {
-        what: &'static str,
+        // RENAME what cause
+        what: LimitCause,
         /// The limit.
         limit: usize,
     },
-    /// The replicas that can be reached are not as fresh as the read demands. Says how far they are
-    /// off. Of a write: the leader refused it, nothing was proposed; what this node knows is old.
+    /// No reachable replica is fresh enough for the read; the text describes the lag. For a write, the leader rejected
+    /// it because this node's metadata is stale, and nothing was proposed.
     #[error("the replica is stale: {0}")]
     Stale(String),
-    /// This replica's copy of the database is being rebuilt, and no other could be reached; of a
-    /// write: this node leads, nothing was proposed.
+    /// The local database is being rebuilt, and no other replica is reachable. For a write, this node is the leader,
+    /// and nothing was proposed.
     #[error("the database is being rebuilt: {0}")]
     Fenced(String),
     /// The disk is full on the leader.
     #[error("group {0}: the leader's disk is full")]
     Full(GroupId),
-    /// The database's writes arrive faster than they are applied, or too many of them,
-    /// or of all databases of the leader's node, wait; nothing was proposed. When to try again.
+    /// Writes arrive faster than they are applied, or the database's or the leader's queue is full. Nothing was
+    /// proposed. Carries the retry delay.
     #[error("writes to this database are throttled because they are slow or too many are queued: try again in {} s", whole_seconds(.0))]
     Busy(Duration),
     /// The group has stopped on this node.
@@ -115,26 +117,26 @@ pub enum DataError {
     Stopped { group: GroupId, why: String },
 }
 
-/// Whole seconds, at least one: a client that is told 0 would come back at once.
+/// Rounds up to at least one second, so that a client does not retry immediately.
 fn whole_seconds(time: &Duration) -> u64 {
     (time.as_secs_f64().ceil() as u64).max(1)
 }
 
 impl DataError {
-    fn of_read(group: GroupId, fault: ReadFault) -> Self {
+    fn from_read_fault(group: GroupId, fault: ReadFault) -> Self {
         match fault {
             ReadFault::NoLeader => Self::Unavailable(group),
             ReadFault::Stopped(why) => Self::Stopped { group, why },
         }
     }
-    fn of_proposal(group: GroupId, fault: ProposeFault) -> Self {
+    fn from_propose_fault(group: GroupId, fault: ProposeFault) -> Self {
         match fault {
             ProposeFault::NoLeader => Self::Unavailable(group),
             ProposeFault::Full => Self::Full(group),
-            ProposeFault::Busy(again) => Self::Busy(again),
+            ProposeFault::Busy(retry_after) => Self::Busy(retry_after),
             ProposeFault::Stopped(why) => Self::Stopped { group, why },
             ProposeFault::Unknown(_) => Self::Unknown(group),
-            ProposeFault::TooLarge(_) => sql::too_large(),
+            ProposeFault::TooLarge(_) => LimitCause::EntrySize.exceeded(),
             ProposeFault::Refused(why) => Self::Stale(why),
         }
     }
@@ -157,8 +159,8 @@ pub const VALUE_MAX_BYTES: usize = 4096;
 /// How many registers a group may have.
 pub const REGISTERS_MAX: usize = 10_000;
 
-/// Entries of a data group between two snapshots, for each of the metadata's: the state is
-/// in files of its own, so a snapshot costs what changed and saves little at a restart.
+/// A data group applies this many times more entries between snapshots than the metadata group. Its state is already in
+/// files, so a snapshot copies every changed database and barely speeds up a restart.
 const SNAPSHOT_RATIO: u64 = 20;
 
 /// Settings of a node's data groups.
@@ -169,7 +171,7 @@ pub(crate) struct DataOptions {
     /// Settings of the Raft groups.
     pub(crate) group: GroupOptions,
     /// How often checkpoints, floors and the leadership of fenced databases are checked.
-    pub(crate) tend_every: Duration,
+    pub(crate) checkpoint_every: Duration,
     /// How often databases of deleted namespaces are looked for.
     pub(crate) drop_every: Duration,
     /// How often databases are compared with the other replicas.
@@ -186,7 +188,7 @@ impl DataOptions {
         Self {
             dir,
             group,
-            tend_every: Duration::from_secs(1),
+            checkpoint_every: Duration::from_secs(1),
             drop_every: Duration::from_secs(5),
             compare_every: Duration::from_secs(3),
             compact_every: Duration::from_secs(10),
@@ -206,14 +208,14 @@ struct Inner {
     mesh: Option<Mesh>,
     options: DataOptions,
     /// The replicas of the groups that run on this node.
-    keepers: RwLock<BTreeMap<GroupId, Arc<DataStateMachine>>>,
-    /// Which replica is asked first next time.
+    machines: RwLock<BTreeMap<GroupId, Arc<DataStateMachine>>>,
+    /// A round-robin counter for choosing replicas.
     turn: AtomicUsize,
     metrics: Metrics,
     counters: orama_sql::Metrics,
     /// Limits the file handles of all groups together.
     databases: DatabasesOptions,
-    gate: Arc<ConcurrencyLimiter>,
+    limiter: Arc<ConcurrencyLimiter>,
     threads: Threads,
     writes: Arc<Writes>,
     /// The memory budget for the queued writes of all groups.
@@ -230,12 +232,11 @@ struct Inner {
 /// A replica on this node.
 struct Replica {
     group: Group,
-    keeper: Arc<DataStateMachine>,
+    machine: Arc<DataStateMachine>,
 }
 
 impl DataGroups {
-    /// The handle, served on the mesh, with its maintenance task; no group runs yet. To be called
-    /// within a runtime.
+    /// Registers the mesh service and starts maintenance, but no group yet. Must be called within a runtime.
     pub(crate) fn new(
         node: NodeId,
         groups: Groups,
@@ -250,15 +251,15 @@ impl DataGroups {
             groups,
             meta,
             mesh,
-            keepers: RwLock::default(),
+            machines: RwLock::default(),
             turn: AtomicUsize::new(0),
             counters: orama_sql::Metrics::register(registry)?,
             databases: DatabasesOptions::default().with_history(options.history),
-            gate: Arc::new(ConcurrencyLimiter::new(
+            limiter: Arc::new(ConcurrencyLimiter::new(
                 limiter::READS,
                 metrics.reads_waiting.clone(),
             )),
-            threads: Threads::new(limiter::READS.at_once),
+            threads: Threads::new(limiter::READS.per_node),
             writes: Arc::new(Writes::new(metrics.clone())),
             waiting: QueueBudget::new(scheduler::WAITING_NODE_BYTES_MAX, &metrics),
             copies: Copies::new(&options.dir, &metrics.reads_waiting),
@@ -289,18 +290,18 @@ impl DataGroups {
                 .group
                 .snapshot_every
                 .saturating_mul(SNAPSHOT_RATIO),
-            put_off_leaves: PUT_OFF_LEAVES_BYTES,
+            postpone_min_free: POSTPONE_MIN_FREE_BYTES,
             databases: self.0.databases.clone(),
         };
         let meta = self.0.meta.clone();
-        // Only what is certain: a node may know a namespace before or after another one does.
-        let outlived = move |id: &DatabaseId| {
+        // An unknown namespace proves nothing, because nodes learn of it at different times.
+        let is_stale = move |id: &DatabaseId| {
             let entry = meta.namespace(&id.namespace);
             !id.is_platform() && entry.is_some_and(|entry| entry.created_at > id.born)
         };
         let meta = self.0.meta.clone();
         let rules = Arc::new(move || meta.topology().sql_rules());
-        let keeper = Arc::new(DataStateMachine::new(
+        let machine = Arc::new(DataStateMachine::new(
             group,
             self.0.groups.files_of(group),
             options,
@@ -313,26 +314,26 @@ impl DataGroups {
                 own_writes: Arc::clone(&self.0.own_writes),
                 sql_time: Arc::clone(&self.0.sql_time),
             },
-            Box::new(outlived),
+            Box::new(is_stale),
         ));
-        let backend = Backend::Files(Arc::clone(&keeper) as Arc<dyn DiskMachine>);
+        let backend = Backend::Files(Arc::clone(&machine) as Arc<dyn DiskMachine>);
         let running = self
             .0
             .groups
             .start(group, backend, &self.0.options.group, begin)
             .await?;
-        self.0.keepers.write().insert(group, keeper);
+        self.0.machines.write().insert(group, machine);
         Ok(running)
     }
 
     /// Stops a group here and deletes this node's copy.
     pub(crate) async fn remove(&self, group: GroupId) -> Result<(), StorageFault> {
-        self.0.keepers.write().remove(&group);
+        self.0.machines.write().remove(&group);
         self.0.groups.remove(group).await
     }
 
-    /// The group and its state, when this node is to hold a replica and the
-    /// group was formed. Before, its founder would be deciding alone.
+    /// Returns the local replica if the group is placed on this node and has formed. Until then, its founder would
+    /// commit alone.
     fn replica(&self, group: GroupId) -> Option<Replica> {
         let topology = self.0.meta.topology();
         let placement = topology.groups.get(&group)?;
@@ -340,10 +341,10 @@ impl DataGroups {
             return None;
         }
         let running = self.0.groups.get(group)?;
-        let keeper = self.0.keepers.read().get(&group).cloned()?;
+        let machine = self.0.machines.read().get(&group).cloned()?;
         Some(Replica {
             group: running,
-            keeper,
+            machine,
         })
     }
 
@@ -356,8 +357,8 @@ impl DataGroups {
     }
 }
 
-/// When a try on this replica ends, so that half of the time is left for the others.
-fn share_of(deadline: Instant, tries: usize) -> Instant {
+/// The deadline of one attempt, which leaves half of the remaining time for other replicas.
+fn attempt_deadline(deadline: Instant, tries: usize) -> Instant {
     let now = Instant::now();
     if tries <= 1 {
         return deadline;

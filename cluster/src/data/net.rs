@@ -8,18 +8,18 @@ use orama_proto::{GroupId, NodeId, limits};
 use serde_bytes::ByteBuf;
 
 use super::command::Command;
-use super::reads::Reading;
+use super::reads::ReadRequest;
 use super::transfers::Source;
 use super::wire::{self, COMPARED_MAX, Copied, INLINE_MAX_BYTES, Request, Response};
-use super::{DataError, DataGroups, Inner, registers, share_of};
+use super::{DataError, DataGroups, Inner, LimitCause, attempt_deadline};
 use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
 
 /// The longest response that is fetched.
 const TRANSFER_MAX_BYTES: usize = limits::SQL_RESULT_MAX_BYTES + (8 << 20);
-/// The pause before a piece is asked for again when the peer takes no more calls.
+/// The delay before a chunk is requested again from a busy peer.
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 
-/// Answers calls of [`Service::Data`].
+/// Handles calls of [`Service::Data`].
 struct DataServer(Weak<Inner>);
 
 pub(super) fn serve(inner: &Arc<Inner>) {
@@ -36,12 +36,12 @@ impl Handler for DataServer {
             let request = wire::read_request(&incoming.body).map_err(Declined)?;
             let (from, deadline) = (incoming.from, incoming.deadline);
             let response = if request.is_write() {
-                // It goes on when the caller is gone: half of it would be no outcome.
+                // A write runs to completion even if the caller disconnects.
                 let (write, request) = (groups.clone(), request);
                 let work = async move { write.serve(request, from, deadline).await };
                 let done = tokio::spawn(work).await;
                 match done.unwrap_or(Err(DataError::Unknown(GroupId::META))) {
-                    // It may have been proposed before.
+                    // The write may have been proposed before the group stopped.
                     Err(DataError::Stopped { .. }) => Ok(Response::Unknown),
                     other => other,
                 }
@@ -54,7 +54,7 @@ impl Handler for DataServer {
                 Err(DataError::Limit { .. }) => Response::Registers,
                 Err(DataError::Unknown(_)) => Response::Unknown,
                 Err(DataError::Full(_)) => Response::Full,
-                Err(DataError::Busy(again)) => Response::Busy(again),
+                Err(DataError::Busy(retry_after)) => Response::Busy(retry_after),
                 Err(DataError::Stale(why)) => Response::Stale(why),
                 Err(DataError::Fenced(why)) => Response::Fenced(why),
                 Err(error) => return Err(Declined(error.to_string())),
@@ -68,7 +68,7 @@ impl Handler for DataServer {
                 Some(token) => {
                     wire::encode(&Response::Transfer { token, bytes: len }).map_err(Declined)
                 }
-                // What it did is done; only its answer is lost.
+                // The write was applied, but its response is lost.
                 None if matches!(response, Response::Written { .. }) => {
                     wire::encode(&Response::Unknown).map_err(Declined)
                 }
@@ -117,14 +117,14 @@ impl DataGroups {
                 queries,
                 read,
             } => {
-                let of = Reading {
+                let reading = ReadRequest {
                     database: &database,
                     queries: &queries,
                     read,
                     own: false,
                 };
                 let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
-                let rows = self.query_here(group, &replica, of, deadline);
+                let rows = self.query_here(group, &replica, reading, deadline);
                 rows.await.map(Response::Rows)
             }
             Request::QueryOwn {
@@ -133,14 +133,14 @@ impl DataGroups {
                 queries,
                 read,
             } => {
-                let of = Reading {
+                let reading = ReadRequest {
                     database: &database,
                     queries: &queries,
                     read,
                     own: true,
                 };
                 let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
-                let rows = self.query_here(group, &replica, of, deadline);
+                let rows = self.query_here(group, &replica, reading, deadline);
                 rows.await.map(Response::Rows)
             }
             Request::Databases { group } => {
@@ -156,7 +156,9 @@ impl DataGroups {
                     .map(Response::Statements)
             }
             Request::History { group, database } => {
-                self.history_here(group, &database, deadline).await
+                self.histories()
+                    .history_here(group, &database, deadline)
+                    .await
             }
             Request::Past {
                 group,
@@ -164,7 +166,8 @@ impl DataGroups {
                 at,
                 purpose,
             } => {
-                self.past_here(group, &database, at, &purpose, from, deadline)
+                self.histories()
+                    .past_here(group, &database, at, &purpose, from, deadline)
                     .await
             }
             Request::FetchRestoreFile {
@@ -180,7 +183,8 @@ impl DataGroups {
                     sum: file.sum,
                     at: 0,
                 };
-                self.fetch_restore_file(group, &database, file, from, copied)
+                self.restores()
+                    .fetch_restore_file(group, &database, file, from, copied)
                     .await
             }
             Request::Hashes { group, of } => {
@@ -192,9 +196,9 @@ impl DataGroups {
                     .ok_or_else(|| no_replica(group))
                     .map(Response::Hashes)
             }
-            Request::Sound { group } => {
+            Request::Healthy { group } => {
                 let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
-                Ok(Response::Sound(replica.keeper.fenced_count() == 0))
+                Ok(Response::Healthy(replica.machine.fenced_count() == 0))
             }
             Request::Copy {
                 group,
@@ -204,13 +208,13 @@ impl DataGroups {
                 self.copy_for(group, &database, copy_for, from, deadline)
                     .await
             }
-            Request::Piece { token, offset } => {
-                let gone = || DataError::Unavailable(GroupId::META);
-                let source = self.0.transfers.get(token, from).ok_or_else(gone)?;
-                let piece = tokio::task::spawn_blocking(move || source.piece(offset));
-                match piece.await {
-                    Ok(Ok(piece)) => Ok(Response::Piece(ByteBuf::from(piece.to_vec()))),
-                    _ => Err(gone()),
+            Request::Chunk { token, offset } => {
+                let expired = || DataError::Unavailable(GroupId::META);
+                let source = self.0.transfers.get(token, from).ok_or_else(expired)?;
+                let chunk = tokio::task::spawn_blocking(move || source.chunk(offset));
+                match chunk.await {
+                    Ok(Ok(chunk)) => Ok(Response::Chunk(ByteBuf::from(chunk.to_vec()))),
+                    _ => Err(expired()),
                 }
             }
             Request::Release { token } => {
@@ -220,8 +224,8 @@ impl DataGroups {
         }
     }
 
-    /// Asks a node; a long answer is fetched.
-    pub(super) async fn ask_node(
+    /// Sends a request to a node, and fetches a large response in chunks.
+    pub(super) async fn call_node(
         &self,
         node: NodeId,
         body: Bytes,
@@ -235,7 +239,7 @@ impl DataGroups {
             Response::Transfer { token, bytes } => {
                 let fetched = self.fetch(node, token, bytes, deadline).await;
                 self.release(node, token).await;
-                // It was handled: only its answer is lost.
+                // The request was handled, so a failure here only loses the response.
                 self.read(node, &fetched.map_err(|_| CallError::Lost(node))?)
             }
             response => Ok(response),
@@ -256,20 +260,20 @@ impl DataGroups {
         bytes: u64,
         deadline: Instant,
     ) -> Result<Vec<u8>, CallError> {
-        let mut whole = Vec::new();
-        while (whole.len() as u64) < bytes {
-            let offset = whole.len() as u64;
-            let piece = self.piece(node, token, offset, deadline).await?;
-            if piece.is_empty() || whole.len() + piece.len() > TRANSFER_MAX_BYTES {
+        let mut body = Vec::new();
+        while (body.len() as u64) < bytes {
+            let offset = body.len() as u64;
+            let chunk = self.chunk(node, token, offset, deadline).await?;
+            if chunk.is_empty() || body.len() + chunk.len() > TRANSFER_MAX_BYTES {
                 return Err(CallError::Lost(node));
             }
-            whole.extend_from_slice(&piece);
+            body.extend_from_slice(&chunk);
         }
-        Ok(whole)
+        Ok(body)
     }
 
-    /// Fetches a piece of a transfer; nothing at its end.
-    pub(super) async fn piece(
+    /// Fetches a chunk of a transfer. It is empty at the end.
+    pub(super) async fn chunk(
         &self,
         node: NodeId,
         token: u128,
@@ -278,13 +282,13 @@ impl DataGroups {
     ) -> Result<Bytes, CallError> {
         let lost = |_| CallError::Lost(node);
         let mesh = self.0.mesh.as_ref().ok_or(CallError::NotSent(node))?;
-        let body = wire::encode(&Request::Piece { token, offset }).map_err(lost)?;
+        let body = wire::encode(&Request::Chunk { token, offset }).map_err(lost)?;
         loop {
             let call = mesh.call(node, Lane::Bulk, Service::Data, body.clone(), deadline);
             match call.await {
                 Ok(bytes) => {
                     return match self.read(node, &bytes)? {
-                        Response::Piece(piece) => Ok(piece.into_vec().into()),
+                        Response::Chunk(chunk) => Ok(chunk.into_vec().into()),
                         _ => Err(CallError::Lost(node)),
                     };
                 }
@@ -314,9 +318,8 @@ impl DataGroups {
         if self.0.mesh.is_some() { 2 } else { 1 }
     }
 
-    /// Asks one replica after the other, until one answers. `fallback` is what is wrong
-    /// when none can be reached.
-    pub(super) async fn ask_read(
+    /// Sends a read to each replica in turn until one responds. Returns `fallback` if none is reachable.
+    pub(super) async fn forward_read(
         &self,
         group: GroupId,
         request: &Request,
@@ -328,8 +331,8 @@ impl DataGroups {
         let nodes = self.others_with(group);
         let count = nodes.len();
         for (n, node) in nodes.into_iter().enumerate() {
-            let until = share_of(deadline, count - n);
-            match self.ask_node(node, body.clone(), until).await {
+            let until = attempt_deadline(deadline, count - n);
+            match self.call_node(node, body.clone(), until).await {
                 Ok(Response::Stale(why)) => failed = DataError::Stale(why),
                 Ok(Response::Fenced(why)) => failed = DataError::Fenced(why),
                 Ok(Response::Full) => failed = DataError::Full(group),
@@ -346,8 +349,8 @@ impl DataGroups {
         Err(failed)
     }
 
-    /// The same for a write: one that may have been handled is not sent again.
-    pub(super) async fn ask_write(
+    /// Like [`Self::forward_read`], but never resends a write that may have been handled.
+    pub(super) async fn forward_write(
         &self,
         group: GroupId,
         request: &Request,
@@ -356,7 +359,7 @@ impl DataGroups {
     ) -> Result<Response, DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
         for node in self.others_with(group) {
-            match self.ask_node(node, body.clone(), deadline).await {
+            match self.call_node(node, body.clone(), deadline).await {
                 Ok(response) => return outcome(response, group),
                 Err(error) if error.maybe_handled() => return Err(DataError::Unknown(group)),
                 Err(error) => {
@@ -367,8 +370,8 @@ impl DataGroups {
         Err(fallback)
     }
 
-    /// Linked nodes that are to hold a replica, the healthy ones first. Their order differs from call to call, so that
-    /// no replica gets all the requests.
+    /// The connected peers that hold a replica, healthy peers first. The order rotates to spread the load.
+    // RENAME others_with peers_with_replica
     pub(crate) fn others_with(&self, group: GroupId) -> Vec<NodeId> {
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());
@@ -393,11 +396,11 @@ fn outcome(response: Response, group: GroupId) -> Result<Response, DataError> {
     match response {
         Response::Done | Response::Written { .. } => Ok(response),
         Response::Differs(value) => Err(DataError::Differs(value)),
-        Response::Registers => Err(registers::too_many()),
+        Response::Registers => Err(LimitCause::RegisterCount.exceeded()),
         Response::Full => Err(DataError::Full(group)),
         Response::Stale(why) => Err(DataError::Stale(why)),
-        Response::Busy(again) => Err(DataError::Busy(again)),
-        // Before it was proposed: nothing was done.
+        Response::Busy(retry_after) => Err(DataError::Busy(retry_after)),
+        // The write was rejected before it was proposed.
         Response::Fenced(_) => Err(DataError::Unavailable(group)),
         _ => Err(DataError::Unknown(group)),
     }

@@ -10,7 +10,7 @@ use orama_sql::{EngineFault, Query};
 use serde::{Deserialize, Serialize};
 
 use super::wire::{Request, Response};
-use super::{DataError, DataGroups, Replica, share_of};
+use super::{DataError, DataGroups, Replica, attempt_deadline};
 
 /// How long a read may run on the caller's thread.
 const INLINE_TIMEOUT: Duration = Duration::from_micros(500);
@@ -28,11 +28,11 @@ pub struct SqlQuery {
 pub struct QueryResponse {
     /// In the order of the queries.
     pub results: Vec<Result<Rows, SqlError>>,
-    /// The replica that answered.
+    /// The replica that ran the queries.
     pub node: NodeId,
 }
 
-/// Cancels a statement when its caller is gone.
+/// Cancels a statement when the caller's future is dropped.
 pub(super) struct CancelOnDrop(pub(super) Arc<AtomicBool>);
 
 impl Drop for CancelOnDrop {
@@ -43,11 +43,11 @@ impl Drop for CancelOnDrop {
 
 /// A read, on this node or another one.
 #[derive(Clone, Copy)]
-pub(super) struct Reading<'a> {
+pub(super) struct ReadRequest<'a> {
     pub(super) database: &'a DatabaseId,
     pub(super) queries: &'a [SqlQuery],
     pub(super) read: ReadOptions,
-    /// Whether the platform asks, which may read its own tables.
+    /// Whether the queries may read the platform's tables.
     pub(super) own: bool,
 }
 
@@ -60,7 +60,7 @@ fn level(level: ReadLevel) -> &'static str {
 }
 
 impl DataGroups {
-    /// Runs queries on one moment of a database.
+    /// Runs queries in one read transaction.
     ///
     /// # Errors
     /// A failure of a query itself is not an error here: it is part of the result.
@@ -75,7 +75,7 @@ impl DataGroups {
             .await
     }
 
-    /// The same for the platform itself, which may read its own tables.
+    /// Like [`Self::query`], with access to the platform's tables.
     pub async fn query_own(
         &self,
         database: &DatabaseId,
@@ -95,13 +95,13 @@ impl DataGroups {
         own: bool,
     ) -> Result<QueryResponse, DataError> {
         let until = Instant::now() + Duration::from_secs(limits::SQL_READ_MAX_SECS);
-        let result = self.read_somewhere(database, queries, read, deadline.min(until), own);
+        let result = self.read_with_failover(database, queries, read, deadline.min(until), own);
         let result = result.await;
         self.0.metrics.read(level(read.level), &result);
         result
     }
 
-    async fn read_somewhere(
+    async fn read_with_failover(
         &self,
         database: &DatabaseId,
         queries: Vec<SqlQuery>,
@@ -113,13 +113,13 @@ impl DataGroups {
         let fallback = match self.replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {
-                let of = Reading {
+                let reading = ReadRequest {
                     database,
                     queries: &queries,
                     read,
                     own,
                 };
-                let here = self.query_here(group, &replica, of, deadline);
+                let here = self.query_here(group, &replica, reading, deadline);
                 match here.await {
                     Ok(results) => {
                         let node = self.0.node;
@@ -145,14 +145,14 @@ impl DataGroups {
             },
         };
         // Boxed, because every local read would otherwise move its large state around.
-        match Box::pin(self.ask_read(group, &request, deadline, fallback)).await? {
+        match Box::pin(self.forward_read(group, &request, deadline, fallback)).await? {
             (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
             _ => Err(DataError::Unavailable(group)),
         }
     }
 
     /// Waits until this replica's copy of a database is as fresh as demanded.
-    pub(super) async fn freshen(
+    pub(super) async fn wait_until_fresh(
         &self,
         group: GroupId,
         replica: &Replica,
@@ -160,14 +160,19 @@ impl DataGroups {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<(), DataError> {
-        // If this node does not reach the leader another one may.
-        let until = share_of(deadline, self.tries());
-        let of_read = |fault| DataError::of_read(group, fault);
-        let (raft, queue) = (&replica.group, replica.keeper.queue_of(database));
+        // Leave time for another replica, in case this node cannot reach the leader.
+        let until = attempt_deadline(deadline, self.tries());
+        let from_read_fault = |fault| DataError::from_read_fault(group, fault);
+        let (raft, queue) = (&replica.group, replica.machine.queue_of(database));
         match read.level {
-            ReadLevel::Linearizable => raft.confirm_in(queue, until).await.map_err(of_read)?,
+            ReadLevel::Linearizable => raft
+                .confirm_in(queue, until)
+                .await
+                .map_err(from_read_fault)?,
             ReadLevel::Weak => {
-                raft.weak_index_in(queue, until).await.map_err(of_read)?;
+                raft.weak_index_in(queue, until)
+                    .await
+                    .map_err(from_read_fault)?;
             }
             ReadLevel::None => {
                 if let Some(freshness) = read.freshness {
@@ -206,27 +211,29 @@ impl DataGroups {
         Ok(())
     }
 
-    /// On this node's replica. Dropping the future ends the statement.
+    /// Runs queries on the local replica. Dropping the future cancels them.
     pub(super) async fn query_here(
         &self,
         group: GroupId,
         replica: &Replica,
-        of: Reading<'_>,
+        reading: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
-        let begun = Instant::now();
-        self.freshen(group, replica, of.database, of.read, deadline)
+        let started = Instant::now();
+        self.wait_until_fresh(group, replica, reading.database, reading.read, deadline)
             .await?;
-        let results = match self.query_inline(replica, of, deadline) {
+        let results = match self.query_inline(replica, reading, deadline) {
             Some(results) => results,
-            None => Box::pin(self.query_on_thread(group, replica, of, deadline)).await?,
+            None => Box::pin(self.query_on_thread(group, replica, reading, deadline)).await?,
         };
         let metrics = &self.0.metrics;
         for rows in results.iter().flatten() {
             metrics.rows.inc_by(rows.count);
             metrics.bytes.inc_by(rows.json.len() as u64);
         }
-        metrics.read_seconds.observe(begun.elapsed().as_secs_f64());
+        metrics
+            .read_seconds
+            .observe(started.elapsed().as_secs_f64());
         Ok(results)
     }
 
@@ -234,15 +241,15 @@ impl DataGroups {
     fn query_inline(
         &self,
         replica: &Replica,
-        of: Reading<'_>,
+        reading: ReadRequest<'_>,
         deadline: Instant,
     ) -> Option<Vec<Result<Rows, SqlError>>> {
-        let databases = replica.keeper.databases().filter(|_| !of.own)?;
-        let queries = of.queries.iter().map(|q| (&*q.sql, &*q.args));
+        let databases = replica.machine.databases().filter(|_| !reading.own)?;
+        let queries = reading.queries.iter().map(|q| (&*q.sql, &*q.args));
         let began = Instant::now();
         let deadline = deadline.min(began + INLINE_TIMEOUT);
-        let results = databases.read_inline(of.database, queries, deadline)?;
-        self.bill(of.database, began);
+        let results = databases.read_inline(reading.database, queries, deadline)?;
+        self.bill(reading.database, began);
         Some(results.into_iter().map(Ok).collect())
     }
 
@@ -250,15 +257,15 @@ impl DataGroups {
         &self,
         group: GroupId,
         replica: &Replica,
-        of: Reading<'_>,
+        reading: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
-        let (database, queries, own) = (of.database, of.queries, of.own);
+        let (database, queries, own) = (reading.database, reading.queries, reading.own);
         let unavailable = |_| DataError::Unavailable(group);
-        let turn = self.0.gate.turn(&database.namespace, deadline).await;
-        let turn = turn.map_err(unavailable)?;
+        let permit = self.0.limiter.acquire(&database.namespace, deadline).await;
+        let permit = permit.map_err(unavailable)?;
         let closed = || DataError::Unavailable(group);
-        let databases = replica.keeper.databases().ok_or_else(closed)?;
+        let databases = replica.machine.databases().ok_or_else(closed)?;
         let queries: Vec<Query> = queries
             .iter()
             .map(|q| Query {
@@ -272,8 +279,8 @@ impl DataGroups {
         let id = database.clone();
         let sql_time = Arc::clone(&self.0.sql_time);
         let work = self.0.threads.run(move || {
-            // Given back when SQLite is done, not when nobody waits any more.
-            let _turn = turn;
+            // Hold the permit until SQLite finishes, even if the caller has stopped waiting.
+            let _permit = permit;
             let rows = match queries.len() {
                 1 => limits::SQL_ROWS_ALONE_MAX,
                 _ => limits::SQL_ROWS_MAX,
@@ -294,8 +301,8 @@ impl DataGroups {
         match work.await.unwrap_or_else(broken) {
             Ok(Ok(results)) => Ok(results),
             Ok(Err(fenced)) => {
-                // It may be this read that found the damage.
-                replica.keeper.noticed(database);
+                // This read may be the first to detect the damage.
+                replica.machine.queue_repair(database);
                 Err(DataError::Fenced(fenced.why))
             }
             Err(fault) => Err(self.read_failed(group, replica, database, fault).await),
@@ -312,8 +319,8 @@ impl DataGroups {
         let why = fault.to_string();
         if matches!(fault, EngineFault::Damaged(_)) {
             tracing::error!(%group, %database, why, "a database is damaged; rebuilding it");
-            let (keeper, id, text) = (Arc::clone(&replica.keeper), database.clone(), why.clone());
-            let fenced = tokio::task::spawn_blocking(move || keeper.fence(&id, &text)).await;
+            let (machine, id, text) = (Arc::clone(&replica.machine), database.clone(), why.clone());
+            let fenced = tokio::task::spawn_blocking(move || machine.fence(&id, &text)).await;
             if let Ok(Err(error)) = fenced {
                 tracing::error!(%group, %database, %error, "a damaged database cannot be fenced");
             }

@@ -16,24 +16,22 @@ use orama_sql::{Databases, Exchanged, Item, SaveFault, Staged};
 /// How many entries are applied at once, and how many bytes of them.
 const BATCH_ENTRIES: usize = 256;
 const BATCH_BYTES: usize = 8 << 20;
-/// Applying may be held up once a round took no longer than this: the rest is what came meanwhile.
+/// Applying is paused once a catch-up round takes at most this long, because few entries remain then.
 const LAST_ROUND: Duration = Duration::from_millis(100);
-/// Applying is held up anyway after this many rounds: entries come faster than this can catch up.
+/// Applying is paused anyway after this many rounds, because entries arrive faster than they are replayed.
 const ROUNDS_MAX: usize = 16;
-/// A database that proves damaged while an entry is applied is made again on the spot, with applying
-/// held up, when it has at most this many bytes.
-const ON_THE_SPOT_BYTES: u64 = 16 << 20;
-/// The log may have at most this many entries to read for it, those of other databases included.
-const ON_THE_SPOT_ENTRIES: u64 = 20_000;
-/// And at most this many bytes, in all attempts together.
-const ON_THE_SPOT_LOG_BYTES: usize = 64 << 20;
-/// All attempts together may take this long. Entries may be slow, so only a few are begun at once.
-const ON_THE_SPOT_TIMEOUT: Duration = Duration::from_secs(2);
-const ON_THE_SPOT_BATCH: usize = 16;
-/// How long the new file waits at most when the floor is just being raised.
-const ON_THE_SPOT_FLOOR_TIMEOUT: Duration = Duration::from_secs(1);
-/// A rebuild is given up when its new file was ready this many times while the floor was being
-/// raised.
+/// A database up to this size that proves damaged during a write is rebuilt immediately, while applying waits.
+const IMMEDIATE_MAX_BYTES: u64 = 16 << 20;
+/// The most log entries that an immediate rebuild reads, including entries of other databases.
+const IMMEDIATE_MAX_ENTRIES: u64 = 20_000;
+/// The most log bytes that it reads over all attempts.
+const IMMEDIATE_MAX_LOG_BYTES: usize = 64 << 20;
+/// The timeout over all attempts. Entries may be slow, so batches are small.
+const IMMEDIATE_TIMEOUT: Duration = Duration::from_secs(2);
+const IMMEDIATE_BATCH: usize = 16;
+/// How long the file swap waits for a group checkpoint.
+const IMMEDIATE_FLOOR_TIMEOUT: Duration = Duration::from_secs(1);
+/// A rebuild fails after group checkpoints have blocked its file swap this many times.
 const EXCHANGES_MAX: usize = 8;
 
 fn save_fault(error: SaveFault) -> io::Error {
@@ -49,7 +47,7 @@ struct Rebuild<'a> {
     id: &'a DatabaseId,
     log: &'a dyn CommandLog,
     staged: Staged,
-    /// Everything of the log up to here is in it.
+    /// The staged file has all entries up to this index.
     after: u64,
     /// How many bytes of the log may still be read.
     budget: usize,
@@ -58,9 +56,9 @@ struct Rebuild<'a> {
 }
 
 impl<'a> Rebuild<'a> {
-    /// Begins with `copy` (or with nothing), which has everything up to the entry `after` in it.
+    /// Starts from `copy`, or from an empty database, which has all entries up to `after`.
     fn begin(
-        keeper: &'a DataStateMachine,
+        machine: &'a DataStateMachine,
         databases: &'a Databases,
         id: &'a DatabaseId,
         copy: Option<&Path>,
@@ -68,13 +66,13 @@ impl<'a> Rebuild<'a> {
         to: u64,
     ) -> io::Result<Self> {
         let closed = || io::Error::other("the log is not open");
-        let log = keeper.log().ok_or_else(closed)?.as_ref();
-        // Nothing is copied for a log that does not reach back.
+        let log = machine.log().ok_or_else(closed)?.as_ref();
+        // Fail before copying if the log does not reach back far enough.
         if after < to {
             log.commands(after, after + 1, &mut |_, _| Ok(()))?;
         }
         let staged = databases.stage(id, copy).map_err(save_fault)?;
-        // What is between was for other databases.
+        // The entries in between belong to other databases.
         let after = after.max(staged.mark().applied);
         Ok(Self {
             databases,
@@ -95,8 +93,7 @@ impl<'a> Rebuild<'a> {
         Ok(())
     }
 
-    /// Puts the new file in place. Answers `self` when the floor is being raised for longer than
-    /// `within`.
+    /// Installs the new file. Returns `self` if a group checkpoint blocks that for longer than `within`.
     fn exchange(self, within: Duration) -> io::Result<Option<Self>> {
         let exchanged = self.databases.exchange(self.staged, within);
         match exchanged.map_err(save_fault)? {
@@ -106,7 +103,7 @@ impl<'a> Rebuild<'a> {
     }
 
     fn replay(&mut self, to: u64) -> io::Result<()> {
-        let mut collected = Collected {
+        let mut batch = ReplayBatch {
             bytes: 0,
             entries: Vec::new(),
         };
@@ -118,7 +115,7 @@ impl<'a> Rebuild<'a> {
             until,
             ..
         } = self;
-        let at_once = until.map_or(BATCH_ENTRIES, |_| ON_THE_SPOT_BATCH);
+        let batch_size = until.map_or(BATCH_ENTRIES, |_| IMMEDIATE_BATCH);
         log.commands(self.after, to, &mut |index, bytes| {
             *budget = budget.checked_sub(bytes.len()).ok_or_else(|| {
                 io::Error::other("the log has too many bytes of entries to replay immediately")
@@ -126,10 +123,10 @@ impl<'a> Rebuild<'a> {
             let (command, stamp) = Command::decode(bytes).map_err(io::Error::other)?;
             match command {
                 Command::Transaction(transaction) if transaction.database == **id => {
-                    collected.bytes += bytes.len();
-                    collected.entries.push((index, stamp, transaction));
-                    if collected.entries.len() >= at_once || collected.bytes >= BATCH_BYTES {
-                        collected.flush(staged)?;
+                    batch.bytes += bytes.len();
+                    batch.entries.push((index, stamp, transaction));
+                    if batch.entries.len() >= batch_size || batch.bytes >= BATCH_BYTES {
+                        batch.flush(staged)?;
                         if until.is_some_and(|until| Instant::now() > until) {
                             return Err(io::Error::other(
                                 "its entries take too long to replay immediately",
@@ -138,61 +135,60 @@ impl<'a> Rebuild<'a> {
                     }
                 }
                 Command::Drop(dropped) if dropped == **id => {
-                    // Nothing comes after it, and the removal is applied like everything else.
+                    // No entry follows a drop, and the normal apply path removes the database.
                     return Err(io::Error::other("it was dropped"));
                 }
                 _ => {}
             }
             Ok(())
         })?;
-        collected.flush(staged)
+        batch.flush(staged)
     }
 }
 
-/// Replaces a fenced database by `copy` (or by nothing), which has everything up to the entry
-/// `after` in it, and by what the log adds to it. When that fails it stays fenced as it is.
-pub(super) fn beside(
-    keeper: &DataStateMachine,
+/// Rebuilds a fenced database from `copy` (or from scratch) and the log entries after `after`. On failure it stays
+/// fenced and unchanged.
+pub(super) fn in_background(
+    machine: &DataStateMachine,
     databases: &Databases,
     id: &DatabaseId,
     copy: Option<&Path>,
     after: u64,
 ) -> io::Result<()> {
-    let to = keeper.passed(id);
-    let mut rebuild = Rebuild::begin(keeper, databases, id, copy, after, to)?;
-    // When the other replicas do not have the database, it does not count how far this one was.
+    let to = machine.passed(id);
+    let mut rebuild = Rebuild::begin(machine, databases, id, copy, after, to)?;
+    // If the other replicas do not have the database, its previous local index is irrelevant.
     let complete = copy.is_some() || after == 0;
     for _ in 0..EXCHANGES_MAX {
         for _ in 0..ROUNDS_MAX {
-            let (to, begun) = (keeper.passed(id), Instant::now());
+            let (to, started) = (machine.passed(id), Instant::now());
             rebuild.catch_up(to)?;
-            if begun.elapsed() <= LAST_ROUND {
+            if started.elapsed() <= LAST_ROUND {
                 break;
             }
         }
-        // Most of what is to be written to the disk is written before anybody waits for it.
+        // Sync most of the data before pausing writes.
         rebuild.staged.seal().map_err(save_fault)?;
         // Nothing is applied to this database from here on.
-        let paused = (keeper.locks.lock(id), keeper.replacing.lock());
-        // Meanwhile the state may have become another one: from a snapshot, or because the
-        // database was removed.
-        if !keeper.is_fenced(id) || !databases.is_fenced(id) {
+        let paused = (machine.locks.lock(id), machine.replacing.lock());
+        // A snapshot may have been installed meanwhile, or the database dropped.
+        if !machine.is_fenced(id) || !databases.is_fenced(id) {
             return Err(io::Error::other("it is no longer fenced"));
         }
-        rebuild.catch_up(keeper.passed(id))?;
+        rebuild.catch_up(machine.passed(id))?;
         if complete && let Some(entry) = rebuild.staged.lacks() {
-            let what = format!("the copy and the log do not have its entry {entry}");
-            return Err(io::Error::other(what));
+            let message = format!("the copy and the log do not have its entry {entry}");
+            return Err(io::Error::other(message));
         }
-        // Whoever raises the floor may take seconds: then applying goes on meanwhile.
-        let Some(again) = rebuild.exchange(Duration::ZERO)? else {
-            keeper.mark_repaired(id);
+        // A group checkpoint may take seconds, so resume applying while waiting for it.
+        let Some(blocked) = rebuild.exchange(Duration::ZERO)? else {
+            machine.mark_repaired(id);
             drop(paused);
             databases.trim();
             return Ok(());
         };
         drop(paused);
-        rebuild = again;
+        rebuild = blocked;
         databases.wait_for_floor();
     }
     Err(io::Error::other(
@@ -202,15 +198,15 @@ pub(super) fn beside(
 
 /// Tries this node's copies of a database, the newest first, then the whole log. Everything up to
 /// the entry `now` was applied, or skipped because it is fenced.
-fn each_copy(
-    keeper: &DataStateMachine,
+fn try_each_copy(
+    machine: &DataStateMachine,
     databases: &Databases,
     id: &DatabaseId,
     now: u64,
     mut attempt: impl FnMut(Option<&Path>, u64) -> io::Result<()>,
 ) -> io::Result<u64> {
     let mut failed = None;
-    for saved in keeper.saved() {
+    for saved in machine.saved() {
         let done = databases.saved(&saved.pairs, id).and_then(|backup| {
             let path = backup.as_ref().map(|b| b.path.as_path());
             attempt(path, saved.at)
@@ -220,8 +216,8 @@ fn each_copy(
             Err(error) => failed = Some(error),
         }
     }
-    // Snapshots that were made while it was fenced have none, and the log may begin after the one
-    // that had. Without entries since then it is all there is to know.
+    // Snapshots taken while it was fenced omit it, and the log may start after the last snapshot that had it. Its last
+    // backup still suffices if it has had no entries since.
     match databases.last_copy(id) {
         Ok(None) => {}
         Ok(Some(backup)) => match attempt(Some(&backup.path), now) {
@@ -230,67 +226,66 @@ fn each_copy(
         },
         Err(error) => failed = Some(error),
     }
-    // A young log has it all.
+    // A log that was never purged has every entry.
     match attempt(None, 0) {
         Ok(()) => Ok(0),
         Err(error) => Err(failed.unwrap_or(error)),
     }
 }
 
-/// Rebuilds a fenced database from this node's copies of it and the log. Answers the index its
-/// copy came from.
+/// Rebuilds a fenced database from local backups and the log. Returns the index of the backup that was used.
 pub(super) fn locally(
-    keeper: &DataStateMachine,
+    machine: &DataStateMachine,
     databases: &Databases,
     id: &DatabaseId,
 ) -> io::Result<u64> {
-    let locked = keeper.locks.lock(id);
-    let now = keeper.passed(id);
+    let locked = machine.locks.lock(id);
+    let now = machine.passed(id);
     drop(locked);
-    each_copy(keeper, databases, id, now, |copy, after| {
-        beside(keeper, databases, id, copy, after)
+    try_each_copy(machine, databases, id, now, |copy, after| {
+        in_background(machine, databases, id, copy, after)
     })
 }
 
-/// The same up to the entry `to`, with applying held up: only when it is short.
-pub(super) fn on_the_spot(
-    keeper: &DataStateMachine,
+/// Like [`locally`], up to the entry `to` and while applying waits. Fails unless the rebuild is quick.
+pub(super) fn immediately(
+    machine: &DataStateMachine,
     databases: &Databases,
     id: &DatabaseId,
     to: u64,
 ) -> io::Result<u64> {
     let bytes = databases.bytes_of(id);
-    if bytes > ON_THE_SPOT_BYTES {
-        let what = format!("at {bytes} bytes it is too large to rebuild immediately");
-        return Err(io::Error::other(what));
+    if bytes > IMMEDIATE_MAX_BYTES {
+        let message = format!("at {bytes} bytes it is too large to rebuild immediately");
+        return Err(io::Error::other(message));
     }
-    let mut budget = ON_THE_SPOT_LOG_BYTES;
-    let until = Instant::now() + ON_THE_SPOT_TIMEOUT;
-    each_copy(keeper, databases, id, to, |copy, after| {
+    let mut budget = IMMEDIATE_MAX_LOG_BYTES;
+    let until = Instant::now() + IMMEDIATE_TIMEOUT;
+    try_each_copy(machine, databases, id, to, |copy, after| {
         let entries = to.saturating_sub(after);
-        if entries > ON_THE_SPOT_ENTRIES {
-            let what = format!("{entries} log entries are too many to replay immediately");
-            return Err(io::Error::other(what));
+        if entries > IMMEDIATE_MAX_ENTRIES {
+            let message = format!("{entries} log entries are too many to replay immediately");
+            return Err(io::Error::other(message));
         }
-        let mut rebuild = Rebuild::begin(keeper, databases, id, copy, after, to)?;
+        let mut rebuild = Rebuild::begin(machine, databases, id, copy, after, to)?;
         rebuild.budget = budget;
         rebuild.until = Some(until);
         let caught_up = rebuild.catch_up(to);
         budget = rebuild.budget;
         caught_up?;
-        match rebuild.exchange(ON_THE_SPOT_FLOOR_TIMEOUT)? {
+        match rebuild.exchange(IMMEDIATE_FLOOR_TIMEOUT)? {
             None => Ok(()),
             Some(_) => Err(io::Error::other("a group checkpoint is in progress")),
         }
     })
 }
 
-struct Collected {
+struct ReplayBatch {
     bytes: usize,
     entries: Vec<(u64, Stamp, SqlTransaction)>,
 }
 
-impl Collected {
+impl ReplayBatch {
     fn flush(&mut self, staged: &mut Staged) -> io::Result<()> {
         let entries = std::mem::take(&mut self.entries);
         self.bytes = 0;

@@ -17,7 +17,7 @@ use super::command::{Command, CommandError};
 use super::metrics::Metrics;
 use super::scheduler::{QueueBudget, WAITING_NODE_BYTES_MAX};
 use super::state_machine::{
-    DataStateMachine, NodeShared, PUT_OFF_LEAVES_BYTES, StateMachineOptions,
+    DataStateMachine, NodeShared, POSTPONE_MIN_FREE_BYTES, StateMachineOptions,
 };
 use super::{DataGroups, Expect};
 use crate::recovery::mark::orphan_cleanup_paused;
@@ -38,7 +38,7 @@ pub(crate) fn state_machine(
     let metrics = Metrics::register(&registry)?;
     let options = StateMachineOptions {
         snapshot_entries: u64::MAX,
-        put_off_leaves: PUT_OFF_LEAVES_BYTES,
+        postpone_min_free: POSTPONE_MIN_FREE_BYTES,
         databases: DatabasesOptions::default(),
     };
     let node = NodeShared {
@@ -46,16 +46,17 @@ pub(crate) fn state_machine(
         waiting: QueueBudget::new(WAITING_NODE_BYTES_MAX, &metrics),
         metrics,
         fenced: Arc::default(),
-        // Nothing is proposed: entries bring their own.
+        // Nothing is proposed, and existing entries carry their rules.
         rules: Arc::new(SqlRules::default),
         own_writes: Arc::default(),
         sql_time: Arc::default(),
     };
-    let keeper = DataStateMachine::new(group, dir, options, node, Box::new(|_| false));
-    Ok(Arc::new(keeper))
+    let machine = DataStateMachine::new(group, dir, options, node, Box::new(|_| false));
+    Ok(Arc::new(machine))
 }
 
-/// The command that has a group keep databases which the metadata do not know.
+/// The command that makes a group keep databases which the metadata does not list.
+// RENAME keep_unknown pause_orphan_cleanup
 pub(crate) fn keep_unknown(node: NodeId) -> Result<Vec<u8>, String> {
     let command = Command::Register {
         key: KEY.to_owned(),
@@ -65,28 +66,30 @@ pub(crate) fn keep_unknown(node: NodeId) -> Result<Vec<u8>, String> {
     command.encode().map_err(|e: CommandError| e.to_string())
 }
 
-/// When a command was let into the log, by its leader's clock.
+/// When a command was appended, by the leader's clock.
 pub(crate) fn time_of(command: &[u8]) -> Option<Timestamp> {
     let (_, stamp) = Command::decode(command).ok()?;
     Some(stamp.clock)
 }
 
 impl DataGroups {
-    /// Whether databases stay in this group that the metadata do not know. A recovered node that has
-    /// left the cluster can no longer say when that ends.
+    /// Whether the group keeps databases that the metadata does not list. The pause ends if the recovered node leaves
+    /// the cluster, because only that node could lift it.
     pub(super) fn orphan_cleanup_paused(&self, group: GroupId) -> bool {
-        let by = self.kept_by(group);
+        let by = self.cleanup_paused_by(group);
         by.is_some_and(|by| self.0.meta.topology().nodes.contains_key(&by))
     }
 
-    fn kept_by(&self, group: GroupId) -> Option<NodeId> {
+    fn cleanup_paused_by(&self, group: GroupId) -> Option<NodeId> {
         let value = self.known_register(group, KEY)?;
         value.parse().ok().map(NodeId)
     }
 
-    /// Lets databases be dropped again once the operator has said so on this node.
-    pub(super) async fn end_keeping(&self, group: GroupId) {
-        if self.kept_by(group) != Some(self.0.node) || orphan_cleanup_paused(&self.0.options.dir) {
+    /// Resumes the orphan cleanup once the operator has removed this node's marker.
+    pub(super) async fn resume_orphan_cleanup(&self, group: GroupId) {
+        if self.cleanup_paused_by(group) != Some(self.0.node)
+            || orphan_cleanup_paused(&self.0.options.dir)
+        {
             return;
         }
         let deadline = Instant::now() + CHANGE_TIMEOUT;

@@ -1,5 +1,5 @@
-//! Registers: small linearizable values that a group replicates beside its databases. The live
-//! state notes in one which nodes have a copy of it, and tests check a cluster by them.
+//! Registers: small linearizable values that a group replicates beside its databases. The live state records its
+//! in-sync replicas in a register, and tests use registers to check a cluster.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use orama_raft::QueueKey;
 
 use super::command::{Command, Reply};
 use super::wire::{Request, Response};
-use super::{DataError, DataGroups, Expect, KEY_MAX_BYTES, REGISTERS_MAX, VALUE_MAX_BYTES};
+use super::{DataError, DataGroups, Expect, KEY_MAX_BYTES, LimitCause, VALUE_MAX_BYTES};
 
 impl DataGroups {
     /// Reads a register, linearizably.
@@ -21,7 +21,7 @@ impl DataGroups {
         self.check_register(group, key, "")?;
         let fallback = match self.register_here(group, key, deadline).await {
             Some(Ok(value)) => return Ok(value),
-            // Another replica may reach the leader, or not be broken as this one is.
+            // Another replica may be running and able to reach the leader.
             Some(Err(error @ (DataError::Unavailable(_) | DataError::Stopped { .. }))) => error,
             Some(Err(error)) => return Err(error),
             None => DataError::Unavailable(group),
@@ -30,13 +30,16 @@ impl DataGroups {
             group,
             key: key.to_owned(),
         };
-        match self.ask_read(group, &request, deadline, fallback).await? {
+        match self
+            .forward_read(group, &request, deadline, fallback)
+            .await?
+        {
             (Response::Value(value), _) => Ok(value),
             _ => Err(DataError::Unavailable(group)),
         }
     }
 
-    /// Sets a register when it is as expected.
+    /// Sets a register if it has the expected value.
     pub async fn set_register(
         &self,
         group: GroupId,
@@ -65,7 +68,7 @@ impl DataGroups {
             expect,
         };
         match self
-            .ask_write(group, &request, deadline, unavailable)
+            .forward_write(group, &request, deadline, unavailable)
             .await?
         {
             Response::Done => Ok(()),
@@ -86,29 +89,31 @@ impl DataGroups {
     pub(crate) async fn others_serve(&self, group: GroupId, deadline: Instant) -> bool {
         let key = "ready".to_owned();
         let request = Request::Get { group, key };
-        let asked = self.ask_read(group, &request, deadline, DataError::Unavailable(group));
-        matches!(asked.await, Ok((Response::Value(_), _)))
+        let response = self.forward_read(group, &request, deadline, DataError::Unavailable(group));
+        matches!(response.await, Ok((Response::Value(_), _)))
     }
 
-    /// A register as this node's replica has it now; `None` also without a replica.
+    /// Reads a register locally, so the value may be stale. Also `None` without a replica.
     pub(crate) fn known_register(&self, group: GroupId, key: &str) -> Option<String> {
         let replica = self.replica(group)?;
-        replica.keeper.databases()?.register(key)
+        replica.machine.databases()?.register(key)
     }
 
     fn check_register(&self, group: GroupId, key: &str, value: &str) -> Result<(), DataError> {
         self.check_group(group)?;
-        let limit = |what, limit, bytes: usize| match bytes > limit {
-            true => Err(DataError::Limit { what, limit }),
-            false => Ok(()),
-        };
-        limit("bytes of a key", KEY_MAX_BYTES, key.len())?;
-        let ours = usize::from(key.starts_with(super::dropped::OURS));
-        limit("NUL at the beginning of a key", 0, ours)?;
-        limit("bytes of a value", VALUE_MAX_BYTES, value.len())
+        if key.len() > KEY_MAX_BYTES {
+            return Err(LimitCause::KeySize.exceeded());
+        }
+        if key.starts_with(super::dropped::RESERVED_PREFIX) {
+            return Err(LimitCause::ReservedKey.exceeded());
+        }
+        if value.len() > VALUE_MAX_BYTES {
+            return Err(LimitCause::ValueSize.exceeded());
+        }
+        Ok(())
     }
 
-    /// On this node's replica; `None` without one.
+    /// Reads a register on the local replica; `None` without a replica.
     pub(super) async fn register_here(
         &self,
         group: GroupId,
@@ -118,15 +123,15 @@ impl DataGroups {
         let replica = self.replica(group)?;
         let confirmed = replica.group.confirm_in(QueueKey::GROUP, deadline).await;
         Some(match confirmed {
-            Ok(()) => match replica.keeper.databases() {
+            Ok(()) => match replica.machine.databases() {
                 Some(databases) => Ok(databases.register(key)),
                 None => Err(DataError::Unavailable(group)),
             },
-            Err(fault) => Err(DataError::of_read(group, fault)),
+            Err(fault) => Err(DataError::from_read_fault(group, fault)),
         })
     }
 
-    /// Through this node's replica; `None` without one.
+    /// Sets a register through the local replica; `None` without a replica.
     pub(super) async fn set_here(
         &self,
         group: GroupId,
@@ -145,19 +150,9 @@ impl DataGroups {
         Some(proposed.and_then(|(_, reply)| match reply {
             Reply::Done => Ok(()),
             Reply::Differs(value) => Err(DataError::Differs(value)),
-            Reply::Full => Err(too_many()),
-            Reply::TooLong => Err(DataError::Limit {
-                what: "bytes of a key or value",
-                limit: VALUE_MAX_BYTES,
-            }),
+            Reply::Full => Err(LimitCause::RegisterCount.exceeded()),
+            Reply::TooLong => Err(LimitCause::KeyOrValueSize.exceeded()),
             Reply::Outcome(_) | Reply::NotKnown => Err(DataError::Unknown(group)),
         }))
-    }
-}
-
-pub(super) fn too_many() -> DataError {
-    DataError::Limit {
-        what: "registers of a group",
-        limit: REGISTERS_MAX,
     }
 }

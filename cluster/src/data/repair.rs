@@ -1,7 +1,7 @@
-//! Rebuilds databases that are fenced: from this node's last copy where the others agree
-//! with it, else from another replica's; then the log adds what the copy lacks.
+//! Rebuilds fenced databases from a copy and the log. The copy is this node's last backup if the other replicas agree
+//! with it, and otherwise comes from another replica.
 //!
-//! One at a time on a node, tried again with growing pauses until it works.
+//! A node rebuilds one database at a time, and retries with exponential backoff.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -18,27 +18,27 @@ use super::state_machine::DataStateMachine;
 use super::wire::{self, Copied, CopyFor, Request, Response};
 use super::{DataGroups, Inner, rebuild};
 
-/// How often fenced databases are looked for when none is announced.
+/// How often to look for fenced databases without a notification.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A database that could not be rebuilt is tried again after this long, twice as long each time.
+/// The first delay after a failed rebuild. It doubles with each attempt.
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
-/// How long another replica may take to make a copy, and for how many bytes it gets a second more.
+/// How long another replica may take to make a copy, plus the time that its size needs at the rate below.
 const COPY_TIMEOUT: Duration = Duration::from_secs(60);
-const COPY_BYTES_A_SECOND: u64 = 16 << 20;
+const COPY_BYTES_PER_SECOND: u64 = 16 << 20;
 /// How long fetching a whole copy may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1800);
-/// How long one piece of a copy may take.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long one chunk of a copy may take.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why another replica gave no copy.
-enum NoCopy {
-    /// The other replica has no sound copy either.
+enum CopyError {
+    /// The other replica's database is fenced too.
     Fenced(String),
     Failed(String),
 }
 
-impl From<String> for NoCopy {
+impl From<String> for CopyError {
     fn from(why: String) -> Self {
         Self::Failed(why)
     }
@@ -50,37 +50,37 @@ struct Retry {
     pause: Duration,
 }
 
-/// A database that is fenced again this soon after it was rebuilt waits too, as if it had failed.
-const CALM_AFTER: Duration = Duration::from_secs(600);
+/// The backoff continues if a database is fenced again within this time after a rebuild.
+const BACKOFF_RESET: Duration = Duration::from_secs(600);
 
-type Tries = BTreeMap<(GroupId, DatabaseId), Retry>;
+type Retries = BTreeMap<(GroupId, DatabaseId), Retry>;
 
-/// Forgets what is neither fenced nor was so lately.
-fn tidy(again: &mut Tries, fenced: &[(GroupId, DatabaseId)], now: Instant) {
-    again.retain(|key, tried| fenced.contains(key) || now < tried.at + CALM_AFTER);
+/// Forgets the databases that have not been fenced recently.
+fn prune_retries(retries: &mut Retries, fenced: &[(GroupId, DatabaseId)], now: Instant) {
+    retries.retain(|key, tried| fenced.contains(key) || now < tried.at + BACKOFF_RESET);
 }
 
-/// Notes one more try, and answers how long to wait before the next.
-fn once_more(again: &mut Tries, key: (GroupId, DatabaseId), now: Instant) -> Duration {
-    let before = again.get(&key);
+/// Records an attempt, and returns the delay before the next.
+fn schedule_retry(retries: &mut Retries, key: (GroupId, DatabaseId), now: Instant) -> Duration {
+    let before = retries.get(&key);
     let pause = before.map_or(RETRY_DELAY_FIRST, |a| (a.pause * 2).min(RETRY_DELAY_MAX));
     let at = now + pause;
-    again.insert(key, Retry { at, pause });
+    retries.insert(key, Retry { at, pause });
     pause
 }
 
 /// Runs as long as the node.
 pub(super) async fn run(inner: Weak<Inner>) {
-    let mut again = Tries::new();
+    let mut retries = Retries::new();
     let Some(fenced) = inner.upgrade().map(|inner| Arc::clone(&inner.fenced)) else {
         return;
     };
     loop {
         let now = Instant::now();
-        // Times that have passed may be those of databases that are sound by now.
-        let next = again.values().map(|a| a.at).filter(|at| *at > now).min();
-        let look = now + CHECK_INTERVAL;
-        let until = next.map_or(look, |at| at.min(look));
+        // Ignore past times, which may belong to databases that are healthy by now.
+        let next = retries.values().map(|a| a.at).filter(|at| *at > now).min();
+        let next_check = now + CHECK_INTERVAL;
+        let until = next.map_or(next_check, |at| at.min(next_check));
         tokio::select! {
             () = fenced.notified() => {}
             () = tokio::time::sleep_until(until.into()) => {}
@@ -88,26 +88,26 @@ pub(super) async fn run(inner: Weak<Inner>) {
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
         let fenced = groups.fenced_here().await;
-        tidy(&mut again, &fenced, Instant::now());
+        prune_retries(&mut retries, &fenced, Instant::now());
         for key in fenced {
-            if again.get(&key).is_some_and(|a| a.at > Instant::now()) {
+            if retries.get(&key).is_some_and(|a| a.at > Instant::now()) {
                 continue;
             }
             let (group, id) = &key;
-            groups.give_away(*group).await;
-            // Rebuilt lately, and fenced again: what is here may have been wrong before it was noticed.
-            let trusted = !again.contains_key(&key);
+            groups.transfer_leadership(*group).await;
+            // If it was fenced again soon after a rebuild, the local backup may be wrong too.
+            let trusted = !retries.contains_key(&key);
             match groups.repair(*group, id, trusted).await {
                 Ok(from) => {
                     groups.0.metrics.rebuilt(from);
                     tracing::warn!(%group, database = %id, from, "a database was rebuilt");
-                    once_more(&mut again, key, Instant::now());
+                    schedule_retry(&mut retries, key, Instant::now());
                 }
                 Err(why) => {
                     groups.0.metrics.rebuilt("failed");
-                    let shown = key.clone();
-                    let pause = once_more(&mut again, key, Instant::now());
-                    let (group, id) = &shown;
+                    let failed_key = key.clone();
+                    let pause = schedule_retry(&mut retries, key, Instant::now());
+                    let (group, id) = &failed_key;
                     tracing::warn!(%group, database = %id, why, ?pause, "a database cannot be rebuilt yet");
                 }
             }
@@ -117,19 +117,20 @@ pub(super) async fn run(inner: Weak<Inner>) {
 
 impl DataGroups {
     async fn fenced_here(&self) -> Vec<(GroupId, DatabaseId)> {
-        let keepers: Vec<Arc<DataStateMachine>> = self.0.keepers.read().values().cloned().collect();
+        let machines: Vec<Arc<DataStateMachine>> =
+            self.0.machines.read().values().cloned().collect();
         let fenced = tokio::task::spawn_blocking(move || {
-            let all = keepers.iter().flat_map(|keeper| {
-                let fenced = keeper.all_fenced().into_iter();
-                fenced.map(|(id, _)| (keeper.group, id))
+            let all = machines.iter().flat_map(|machine| {
+                let fenced = machine.all_fenced().into_iter();
+                fenced.map(|(id, _)| (machine.group, id))
             });
             all.collect::<Vec<_>>()
         });
         fenced.await.unwrap_or_default()
     }
 
-    /// Answers where the copy came from. This node's own is taken first when it is `trusted`, and
-    /// when there is no other replica.
+    /// Rebuilds a database and returns the source of the copy. The local backup is tried first if it is `trusted` or if
+    /// there is no other replica.
     async fn repair(
         &self,
         group: GroupId,
@@ -137,11 +138,11 @@ impl DataGroups {
         trusted: bool,
     ) -> Result<&'static str, String> {
         let replica = self.replica(group).ok_or("this node has no replica")?;
-        let keeper = replica.keeper;
+        let machine = replica.machine;
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map_or(0, |p| p.replicas.len());
-        if replicas <= 1 || (trusted && self.others_agree_with_saved(&keeper, group, id).await) {
-            match locally(Arc::clone(&keeper), id.clone()).await {
+        if replicas <= 1 || (trusted && self.others_agree_with_saved(&machine, group, id).await) {
+            match locally(Arc::clone(&machine), id.clone()).await {
                 Ok(()) => return Ok("local"),
                 Err(why) if replicas <= 1 => return Err(why),
                 Err(why) => {
@@ -156,65 +157,65 @@ impl DataGroups {
         let mut failed = String::from("no other replica can be reached");
         let mut fenced = 0;
         for node in nodes {
-            match self.repair_from(&keeper, node, group, id, applied).await {
+            match self.repair_from(&machine, node, group, id, applied).await {
                 Ok(()) => return Ok("replica"),
-                Err(NoCopy::Fenced(why)) => {
+                Err(CopyError::Fenced(why)) => {
                     fenced += 1;
                     failed = format!("node {node} has no healthy copy either: {why}");
                 }
-                Err(NoCopy::Failed(why)) => failed = why,
+                Err(CopyError::Failed(why)) => failed = why,
             }
         }
         if fenced + 1 < replicas {
             return Err(failed);
         }
-        // Nobody has a sound one. What is here and the log is all there is; the next comparison judges it.
-        locally(keeper, id.clone()).await.map(|()| "local")
+        // No replica is healthy, so use the local backup and the log. The next comparison verifies the result.
+        locally(machine, id.clone()).await.map(|()| "local")
     }
 
-    /// Whether this node's last copy is what a majority has, as far as they know.
+    /// Whether a quorum confirms the hash of this node's last backup.
     async fn others_agree_with_saved(
         &self,
-        keeper: &Arc<DataStateMachine>,
+        machine: &Arc<DataStateMachine>,
         group: GroupId,
         id: &DatabaseId,
     ) -> bool {
-        let (keeper, wanted) = (Arc::clone(keeper), id.clone());
+        let (machine, wanted) = (Arc::clone(machine), id.clone());
         let saved = tokio::task::spawn_blocking(move || {
-            let newest = keeper.saved().into_iter().next()?;
-            let saved = keeper.databases()?.saved(&newest.pairs, &wanted).ok()?;
+            let newest = machine.saved().into_iter().next()?;
+            let saved = machine.databases()?.saved(&newest.pairs, &wanted).ok()?;
             saved.map(|backup| backup.mark)
         });
         let Ok(Some(mark)) = saved.await else {
             return false;
         };
         let of = vec![(id.clone(), mark.applied)];
-        let answers = self.hashes_of_others(group, of).await;
-        let others: Vec<_> = answers
+        let responses = self.hashes_of_others(group, of).await;
+        let others: Vec<_> = responses
             .iter()
             .map(|(_, hashes)| hashes.first().copied().flatten())
             .collect();
         let known = others.contains(&Some(mark.hash));
-        known && judge(mark.hash, &others, None) == Verdict::Right
+        known && judge(mark.hash, &others, None) == Verdict::Agrees
     }
 
     async fn repair_from(
         &self,
-        keeper: &Arc<DataStateMachine>,
+        machine: &Arc<DataStateMachine>,
         node: NodeId,
         group: GroupId,
         id: &DatabaseId,
         applied: u64,
-    ) -> Result<(), NoCopy> {
+    ) -> Result<(), CopyError> {
         let body = wire::encode(&Request::Copy {
             group,
             database: id.clone(),
             copy_for: CopyFor::Replica(applied),
         })?;
-        let bytes = keeper.databases().map_or(0, |d| d.bytes_of(id));
+        let bytes = machine.databases().map_or(0, |d| d.bytes_of(id));
         let deadline =
-            Instant::now() + COPY_TIMEOUT + Duration::from_secs(bytes / COPY_BYTES_A_SECOND);
-        let response = self.ask_node(node, body, deadline).await;
+            Instant::now() + COPY_TIMEOUT + Duration::from_secs(bytes / COPY_BYTES_PER_SECOND);
+        let response = self.call_node(node, body, deadline).await;
         let (copy, at) = match response.map_err(|e| e.to_string())? {
             Response::NoDatabase { at } => (None, at),
             Response::Copied(copied) => {
@@ -222,17 +223,17 @@ impl DataGroups {
                 self.release(node, copied.token).await;
                 (Some(fetched?), copied.at)
             }
-            Response::Fenced(why) => return Err(NoCopy::Fenced(why)),
+            Response::Fenced(why) => return Err(CopyError::Fenced(why)),
             _ => return Err(format!("node {node} cannot provide a copy").into()),
         };
-        let (keeper, id) = (Arc::clone(keeper), id.clone());
-        let placed = tokio::task::spawn_blocking(move || {
-            let databases = keeper.databases().ok_or("the databases are closed")?;
+        let (machine, id) = (Arc::clone(machine), id.clone());
+        let rebuilt = tokio::task::spawn_blocking(move || {
+            let databases = machine.databases().ok_or("the databases are closed")?;
             let path = copy.as_ref().map(TempCopy::path);
-            rebuild::beside(&keeper, &databases, &id, path, at).map_err(|e| e.to_string())
+            rebuild::in_background(&machine, &databases, &id, path, at).map_err(|e| e.to_string())
         });
-        let placed = placed.await.unwrap_or_else(|e| Err(e.to_string()));
-        Ok(placed?)
+        let rebuilt = rebuilt.await.unwrap_or_else(|e| Err(e.to_string()));
+        Ok(rebuilt?)
     }
 
     /// Fetches a copy into a file and checks it.
@@ -245,13 +246,13 @@ impl DataGroups {
             return Err("not enough disk space for a copy".into());
         }
         let (end, groups) = (Instant::now() + FETCH_TIMEOUT, self.clone());
-        let made = tokio::task::spawn_blocking(move || {
-            let copy = groups.0.copies.place(None)?;
+        let created = tokio::task::spawn_blocking(move || {
+            let copy = groups.0.copies.new_file(None)?;
             let file = std::fs::File::create(copy.path())?;
             Ok::<_, io::Error>((copy, file))
         });
-        let made = made.await.map_err(|e| e.to_string())?;
-        let (copy, mut file) = made.map_err(|e| e.to_string())?;
+        let created = created.await.map_err(|e| e.to_string())?;
+        let (copy, mut file) = created.map_err(|e| e.to_string())?;
         let (mut offset, mut sum) = (0, Xxh3::new());
         while offset < copied.bytes {
             if Instant::now() > end {
@@ -259,18 +260,18 @@ impl DataGroups {
                     "only {offset} bytes were fetched in {FETCH_TIMEOUT:?}"
                 ));
             }
-            let deadline = Instant::now() + PIECE_TIMEOUT;
-            let piece = self.piece(node, copied.token, offset, deadline).await;
-            let piece = piece.map_err(|e| e.to_string())?;
-            if piece.is_empty() || piece.len() as u64 > copied.bytes - offset {
+            let deadline = Instant::now() + CHUNK_TIMEOUT;
+            let chunk = self.chunk(node, copied.token, offset, deadline).await;
+            let chunk = chunk.map_err(|e| e.to_string())?;
+            if chunk.is_empty() || chunk.len() as u64 > copied.bytes - offset {
                 return Err(format!(
                     "node {node} sent a different copy than it announced"
                 ));
             }
-            offset += piece.len() as u64;
+            offset += chunk.len() as u64;
             let written = tokio::task::spawn_blocking(move || {
-                sum.update(&piece);
-                file.write_all(&piece).map(|()| (file, sum))
+                sum.update(&chunk);
+                file.write_all(&chunk).map(|()| (file, sum))
             });
             let written = written.await.map_err(|e| e.to_string())?;
             (file, sum) = written.map_err(|e| e.to_string())?;
@@ -282,13 +283,13 @@ impl DataGroups {
     }
 }
 
-async fn locally(keeper: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
-    let placed = tokio::task::spawn_blocking(move || {
-        let databases = keeper.databases().ok_or("the databases are closed")?;
-        let done = rebuild::locally(&keeper, &databases, &id);
+async fn locally(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
+    let rebuilt = tokio::task::spawn_blocking(move || {
+        let databases = machine.databases().ok_or("the databases are closed")?;
+        let done = rebuild::locally(&machine, &databases, &id);
         done.map(drop).map_err(|e| e.to_string())
     });
-    placed.await.unwrap_or_else(|e| Err(e.to_string()))
+    rebuilt.await.unwrap_or_else(|e| Err(e.to_string()))
 }
 
 #[cfg(test)]
@@ -297,26 +298,26 @@ mod tests {
     use orama_proto::{Namespace, Timestamp};
 
     #[test]
-    fn one_that_is_damaged_again_and_again_is_rebuilt_less_and_less_often() {
+    fn repeated_rebuilds_back_off_exponentially() {
         let key = |n| {
             let namespace = Namespace::parse("acme").unwrap();
             let born = Timestamp(n);
             (GroupId(1), DatabaseId { namespace, born })
         };
-        let (mut again, mut now) = (Tries::new(), Instant::now());
+        let (mut retries, mut now) = (Retries::new(), Instant::now());
         let mut before = Duration::ZERO;
         for _ in 0..10 {
-            let pause = once_more(&mut again, key(1), now);
+            let pause = schedule_retry(&mut retries, key(1), now);
             assert!(pause > before || pause == RETRY_DELAY_MAX);
             before = pause;
             now += pause;
-            tidy(&mut again, &[key(1)], now);
+            prune_retries(&mut retries, &[key(1)], now);
         }
         assert_eq!(before, RETRY_DELAY_MAX);
-        tidy(&mut again, &[], now + CALM_AFTER / 2);
-        assert_eq!(again.len(), 1, "it may be fenced again at any moment");
-        tidy(&mut again, &[], now + CALM_AFTER);
-        assert!(again.is_empty());
-        assert_eq!(once_more(&mut again, key(1), now), RETRY_DELAY_FIRST);
+        prune_retries(&mut retries, &[], now + BACKOFF_RESET / 2);
+        assert_eq!(retries.len(), 1, "it may be fenced again at any moment");
+        prune_retries(&mut retries, &[], now + BACKOFF_RESET);
+        assert!(retries.is_empty());
+        assert_eq!(schedule_retry(&mut retries, key(1), now), RETRY_DELAY_FIRST);
     }
 }

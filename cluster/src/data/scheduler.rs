@@ -33,52 +33,52 @@ pub(super) use queue_budget::QueueBudget;
 
 /// How long the in-flight writes of a group may be expected to take together.
 const BACKLOG: Duration = Duration::from_millis(200);
-/// Writes of one database under way at its leader, and their bytes. They are a fraction of what a group's apply
-/// queues hold, so the writes behind one long entry cannot fill those.
+/// The limits of one database's in-flight writes. They are a fraction of the capacity of a group's apply queues, so the
+/// writes behind one long entry cannot fill the queues.
 const WINDOW_MAX: usize = 512;
 const WINDOW_BYTES_MAX: usize = 8 << 20;
-/// Writes of one database that wait for their turn, and their bytes; further ones are refused.
+/// The limits of one database's queued writes. Further writes are rejected.
 const WAITING_MAX: usize = 1024;
 const WAITING_BYTES_MAX: usize = 8 << 20;
-/// Bytes of the writes that wait on a node, of all its groups' databases; further ones are refused.
+/// The limit of all queued writes on a node. Further writes are rejected.
 pub(super) const WAITING_NODE_BYTES_MAX: usize = 128 << 20;
-/// When a write is told to try again that was refused because too many wait on the node.
-const CROWDED_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Databases of a group that are remembered.
+/// The retry delay when the node's queue is full.
+const QUEUE_FULL_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// How many databases of a group are tracked.
 const ACCOUNTS_MAX: usize = 4096;
 /// An account is forgotten when its database did nothing for this long.
 const FORGET_DELAY: Duration = Duration::from_secs(60);
-/// The shortest and the longest time after which a refused write is told to try again.
+/// The minimum and maximum retry delay of a rejected write.
 const RETRY_DELAY: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
-/// How often the log mentions at most that a database is limited.
+/// The throttling of a database is logged at most this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The write scheduler of one group.
 pub(super) struct WriteScheduler {
     group: GroupId,
     state: Mutex<State>,
-    /// The room for waiting writes, which all groups of the node share.
-    room: Arc<QueueBudget>,
+    /// The memory budget for queued writes, which all groups of the node share.
+    budget: Arc<QueueBudget>,
     metrics: Metrics,
 }
 
-/// What is known of the group's databases. A database with waiting writes always has one under way, whose end admits
-/// them.
+/// The accounts of a group's databases. A database with queued writes always has a write in flight, whose completion
+/// admits them.
 #[derive(Default)]
 struct State {
     term: u64,
     accounts: HashMap<DatabaseId, Account>,
-    /// Databases with anything under way.
+    /// Databases with writes in flight.
     active: u32,
     /// Databases with waiting writes.
     limited: i64,
-    /// When idle accounts were looked for.
+    /// When idle accounts were last removed.
     swept: Option<Instant>,
-    /// Databases that the metric counts here.
-    shown: i64,
+    /// This group's current contribution to the gauge.
+    reported: i64,
 }
 
-/// A write that is let in.
+/// An admitted write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Ticket {
     id: DatabaseId,
@@ -93,40 +93,40 @@ struct Granted {
     ticket: Ticket,
 }
 
-/// The answer to a write that asks to be let in.
+/// The admission decision for a write.
 enum Decision {
-    In(Ticket),
+    Admitted(Ticket),
     Wait(oneshot::Receiver<AdmissionPermit>, Duration),
-    Refused(Duration),
-    /// The node has no room for more that wait.
-    Crowded,
-    /// There are more databases than are remembered.
+    Rejected(Duration),
+    /// The node's queue is full.
+    QueueFull,
+    /// There are too many databases to track this one.
     Unknown,
 }
 
-/// Gives a write's place back.
-struct Held {
-    shares: Arc<WriteScheduler>,
+/// Releases a write's slot on drop.
+struct WritePermit {
+    scheduler: Arc<WriteScheduler>,
     ticket: Ticket,
 }
 
-impl Drop for Held {
+impl Drop for WritePermit {
     fn drop(&mut self) {
-        self.shares.ended(&self.ticket);
+        self.scheduler.ended(&self.ticket);
     }
 }
 
 impl WriteScheduler {
-    pub(super) fn new(group: GroupId, metrics: Metrics, room: Arc<QueueBudget>) -> Arc<Self> {
+    pub(super) fn new(group: GroupId, metrics: Metrics, budget: Arc<QueueBudget>) -> Arc<Self> {
         Arc::new(Self {
             group,
             state: Mutex::default(),
-            room,
+            budget,
             metrics,
         })
     }
 
-    /// Asks for a write of this many bytes, on the leader of this term.
+    /// Requests admission for a write of this many bytes, on the leader of this term.
     pub(super) fn admit(
         self: &Arc<Self>,
         id: DatabaseId,
@@ -135,49 +135,49 @@ impl WriteScheduler {
         term: u64,
     ) -> Admission {
         let now = Instant::now();
-        let (said, left) = {
+        let (decision, old_accounts) = {
             let mut state = self.state.lock();
-            let left = state.of_term(term);
-            let said = state.ask(&id, shape, bytes, now, &self.room);
-            self.show(&mut state);
-            (said, left)
+            let old_accounts = state.enter_term(term);
+            let decision = state.decide(&id, shape, bytes, now, &self.budget);
+            self.update_gauge(&mut state);
+            (decision, old_accounts)
         };
-        // Their receivers ask again.
-        drop(left);
+        // Dropping the old term's waiters makes their callers retry.
+        drop(old_accounts);
         let waits = &self.metrics.share_waits;
-        match said {
-            Decision::In(ticket) => {
-                let shares = Arc::clone(self);
-                Admission::Now(Some(Box::new(Held { shares, ticket })))
+        match decision {
+            Decision::Admitted(ticket) => {
+                let scheduler = Arc::clone(self);
+                Admission::Now(Some(Box::new(WritePermit { scheduler, ticket })))
             }
             Decision::Unknown => Admission::Now(None),
             Decision::Wait(pass, again) => {
                 waits.with_label_values(&["waited"]).inc();
                 Admission::Later { pass, again }
             }
-            Decision::Refused(again) => {
+            Decision::Rejected(again) => {
                 waits.with_label_values(&["refused"]).inc();
                 self.log_rejection(&id, now);
                 Admission::Busy(again)
             }
-            Decision::Crowded => {
+            Decision::QueueFull => {
                 waits.with_label_values(&["crowded"]).inc();
-                Admission::Busy(CROWDED_RETRY_DELAY)
+                Admission::Busy(QUEUE_FULL_RETRY_DELAY)
             }
         }
     }
 
-    /// Entries of a database were applied: how long each took.
+    /// Records how long a database's entries took to apply.
     pub(super) fn applied(&self, id: &DatabaseId, costs: &[(Shape, Duration)]) {
         self.state.lock().applied(id, costs);
     }
 
     fn ended(self: &Arc<Self>, ticket: &Ticket) {
-        // The state must be unlocked below: a write whose caller is gone gives its place back, which locks it.
+        // Unlock before granting: a permit whose caller has given up is dropped, which locks the state.
         let (granted, late) = {
             let mut state = self.state.lock();
             let granted = state.ended(ticket, Instant::now());
-            self.show(&mut state);
+            self.update_gauge(&mut state);
             granted
         };
         if late > 0 {
@@ -185,16 +185,16 @@ impl WriteScheduler {
             waits.with_label_values(&["late"]).inc_by(late);
         }
         for Granted { to, ticket } in granted {
-            let shares = Arc::clone(self);
-            // One that comes back is dropped, and with it its place is free.
-            drop(to.send(Box::new(Held { shares, ticket })));
+            let scheduler = Arc::clone(self);
+            // An undeliverable permit is dropped, which frees its slot.
+            drop(to.send(Box::new(WritePermit { scheduler, ticket })));
         }
     }
 
-    fn show(&self, state: &mut State) {
+    fn update_gauge(&self, state: &mut State) {
         let limited = &self.metrics.databases_limited;
-        limited.add(state.limited - state.shown);
-        state.shown = state.limited;
+        limited.add(state.limited - state.reported);
+        state.reported = state.limited;
     }
 
     fn log_rejection(&self, id: &DatabaseId, now: Instant) {
@@ -202,8 +202,8 @@ impl WriteScheduler {
         let Some(account) = state.accounts.get_mut(id) else {
             return;
         };
-        if account.said.is_none_or(|at| now >= at + LOG_INTERVAL) {
-            account.said = Some(now);
+        if account.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
+            account.logged_at = Some(now);
             drop(state);
             tracing::warn!(group = %self.group, database = %id, "a database has its writes rejected: they arrive faster than they are applied");
         }
@@ -212,31 +212,31 @@ impl WriteScheduler {
 
 impl Drop for WriteScheduler {
     fn drop(&mut self) {
-        let shown = self.state.get_mut().shown;
-        self.metrics.databases_limited.sub(shown);
+        let reported = self.state.get_mut().reported;
+        self.metrics.databases_limited.sub(reported);
     }
 }
 
 impl State {
     /// Forgets the accounts of an earlier term, and returns them: they must be dropped while the state is not locked.
     /// A caller may have read its term just before an election, so the term never goes back.
-    fn of_term(&mut self, term: u64) -> Option<HashMap<DatabaseId, Account>> {
+    fn enter_term(&mut self, term: u64) -> Option<HashMap<DatabaseId, Account>> {
         if self.term >= term {
             return None;
         }
         let before = std::mem::take(self);
-        (self.term, self.shown) = (term, before.shown);
+        (self.term, self.reported) = (term, before.reported);
         Some(before.accounts)
     }
 
-    /// Decides about a write that asks to be let in.
-    fn ask(
+    /// Admits, queues or rejects a write.
+    fn decide(
         &mut self,
         id: &DatabaseId,
         shape: Shape,
         bytes: usize,
         now: Instant,
-        room: &Arc<QueueBudget>,
+        budget: &Arc<QueueBudget>,
     ) -> Decision {
         if !self.accounts.contains_key(id) {
             self.sweep(now);
@@ -248,36 +248,40 @@ impl State {
             return Decision::Unknown;
         };
         account.seen = now;
-        let expected = account.costs.of(shape);
+        let expected = account.costs.estimate(shape);
         if account.waiting.is_empty() && account.fits(expected, bytes, self.active) {
-            self.active += u32::from(account.under_way == 0);
-            return Decision::In(account.begin(id, self.term, expected, bytes));
+            self.active += u32::from(account.in_flight == 0);
+            return Decision::Admitted(account.begin(id, self.term, expected, bytes));
         }
         let ahead = u32::try_from(account.waiting.len()).unwrap_or(u32::MAX);
         let [least, most] = RETRY_DELAY;
         let wait = expected.saturating_mul(ahead).clamp(least, most);
         if !account.has_room(bytes) {
-            return Decision::Refused(wait);
+            return Decision::Rejected(wait);
         }
-        let Some(place) = room.enter(bytes) else {
-            return Decision::Crowded;
+        let Some(reservation) = budget.enter(bytes) else {
+            return Decision::QueueFull;
         };
         let (to, pass) = oneshot::channel();
-        account.enqueue(Waiter { to, shape, place });
+        account.enqueue(Waiter {
+            to,
+            shape,
+            reservation,
+        });
         self.limited += i64::from(!std::mem::replace(&mut account.is_limited, true));
         Decision::Wait(pass, wait)
     }
 
-    /// A write is not under way any more. Returns the waiting writes that now fit, and how many had given up.
+    /// Completes a write. Returns the queued writes that now fit, and how many had given up.
     fn ended(&mut self, ticket: &Ticket, now: Instant) -> (Vec<Granted>, u64) {
         let account = self.accounts.get_mut(&ticket.id);
         let Some(account) = account.filter(|_| ticket.term == self.term) else {
             return (Vec::new(), 0);
         };
         account.end(ticket, now);
-        let (mut granted, mut late) = (Vec::new(), account.drop_gone());
+        let (mut granted, mut late) = (Vec::new(), account.drop_abandoned());
         while let Some(next) = account.waiting.front() {
-            let (expected, bytes) = (account.costs.of(next.shape), next.place.bytes);
+            let (expected, bytes) = (account.costs.estimate(next.shape), next.reservation.bytes);
             if !account.fits(expected, bytes, self.active) {
                 break;
             }
@@ -285,9 +289,9 @@ impl State {
                 let ticket = account.begin(&ticket.id, self.term, expected, bytes);
                 granted.push(Granted { to, ticket });
             }
-            late += account.drop_gone();
+            late += account.drop_abandoned();
         }
-        self.active -= u32::from(account.under_way == 0);
+        self.active -= u32::from(account.in_flight == 0);
         if account.waiting.is_empty() {
             self.limited -= i64::from(std::mem::take(&mut account.is_limited));
         }
@@ -295,8 +299,8 @@ impl State {
     }
 
     fn applied(&mut self, id: &DatabaseId, costs: &[(Shape, Duration)]) {
-        // With nothing under way, they are another leader's entries, or replayed.
-        if let Some(account) = self.accounts.get_mut(id).filter(|a| a.under_way > 0) {
+        // Without writes in flight, the entries are replayed or from another leader.
+        if let Some(account) = self.accounts.get_mut(id).filter(|a| a.in_flight > 0) {
             for (shape, took) in costs {
                 account.costs.learn(*shape, *took);
             }

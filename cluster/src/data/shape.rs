@@ -17,12 +17,12 @@ fn add(hash: u64, sql: &str) -> u64 {
 }
 
 /// The shape of a transaction.
-pub(super) fn of(transaction: &SqlTransaction) -> Shape {
+pub(super) fn from_transaction(transaction: &SqlTransaction) -> Shape {
     let texts = transaction.ops.iter().map(|op| op.sql.as_str());
     Shape(texts.fold(0, add))
 }
 
-/// [`orama_proto::sql::SqlValue`], borrowed: only to be stepped over.
+/// A borrowed [`orama_proto::sql::SqlValue`], which is decoded only to skip it.
 #[derive(Deserialize)]
 #[expect(dead_code, reason = "arguments have no part in the shape")]
 enum Value<'a> {
@@ -55,8 +55,8 @@ struct Transaction<'a> {
     ops: Vec<Op<'a>>,
 }
 
-/// The shape of an entry, read without copying it; `None` when it is no transaction.
-pub(super) fn of_entry(entry: &[u8]) -> Option<(DatabaseId, Shape)> {
+/// The shape of an entry, read without copying it; `None` if it is not a transaction.
+pub(super) fn from_entry(entry: &[u8]) -> Option<(DatabaseId, Shape)> {
     let (head, body) = entry.split_at_checked(STAMP.end)?;
     if head[0] != VERSION || head[1] != KIND_TRANSACTION {
         return None;
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_has_the_shape_of_its_transaction_whatever_its_arguments() {
+    fn shape_depends_on_statements_but_not_on_arguments() {
         let args = vec![
             SqlValue::Null,
             SqlValue::Integer(-1 << 40),
@@ -105,23 +105,23 @@ mod tests {
         for texts in texts {
             let plain = transaction(texts, Vec::new());
             let bound = transaction(texts, args.clone());
-            assert_eq!(of(&plain), of(&bound));
+            assert_eq!(from_transaction(&plain), from_transaction(&bound));
             for transaction in [plain, bound] {
                 let entry = Command::encode_transaction(&transaction).unwrap();
-                let (id, shape) = of_entry(&entry).unwrap();
+                let (id, shape) = from_entry(&entry).unwrap();
                 assert_eq!(
                     (id, shape),
-                    (transaction.database.clone(), of(&transaction))
+                    (transaction.database.clone(), from_transaction(&transaction))
                 );
                 for cut in 0..entry.len() {
-                    assert!(of_entry(&entry[..cut]).is_none(), "{cut}");
+                    assert!(from_entry(&entry[..cut]).is_none(), "{cut}");
                 }
                 shapes.insert(shape);
             }
         }
-        assert_eq!(shapes.len(), texts.len(), "each is another");
+        assert_eq!(shapes.len(), texts.len(), "all shapes differ");
         let id = transaction(&[], Vec::new()).database;
         let drop = Command::Drop(id).encode().unwrap();
-        assert!(of_entry(&drop).is_none());
+        assert!(from_entry(&drop).is_none());
     }
 }

@@ -8,12 +8,12 @@ use orama_raft::ENTRY_MAX_BYTES;
 
 use super::command::{Command, Reply};
 use super::wire::{Request, Response};
-use super::{DataError, DataGroups, Replica};
+use super::{DataError, DataGroups, LimitCause, Replica};
 
 const SEARCH_TOO_EARLY: &str = "nodes of an older release are still members of this cluster; full-text tables and \
     vector functions work once all are upgraded; nothing was changed";
 
-/// A transaction that is durable on a majority. Its outcome is the same on every replica.
+/// A transaction that is durable on a quorum. Its outcome is the same on every replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Written {
     /// The index of its entry. Passed as `ReadOptions::at_least`, it makes reads of level `none`
@@ -21,13 +21,6 @@ pub struct Written {
     pub index: u64,
     /// Committed or rolled back.
     pub outcome: SqlOutcome,
-}
-
-pub(super) fn too_large() -> DataError {
-    DataError::Limit {
-        what: "bytes of a log entry",
-        limit: ENTRY_MAX_BYTES,
-    }
 }
 
 impl DataGroups {
@@ -41,7 +34,7 @@ impl DataGroups {
         self.0.meta.group_of(database).ok_or_else(unknown)
     }
 
-    /// Makes a transaction; when this answers it is past fdatasync on a majority.
+    /// Executes a transaction, and returns once a quorum has synced it to disk.
     ///
     /// # Errors
     /// After `Unknown` the write may have been applied. After any other error it was not.
@@ -50,8 +43,8 @@ impl DataGroups {
         transaction: SqlTransaction,
         deadline: Instant,
     ) -> Result<Written, DataError> {
-        let begun = Instant::now();
-        let deadline = deadline.min(begun + transaction.limits.time());
+        let started = Instant::now();
+        let deadline = deadline.min(started + transaction.limits.time());
         let mut result = self.write(transaction, deadline).await;
         // The replicas have hashed the error as older releases do. The caller can try again after the upgrade.
         if let Ok(written) = &mut result
@@ -64,7 +57,9 @@ impl DataGroups {
         let metrics = &self.0.metrics;
         metrics.transaction(&result, result.as_ref().is_ok_and(committed));
         if result.is_ok() {
-            metrics.write_seconds.observe(begun.elapsed().as_secs_f64());
+            metrics
+                .write_seconds
+                .observe(started.elapsed().as_secs_f64());
         }
         result
     }
@@ -76,11 +71,11 @@ impl DataGroups {
     ) -> Result<Written, DataError> {
         let namespace = &transaction.database.namespace;
         let group = self.group_of(&transaction.database)?;
-        let Some(_under_way) = self.0.writes.enter(namespace) else {
+        let Some(_in_flight) = self.0.writes.enter(namespace) else {
             return Err(DataError::Unavailable(group));
         };
         let fallback = match self.execute_here(group, &transaction, deadline).await {
-            // Nothing was done: perhaps another replica reaches the leader, or goes on where this one stopped.
+            // Nothing was proposed, and another replica may be running and able to reach the leader.
             Some(Err(
                 error
                 @ (DataError::Unavailable(_) | DataError::Stopped { .. } | DataError::Full(_)),
@@ -89,27 +84,30 @@ impl DataGroups {
             None => DataError::Unavailable(group),
         };
         let request = Request::Execute { group, transaction };
-        match self.ask_write(group, &request, deadline, fallback).await? {
+        match self
+            .forward_write(group, &request, deadline, fallback)
+            .await?
+        {
             Response::Written { index, outcome } => Ok(Written { index, outcome }),
             _ => Err(DataError::Unknown(group)),
         }
     }
 
-    /// Through this node's replica; `None` without one.
+    /// Proposes through the local replica; `None` without a replica.
     pub(super) async fn execute_here(
         &self,
         group: GroupId,
         transaction: &SqlTransaction,
         deadline: Instant,
     ) -> Option<Result<Written, DataError>> {
-        // One that is too large for an entry is so everywhere.
+        // An oversized transaction would fail on every replica.
         let bytes = match Command::encode_transaction(transaction) {
             Ok(bytes) if bytes.len() <= ENTRY_MAX_BYTES => bytes,
-            _ => return Some(Err(too_large())),
+            _ => return Some(Err(LimitCause::EntrySize.exceeded())),
         };
         let replica = self.replica(group)?;
-        // The leader's copy decides what is answered: without it nobody would learn the outcome.
-        if replica.keeper.is_fenced(&transaction.database)
+        // The outcome comes from the leader's database, so a fenced leader could not report it.
+        if replica.machine.is_fenced(&transaction.database)
             && replica.group.view().leader == Some(self.0.node)
         {
             let why = "failing over to another replica".into();
@@ -134,7 +132,7 @@ impl DataGroups {
         let committed = proposal
             .await
             .map_err(|_| DataError::Unknown(group))?
-            .map_err(|fault| DataError::of_proposal(group, fault))?;
+            .map_err(|fault| DataError::from_propose_fault(group, fault))?;
         match Reply::decode(&committed.reply) {
             Ok(reply) => Ok((committed.index, reply)),
             Err(error) => {
@@ -164,8 +162,9 @@ impl DataGroups {
     }
 
     /// The data groups that this node leads now, as far as it knows.
+    // RENAME led led_groups
     pub fn led(&self) -> Vec<GroupId> {
-        let here: Vec<GroupId> = self.0.keepers.read().keys().copied().collect();
+        let here: Vec<GroupId> = self.0.machines.read().keys().copied().collect();
         let leads = |group: &GroupId| {
             let replica = self.replica(*group);
             replica.is_some_and(|r| r.group.view().leader == Some(self.0.node))

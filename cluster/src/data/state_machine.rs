@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 
 use super::apply::Batch;
 use super::command::{self, Command, Stamper, Target};
-use super::dropped::Dropped;
+use super::dropped::Tombstones;
 use super::metrics::Metrics;
 use super::scheduler::{QueueBudget, WriteScheduler};
 use super::shape;
@@ -33,8 +33,8 @@ use orama_raft::{
     QueueKey, Resumed, Route, StorageFault,
 };
 use orama_sql::{Databases, DatabasesOptions, SaveFault};
-pub(super) use snapshots::PUT_OFF_LEAVES_BYTES;
-use snapshots::{AT, Saved, without_ours};
+pub(super) use snapshots::POSTPONE_MIN_FREE_BYTES;
+use snapshots::{AT, Saved, without_index};
 
 fn save_fault(fault: SaveFault) -> io::Error {
     match fault {
@@ -47,25 +47,25 @@ fn save_fault(fault: SaveFault) -> io::Error {
 #[derive(Debug, Clone)]
 pub(super) struct StateMachineOptions {
     pub(super) snapshot_entries: u64,
-    /// While a database is fenced they are put off as long as the disk keeps this many bytes.
-    pub(super) put_off_leaves: u64,
+    /// While a database is fenced, snapshots are postponed as long as this many bytes stay free.
+    pub(super) postpone_min_free: u64,
     pub(super) databases: DatabasesOptions,
 }
 
-/// Whether a database's namespace is known to have been deleted and made anew. Does not wait.
+/// Whether a database's namespace is known to have been deleted and recreated. Does not block.
 pub(super) type IsStaleDatabase = Box<dyn Fn(&DatabaseId) -> bool + Send + Sync>;
 
-/// The rules that every member of the cluster knows, as far as this node has heard. Does not wait.
-pub(super) type RulesInForce = Arc<dyn Fn() -> SqlRules + Send + Sync>;
+/// The newest rules that all members support, according to local metadata. Does not block.
+pub(super) type CurrentRules = Arc<dyn Fn() -> SqlRules + Send + Sync>;
 
 /// State that all groups of a node share.
 pub(super) struct NodeShared {
     pub(super) counters: orama_sql::Metrics,
     pub(super) metrics: Metrics,
-    /// Told when a database was fenced.
+    /// Notified when a database is fenced.
     pub(super) fenced: Arc<Notify>,
     pub(super) waiting: Arc<QueueBudget>,
-    pub(super) rules: RulesInForce,
+    pub(super) rules: CurrentRules,
     pub(super) own_writes: OwnWrites,
     pub(super) sql_time: SqlTime,
 }
@@ -77,21 +77,21 @@ pub(super) type OwnWrites = Arc<OnceLock<Box<dyn Fn(&DatabaseId) + Send + Sync>>
 /// Called with the time that a tenant's statements took in SQLite. Must not block.
 pub(super) type SqlTime = Arc<OnceLock<Box<dyn Fn(&DatabaseId, Duration) + Send + Sync>>>;
 
-/// Whether a transaction has statements of the platform's own that the listener should hear of.
+/// Whether a transaction has platform statements that concern the listener.
 pub(super) fn has_own(transaction: &SqlTransaction) -> bool {
     let mut ops = transaction.ops.iter();
     ops.any(|op| op.kind == OpKind::Own && orama_sql::concerns_queue(&op.sql))
 }
 
-/// The rules for the platform's own statements in a transaction, if there are any: the oldest that will
-/// do, and the newest that bring them anything.
+/// The rules for a transaction's platform statements, if any: the oldest rules that support them, and the newest rules
+/// that affect them.
 fn rules_for_own(transaction: &SqlTransaction) -> Option<(SqlRules, SqlRules)> {
     let own = transaction.ops.iter().filter(|op| op.kind == OpKind::Own);
     let each = own.map(|op| orama_sql::rules_for(&op.sql));
     each.reduce(|all, one| (all.0.max(one.0), all.1.max(one.1)))
 }
 
-/// The databases of one group on this node, and what the group's log did to them.
+/// Applies a group's log to its databases on this node.
 pub(super) struct DataStateMachine {
     pub(super) group: GroupId,
     dir: PathBuf,
@@ -99,31 +99,31 @@ pub(super) struct DataStateMachine {
     counters: orama_sql::Metrics,
     pub(super) metrics: Metrics,
     stamper: Stamper,
-    rules: RulesInForce,
+    rules: CurrentRules,
     own_writes: OwnWrites,
     sql_time: SqlTime,
-    outlived: IsStaleDatabase,
-    shares: Arc<WriteScheduler>,
+    is_stale: IsStaleDatabase,
+    scheduler: Arc<WriteScheduler>,
     log: OnceLock<Arc<dyn CommandLog>>,
     databases: RwLock<Option<Arc<Databases>>>,
     /// Seeded at random, so that a tenant cannot choose a name that shares another tenant's queue.
     queue_keys: RandomState,
     /// The lock order is `locks`, `replacing`, `progress`, `dropped`.
     pub(super) locks: DatabaseLocks,
-    /// Held while a rebuilt database is put in its place, and while a snapshot replaces all databases.
+    /// Held while a rebuilt file is installed, and while a snapshot replaces all databases.
     pub(super) replacing: Mutex<()>,
     progress: Mutex<Progress>,
-    /// Databases that were dropped lately.
-    dropped: Mutex<Dropped>,
+    /// Tombstones of recently dropped databases.
+    dropped: Mutex<Tombstones>,
     /// The snapshots that are kept, newest first.
     saved: Mutex<Vec<Saved>>,
-    /// The floor's index, and when it was looked at last. Held while it is raised.
+    /// The floor's index, and when it was last set. Held while it is raised.
     floor: Mutex<(u64, Instant)>,
-    /// Fenced databases that could not be mended at once: `repair` rebuilds them.
-    given_up: Mutex<BTreeSet<DatabaseId>>,
-    /// Since when a snapshot that is due is put off.
-    put_off: Mutex<Option<Instant>>,
-    /// Told when a database was fenced.
+    /// Fenced databases that could not be rebuilt immediately, and wait for `repair`.
+    awaiting_repair: Mutex<BTreeSet<DatabaseId>>,
+    /// Since when a due snapshot has been postponed.
+    postponed: Mutex<Option<Instant>>,
+    /// Notified when a database is fenced.
     pub(super) fenced: Arc<Notify>,
 }
 
@@ -133,7 +133,7 @@ impl DataStateMachine {
         dir: PathBuf,
         options: StateMachineOptions,
         node: NodeShared,
-        outlived: IsStaleDatabase,
+        is_stale: IsStaleDatabase,
     ) -> Self {
         let NodeShared {
             counters,
@@ -149,13 +149,13 @@ impl DataStateMachine {
             dir,
             options,
             counters,
-            shares: WriteScheduler::new(group, metrics.clone(), waiting),
+            scheduler: WriteScheduler::new(group, metrics.clone(), waiting),
             metrics,
             stamper: Stamper::default(),
             rules,
             own_writes,
             sql_time,
-            outlived,
+            is_stale,
             log: OnceLock::new(),
             databases: RwLock::default(),
             queue_keys: RandomState::new(),
@@ -165,8 +165,8 @@ impl DataStateMachine {
             dropped: Mutex::default(),
             saved: Mutex::default(),
             floor: Mutex::new((0, Instant::now())),
-            given_up: Mutex::default(),
-            put_off: Mutex::default(),
+            awaiting_repair: Mutex::default(),
+            postponed: Mutex::default(),
             fenced,
         }
     }
@@ -216,19 +216,19 @@ impl DataStateMachine {
                 return Ok(Err(why));
             }
         };
-        self.taken(&databases, &resumed, &mut self.progress.lock());
+        self.load_state(&databases, &resumed, &mut self.progress.lock());
         *self.databases.write() = Some(Arc::new(databases));
         Ok(Ok(resumed))
     }
 
-    /// Takes over what the files say, after they were opened or exchanged.
-    fn taken(&self, databases: &Databases, at: &Resumed, progress: &mut Progress) {
-        *progress = Progress::of(at);
+    /// Loads the in-memory state after the files were opened or replaced.
+    fn load_state(&self, databases: &Databases, at: &Resumed, progress: &mut Progress) {
+        *progress = Progress::from_resumed(at);
         self.locks.forget_up_to(u64::MAX);
-        *self.dropped.lock() = Dropped::read(databases);
+        *self.dropped.lock() = Tombstones::read(databases);
         *self.floor.lock() = (at.at.map_or(0, |at| at.index), Instant::now());
         let fenced = databases.list().into_iter().filter(|d| d.fenced.is_some());
-        *self.given_up.lock() = fenced.map(|d| d.id).collect();
+        *self.awaiting_repair.lock() = fenced.map(|d| d.id).collect();
         self.fenced.notify_one();
     }
 }
@@ -245,10 +245,10 @@ impl DiskMachine for DataStateMachine {
             databases.close();
         }
         let floor = match snapshot {
-            Some((_, at)) => Some(Progress::of(at).floor()?),
+            Some((_, at)) => Some(Progress::from_resumed(at).floor()?),
             None => None,
         };
-        let pairs = snapshot.map_or_else(Manifest::new, |(manifest, _)| without_ours(manifest));
+        let pairs = snapshot.map_or_else(Manifest::new, |(manifest, _)| without_index(manifest));
         Databases::reset_dir(&self.dir, &pairs, floor.as_ref())?;
         self.try_open()?.map(drop).map_err(io::Error::other)?;
         let saved = snapshot.map(|(_, at)| Saved {
@@ -283,7 +283,7 @@ impl DiskMachine for DataStateMachine {
             self.try_repair(&databases, &fenced.id, &fenced.why, index)
         };
         let took = |id: &DatabaseId, costs: &[_], billed: Duration| {
-            self.shares.applied(id, costs);
+            self.scheduler.applied(id, costs);
             if let Some(listener) = self.sql_time.get().filter(|_| !billed.is_zero()) {
                 listener(id, billed);
             }
@@ -311,7 +311,7 @@ impl DiskMachine for DataStateMachine {
 
     fn save(&self, at: &Resumed) -> io::Result<Manifest> {
         let databases = self.opened()?;
-        self.raise(&databases, &Progress::of(at))?;
+        self.raise(&databases, &Progress::from_resumed(at))?;
         let mut manifest = databases.save().map_err(save_fault)?;
         let index = at.at.map_or(0, |at| at.index);
         self.saved.lock().insert(
@@ -329,7 +329,7 @@ impl DiskMachine for DataStateMachine {
         let mut kept: Vec<Saved> = manifests.iter().map(Saved::read).collect();
         {
             let mut saved = self.saved.lock();
-            // One that came from another replica does not say how far it was.
+            // A manifest from another replica does not contain its index.
             for kept in kept.iter_mut().filter(|k| k.at == 0) {
                 let known = saved.iter().find(|s| s.pairs == kept.pairs);
                 kept.at = known.map_or(0, |s| s.at);
@@ -350,11 +350,11 @@ impl DiskMachine for DataStateMachine {
     }
 
     fn body_bytes(&self, manifest: &Manifest) -> io::Result<u64> {
-        Ok(self.opened()?.body_bytes(&without_ours(manifest)))
+        Ok(self.opened()?.body_bytes(&without_index(manifest)))
     }
 
     fn write_body(&self, manifest: &Manifest, out: &mut dyn io::Write) -> io::Result<()> {
-        self.opened()?.write_body(&without_ours(manifest), out)
+        self.opened()?.write_body(&without_index(manifest), out)
     }
 
     fn unpack(&self, body: &mut dyn io::Read) -> io::Result<Manifest> {
@@ -363,13 +363,13 @@ impl DiskMachine for DataStateMachine {
 
     fn adopt(&self, manifest: &Manifest, at: &Resumed) -> io::Result<()> {
         let databases = self.opened()?;
-        let pairs = without_ours(manifest);
-        let floor = Progress::of(at).floor()?;
+        let pairs = without_index(manifest);
+        let floor = Progress::from_resumed(at).floor()?;
         // A database that is being rebuilt must not get its file from the old state.
         let _replacing = self.replacing.lock();
         let mut progress = self.progress.lock();
         databases.reset(&pairs, Some(&floor)).map_err(save_fault)?;
-        self.taken(&databases, at, &mut progress);
+        self.load_state(&databases, at, &mut progress);
         drop(progress);
         let at = floor.index;
         *self.saved.lock() = vec![Saved { at, pairs }];
@@ -377,13 +377,13 @@ impl DiskMachine for DataStateMachine {
     }
 
     fn stamp(&self, command: &mut Vec<u8>) -> Result<(), String> {
-        // One that cannot be read stops the group on every replica that has it in its log. It is
-        // read whole: its kind alone says nothing about what a newer program put into it.
+        // An undecodable entry would stop the group on every replica. Decode all of it, because a newer release may
+        // have extended a known kind.
         let (read, _) = Command::decode(command)
             .map_err(|error| format!("the leader cannot read the command: {error}"))?;
         let mut rules = (self.rules)();
         if let Command::Transaction(transaction) = &read {
-            if (self.outlived)(&transaction.database) {
+            if (self.is_stale)(&transaction.database) {
                 return Err("the namespace was deleted and recreated".into());
             }
             if let Some((oldest, newest)) = rules_for_own(transaction) {
@@ -403,9 +403,9 @@ impl DiskMachine for DataStateMachine {
     }
 
     fn admit(&self, command: &[u8], term: u64) -> Admission {
-        // What is no transaction costs nothing to speak of.
-        match shape::of_entry(command) {
-            Some((id, shape)) => self.shares.admit(id, shape, command.len(), term),
+        // Only transactions cost enough to be throttled.
+        match shape::from_entry(command) {
+            Some((id, shape)) => self.scheduler.admit(id, shape, command.len(), term),
             None => Admission::Now(None),
         }
     }

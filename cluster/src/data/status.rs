@@ -26,7 +26,7 @@ pub struct DatabaseStatus {
 }
 
 impl DataGroups {
-    /// The databases of a group on every replica that answers within `wait`.
+    /// The databases of a group on every replica that responds within `wait`.
     ///
     /// # Errors
     /// `NoGroup`.
@@ -38,7 +38,7 @@ impl DataGroups {
         self.check_group(group)?;
         let mut all = self.databases_here(group).await.unwrap_or_default();
         for response in self
-            .ask_all(group, &Request::Databases { group }, wait)
+            .call_replicas(group, &Request::Databases { group }, wait)
             .await
         {
             if let Response::Databases(databases) = response {
@@ -49,8 +49,7 @@ impl DataGroups {
         Ok(all)
     }
 
-    /// What the statements of a database took on all replicas that answer within `wait`, those that took most
-    /// first.
+    /// A database's statement statistics from all replicas that respond within `wait`, by descending total time.
     pub async fn statements(&self, database: &DatabaseId, wait: Duration) -> Vec<StatementUse> {
         let Ok(group) = self.group_of(database) else {
             return Vec::new();
@@ -60,19 +59,19 @@ impl DataGroups {
             group,
             database: database.clone(),
         };
-        for response in self.ask_all(group, &request, wait).await {
+        for response in self.call_replicas(group, &request, wait).await {
             if let Response::Statements(statements) = response {
                 parts.extend(statements);
             }
         }
         let mut all = BTreeMap::<String, StatementUse>::new();
         for part in parts {
-            let known = all.entry(part.sql.clone()).or_default();
-            known.add(&part);
-            known.sql = part.sql;
+            let total = all.entry(part.sql.clone()).or_default();
+            total.add(&part);
+            total.sql = part.sql;
         }
         let mut all: Vec<StatementUse> = all.into_values().collect();
-        all.sort_by_key(|one| std::cmp::Reverse(one.micros));
+        all.sort_by_key(|statement| std::cmp::Reverse(statement.micros));
         all
     }
 
@@ -83,14 +82,14 @@ impl DataGroups {
     ) -> Option<Vec<StatementUse>> {
         Some(
             self.replica(group)?
-                .keeper
+                .machine
                 .databases()?
                 .statements(database),
         )
     }
 
-    /// Asks all other replicas at once; answers what came in time.
-    pub(super) async fn ask_all(
+    /// Calls all other replicas concurrently, and returns the responses that arrive in time.
+    pub(super) async fn call_replicas(
         &self,
         group: GroupId,
         request: &Request,
@@ -101,18 +100,19 @@ impl DataGroups {
             return Vec::new();
         };
         let nodes = self.others_with(group).into_iter();
-        let asked = nodes.map(|node| self.ask_node(node, body.clone(), deadline));
-        let answers = futures::future::join_all(asked).await.into_iter();
-        answers
-            .filter_map(|answer| {
-                let silent = |error| tracing::debug!(%group, %error, "a replica did not respond");
-                answer.map_err(silent).ok()
+        let calls = nodes.map(|node| self.call_node(node, body.clone(), deadline));
+        let responses = futures::future::join_all(calls).await.into_iter();
+        responses
+            .filter_map(|response| {
+                let log_failure =
+                    |error| tracing::debug!(%group, %error, "a replica did not respond");
+                response.map_err(log_failure).ok()
             })
             .collect()
     }
 
     pub(super) async fn databases_here(&self, group: GroupId) -> Option<Vec<DatabaseStatus>> {
-        let databases = self.replica(group)?.keeper.databases()?;
+        let databases = self.replica(group)?.machine.databases()?;
         let listed = tokio::task::spawn_blocking(move || databases.list()).await;
         let node = self.0.node;
         let status = listed.ok()?.into_iter().map(|info| DatabaseStatus {

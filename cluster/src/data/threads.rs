@@ -19,7 +19,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// The threads. They end with this.
+/// The thread pool. Its threads exit when it is dropped.
 pub(super) struct Threads {
     shared: Arc<Shared>,
     max: usize,
@@ -46,7 +46,7 @@ impl Drop for Threads {
 }
 
 impl Threads {
-    /// At most `max` threads. Whoever gives them work bounds how much of it waits.
+    /// Creates a pool of up to `max` threads. The caller must bound the queued work.
     pub(super) fn new(max: usize) -> Self {
         let shared = Shared {
             state: Mutex::default(),
@@ -65,7 +65,7 @@ impl Threads {
     ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
         self.submit(Box::new(move || {
-            // Nobody may wait any more.
+            // The caller may have stopped waiting.
             let _ = sender.send(work());
         }));
         receiver.await.ok()
@@ -74,8 +74,8 @@ impl Threads {
     fn submit(&self, work: Work) {
         let mut state = self.shared.state.lock();
         state.queue.push_back(work);
-        // One that was called and has not come yet still counts as idle: each piece of work
-        // needs one of its own, or it would wait behind the other for as long as that takes.
+        // A notified thread counts as idle until it wakes. Each job needs its own idle thread, or it would wait behind
+        // another job.
         if state.idle >= state.queue.len() {
             drop(state);
             self.shared.ready.notify_one();
@@ -94,7 +94,7 @@ impl Threads {
             let mut state = self.shared.state.lock();
             state.threads -= 1;
             if state.threads == 0 {
-                // Nobody would ever do it.
+                // No thread exists to run the queued work.
                 state.queue.clear();
             }
             drop(state);
@@ -109,7 +109,7 @@ impl Shared {
         loop {
             if let Some(work) = state.queue.pop_front() {
                 drop(state);
-                // Whoever waits is told by the closed channel; the hook has logged it.
+                // The closed channel reports a panic to the caller, and the panic hook has logged it.
                 let _ = catch_unwind(AssertUnwindSafe(work));
                 state = self.state.lock();
                 continue;
@@ -134,7 +134,7 @@ mod tests {
     use std::sync::mpsc;
 
     #[tokio::test]
-    async fn work_never_waits_behind_other_work_while_there_may_be_more_threads() {
+    async fn jobs_do_not_queue_below_the_thread_limit() {
         let threads = Threads::new(3);
         assert_eq!(threads.run(|| 1).await, Some(1));
         let mut gates = Vec::new();
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_is_an_answer_and_costs_no_thread() {
+    async fn panicking_job_returns_none_and_keeps_its_thread() {
         let threads = Threads::new(1);
         assert_eq!(threads.run(|| panic!("on purpose")).await, None::<()>);
         assert_eq!(threads.run(|| 3).await, Some(3));

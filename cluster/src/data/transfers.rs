@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::copies::TempCopy;
 use super::metrics::Metrics;
-use super::wire::PIECE_BYTES;
+use super::wire::CHUNK_BYTES;
 
 /// The most transfers that a node holds at once.
 const TRANSFERS_MAX: usize = 32;
@@ -22,7 +22,7 @@ pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where a transfer's bytes are.
 pub(super) enum Source {
-    /// A long answer.
+    /// A large response.
     Memory(Bytes),
     /// A copy of a database, for a client of this node or for another node.
     File(Arc<TempCopy>),
@@ -35,22 +35,22 @@ impl Source {
             Self::File(_) => 0,
         }
     }
-    /// At most [`PIECE_BYTES`] from there on; nothing at the end. Blocks for a file.
-    pub(super) fn piece(&self, offset: u64) -> io::Result<Bytes> {
+    /// Reads up to [`CHUNK_BYTES`] at `offset`, or nothing at the end. Blocks for a file.
+    pub(super) fn chunk(&self, offset: u64) -> io::Result<Bytes> {
         match self {
             Self::Memory(bytes) => {
                 let start = usize::try_from(offset)
                     .unwrap_or(usize::MAX)
                     .min(bytes.len());
-                let end = start.saturating_add(PIECE_BYTES).min(bytes.len());
+                let end = start.saturating_add(CHUNK_BYTES).min(bytes.len());
                 Ok(bytes.slice(start..end))
             }
             Self::File(copy) => {
                 let mut file = std::fs::File::open(copy.path())?;
                 file.seek(SeekFrom::Start(offset))?;
-                let mut piece = Vec::new();
-                file.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
-                Ok(piece.into())
+                let mut chunk = Vec::new();
+                file.take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+                Ok(chunk.into())
             }
         }
     }
@@ -77,7 +77,7 @@ impl Transfers {
         }
     }
 
-    /// Keeps something for a node; `None` when there is no room. Answers what to fetch it by.
+    /// Offers data to a node, and returns the token for fetching it. `None` if a limit is reached.
     pub(super) fn put(&self, source: Source, to: NodeId) -> Option<u128> {
         let mut token = [0; 16];
         getrandom::fill(&mut token).ok()?;
@@ -88,12 +88,12 @@ impl Transfers {
         if waiting.len() >= TRANSFERS_MAX || held + source.in_memory() > MEMORY_MAX_BYTES {
             return None;
         }
-        let parcel = Transfer {
+        let transfer = Transfer {
             source: Arc::new(source),
             to,
             touched: Instant::now(),
         };
-        waiting.insert(token, parcel);
+        waiting.insert(token, transfer);
         self.count(waiting.len());
         Some(token)
     }
@@ -101,9 +101,9 @@ impl Transfers {
     /// Finds the transfer that a node fetches from.
     pub(super) fn get(&self, token: u128, by: NodeId) -> Option<Arc<Source>> {
         let mut waiting = self.waiting.lock();
-        let parcel = waiting.get_mut(&token).filter(|p| p.to == by)?;
-        parcel.touched = Instant::now();
-        Some(Arc::clone(&parcel.source))
+        let transfer = waiting.get_mut(&token).filter(|p| p.to == by)?;
+        transfer.touched = Instant::now();
+        Some(Arc::clone(&transfer.source))
     }
 
     /// Deletes a transfer that is not needed any more.
@@ -115,17 +115,17 @@ impl Transfers {
         self.count(waiting.len());
     }
 
-    /// Deletes transfers that nobody has fetched from for long.
+    /// Deletes idle transfers.
     pub(super) fn sweep(&self) {
         self.sweep_idle(TRANSFER_TIMEOUT);
     }
 
     pub(super) fn sweep_idle(&self, kept_for: Duration) {
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, parcel| {
-            let kept = parcel.touched.elapsed() < kept_for;
+        waiting.retain(|_, transfer| {
+            let kept = transfer.touched.elapsed() < kept_for;
             if !kept {
-                tracing::info!(to = %parcel.to, "discarding a database copy or large result that was not fetched");
+                tracing::info!(to = %transfer.to, "discarding a database copy or large result that was not fetched");
             }
             kept
         });
@@ -147,24 +147,24 @@ mod tests {
     }
 
     #[test]
-    fn a_parcel_is_for_one_node_and_comes_in_pieces() {
+    fn only_the_recipient_can_fetch_a_transfers_chunks() {
         let (transfers, me, other) = (transfers(), NodeId(1), NodeId(2));
-        let bytes = Bytes::from(vec![7; PIECE_BYTES + 10]);
+        let bytes = Bytes::from(vec![7; CHUNK_BYTES + 10]);
         let token = transfers.put(Source::Memory(bytes.clone()), me).unwrap();
         assert!(transfers.get(token, other).is_none());
         transfers.release(token, other);
         let source = transfers.get(token, me).unwrap();
-        let first = source.piece(0).unwrap();
-        let second = source.piece(first.len() as u64).unwrap();
-        assert_eq!((first.len(), second.len()), (PIECE_BYTES, 10));
-        assert!(source.piece(bytes.len() as u64).unwrap().is_empty());
-        assert!(source.piece(u64::MAX).unwrap().is_empty());
+        let first = source.chunk(0).unwrap();
+        let second = source.chunk(first.len() as u64).unwrap();
+        assert_eq!((first.len(), second.len()), (CHUNK_BYTES, 10));
+        assert!(source.chunk(bytes.len() as u64).unwrap().is_empty());
+        assert!(source.chunk(u64::MAX).unwrap().is_empty());
         transfers.release(token, me);
         assert!(transfers.get(token, me).is_none());
     }
 
     #[test]
-    fn there_are_so_many_and_of_so_many_bytes() {
+    fn transfers_are_limited_in_number_and_size() {
         let (transfers, me) = (transfers(), NodeId(1));
         let half = Bytes::from(vec![0; MEMORY_MAX_BYTES / 2]);
         for _ in 0..2 {

@@ -16,11 +16,10 @@ use super::{DatabaseStatus, Expect, SqlQuery};
 
 /// Version of [`Request`] and [`Response`].
 const WIRE_VERSION: u8 = 2;
-/// A longer response is fetched piece by piece, because the frames of a lane are limited and others
-/// wait behind them.
+/// A longer response is fetched in chunks, because frames have a size limit and block their lane.
 pub(super) const INLINE_MAX_BYTES: usize = 4 << 20;
-/// Bytes of one piece.
-pub(super) const PIECE_BYTES: usize = 1 << 20;
+/// The size of a chunk.
+pub(super) const CHUNK_BYTES: usize = 1 << 20;
 /// How many databases one request may compare.
 pub(super) const COMPARED_MAX: usize = 512;
 
@@ -72,31 +71,31 @@ pub(super) enum Request {
     },
     /// Lists the databases of the receiver's replica.
     Databases { group: GroupId },
-    /// Asks for the hashes of databases after these entries, at most [`COMPARED_MAX`] of them.
+    /// Requests the hashes of databases after these entries, at most [`COMPARED_MAX`] of them.
     Hashes {
         group: GroupId,
         of: Vec<(DatabaseId, u64)>,
     },
-    /// Asks whether any database of the receiver's replica is fenced.
-    Sound { group: GroupId },
+    /// Checks that no database of the receiver's replica is fenced.
+    Healthy { group: GroupId },
     /// Makes a copy of a database, which is fetched afterwards.
     Copy {
         group: GroupId,
         database: DatabaseId,
         copy_for: CopyFor,
     },
-    /// Fetches a piece of a transfer.
-    Piece { token: u128, offset: u64 },
+    /// Fetches a chunk of a transfer.
+    Chunk { token: u128, offset: u64 },
     /// Deletes a transfer, which was fetched or is not wanted any more.
     Release { token: u128 },
-    /// The same as `Query`, for the platform itself: its own tables too. Since release 0.2.1.
+    /// Like `Query`, with access to the platform's tables. Since release 0.2.1.
     QueryOwn {
         group: GroupId,
         database: DatabaseId,
         queries: Vec<SqlQuery>,
         read: ReadOptions,
     },
-    /// What the statements of a database took on the receiver. Since release 0.2.7.
+    /// The statistics of a database's statements on the receiver. Since release 0.2.7.
     Statements {
         group: GroupId,
         database: DatabaseId,
@@ -135,7 +134,7 @@ impl Request {
 pub(super) struct Copied {
     pub(super) token: u128,
     pub(super) bytes: u64,
-    /// xxh3-128 of the file, of a copy for a replica.
+    /// The file's xxh3-128. It is valid only in a copy for a replica.
     pub(super) sum: u128,
     /// Everything up to this entry is in it.
     pub(super) at: u64,
@@ -148,7 +147,7 @@ pub(super) enum Response {
     Value(Option<String>),
     Done,
     Differs(Option<String>),
-    /// There are as many registers as there may be.
+    /// The group has reached its limit of registers.
     Registers,
     Unknown,
     Full,
@@ -160,22 +159,21 @@ pub(super) enum Response {
     Stale(String),
     Fenced(String),
     Databases(Vec<DatabaseStatus>),
-    /// In the order of the question; none where it is not known.
+    /// In request order, with `None` for an unknown hash.
     Hashes(Vec<Option<u128>>),
-    Sound(bool),
+    Healthy(bool),
     Copied(Copied),
     /// There is no such database up to this entry.
     NoDatabase {
         at: u64,
     },
-    Piece(ByteBuf),
-    /// The answer is longer than a frame should be: to be fetched.
+    Chunk(ByteBuf),
+    /// The response is too large for a frame, and must be fetched.
     Transfer {
         token: u128,
         bytes: u64,
     },
-    /// The write's turn did not come, and nothing was proposed. Has the time after which to try
-    /// again.
+    /// The write was throttled, and nothing was proposed. Carries the retry delay.
     Busy(Duration),
     Statements(Vec<StatementUse>),
     History(DatabaseHistory),

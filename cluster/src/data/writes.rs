@@ -8,17 +8,17 @@ use parking_lot::Mutex;
 
 use super::metrics::Metrics;
 
-/// Transactions of one namespace that a node waits for; further ones are refused
-/// before anything was tried.
-pub(super) const WRITES_OF_ONE: usize = 1024;
+/// The limit of one namespace's in-flight transactions on a node. Further transactions are rejected before they are
+/// proposed.
+pub(super) const WRITES_PER_NAMESPACE: usize = 1024;
 
-/// Counts the transactions under way.
+/// Counts in-flight transactions.
 pub(super) struct Writes {
-    under_way: Mutex<HashMap<Namespace, usize>>,
+    in_flight: Mutex<HashMap<Namespace, usize>>,
     pub(super) metrics: Metrics,
 }
 
-/// A transaction that is under way until this is dropped.
+/// Counts as an in-flight transaction until it is dropped.
 pub(super) struct InFlight {
     writes: Arc<Writes>,
     namespace: Namespace,
@@ -27,22 +27,22 @@ pub(super) struct InFlight {
 impl Writes {
     pub(super) fn new(metrics: Metrics) -> Self {
         Self {
-            under_way: Mutex::default(),
+            in_flight: Mutex::default(),
             metrics,
         }
     }
 
-    /// Lets a transaction in; `None` when its namespace has as many as it may.
+    /// Admits a transaction; `None` if its namespace is at the limit.
     pub(super) fn enter(self: &Arc<Self>, namespace: &Namespace) -> Option<InFlight> {
-        let mut under_way = self.under_way.lock();
-        match under_way.get_mut(namespace) {
-            Some(count) if *count >= WRITES_OF_ONE => return None,
+        let mut in_flight = self.in_flight.lock();
+        match in_flight.get_mut(namespace) {
+            Some(count) if *count >= WRITES_PER_NAMESPACE => return None,
             Some(count) => *count += 1,
             None => {
-                under_way.insert(namespace.clone(), 1);
+                in_flight.insert(namespace.clone(), 1);
             }
         }
-        self.metrics.writes_under_way.inc();
+        self.metrics.writes_in_flight.inc();
         Some(InFlight {
             writes: Arc::clone(self),
             namespace: namespace.clone(),
@@ -52,12 +52,12 @@ impl Writes {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.writes.metrics.writes_under_way.dec();
-        let mut under_way = self.writes.under_way.lock();
-        if let Some(count) = under_way.get_mut(&self.namespace) {
+        self.writes.metrics.writes_in_flight.dec();
+        let mut in_flight = self.writes.in_flight.lock();
+        if let Some(count) = in_flight.get_mut(&self.namespace) {
             *count -= 1;
             if *count == 0 {
-                under_way.remove(&self.namespace);
+                in_flight.remove(&self.namespace);
             }
         }
     }
@@ -68,11 +68,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_has_so_many_under_way() {
+    fn in_flight_writes_are_limited_per_namespace() {
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let writes = Arc::new(Writes::new(metrics));
         let name = Namespace::parse("first").unwrap();
-        let mut all: Vec<_> = (0..WRITES_OF_ONE).map(|_| writes.enter(&name)).collect();
+        let mut all: Vec<_> = (0..WRITES_PER_NAMESPACE)
+            .map(|_| writes.enter(&name))
+            .collect();
         assert!(all.iter().all(Option::is_some));
         assert!(writes.enter(&name).is_none());
         let other = Namespace::parse("second").unwrap();
@@ -80,6 +82,6 @@ mod tests {
         all.pop();
         assert!(writes.enter(&name).is_some());
         drop(all);
-        assert!(writes.under_way.lock().is_empty());
+        assert!(writes.in_flight.lock().is_empty());
     }
 }

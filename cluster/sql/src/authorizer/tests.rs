@@ -1,4 +1,4 @@
-//! The table of what is allowed.
+//! The statements that writes and reads allow.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -8,6 +8,7 @@ use orama_proto::Timestamp;
 use orama_proto::sql::{SqlLimits, SqlRules, Stamp};
 
 use super::super::connection::{Connection, Failure};
+use super::functions::{ALTER_FUNCTIONS, FUNCTIONS, READ_FUNCTIONS};
 use super::*;
 
 const SCHEMA: &str = "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a, b);
@@ -21,7 +22,7 @@ const YES: &str = "";
 const RESERVED: &str = "_orama_ are reserved";
 const WRITES: &str = "changes the database";
 
-/// Statement, what a write answers, what a read answers.
+/// A statement, its expected error in a write, and its expected error in a read.
 #[rustfmt::skip]
 const TABLE: &[(&str, &str, &str)] = &[
     ("SELECT * FROM t", YES, YES),
@@ -64,7 +65,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("DETACH main", "ATTACH", "ATTACH"),
     ("VACUUM", "VACUUM", "VACUUM"),
     ("VACUUM INTO 'x.db'", "VACUUM", "VACUUM"),
-    // After all that SQLite passes over. The second word is none to it, but replicas have always answered so.
+    // After everything that SQLite skips. `Vacuum_1` is no keyword, but replicas have always rejected it this way.
     (";\u{feff};/*/ ; */\x0c--*/\r\n\x0bVacuum_1", "VACUUM", "VACUUM"),
     ("; -- VACUUM\n \u{feff}/* VACUUM", "no statement", "no statement"),
     ("BEGIN", "SAVEPOINT are not", "SAVEPOINT are not"),
@@ -93,7 +94,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("SELECT * FROM sqlite_dbpage", "sqlite_dbpage", "sqlite_dbpage"),
     ("SELECT * FROM sqlite_temp_master", YES, YES),
 
-    // Ours.
+    // The platform's tables.
     ("SELECT * FROM _orama_state", RESERVED, RESERVED),
     ("SELECT count(*) FROM _ORAMA_state", RESERVED, RESERVED),
     ("SELECT * FROM main.\"_Orama_State\"", RESERVED, RESERVED),
@@ -129,7 +130,7 @@ const TABLE: &[(&str, &str, &str)] = &[
 
     // PRAGMA.
     ("PRAGMA table_info(t)", "ask it with a query", YES),
-    // Judged when it runs, see below.
+    // Authorized only when it runs; see below.
     ("SELECT * FROM pragma_table_info('t')", YES, YES),
     ("PRAGMA table_list", "ask it with a query", YES),
     ("PRAGMA index_list(t)", YES, YES),
@@ -155,7 +156,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("PRAGMA optimize", "not allowed here", "not allowed here"),
     ("PRAGMA temp_store_directory = '/x'", "not allowed here", "not allowed here"),
 
-    // Functions that tell nodes apart.
+    // Functions whose results may differ between nodes.
     ("SELECT floor(1.5), ceil(a), trunc(-1.5), sqrt(2), mod(7, 3), pi() FROM t", YES, YES),
     ("SELECT pow(2, 0.5), ln(2)", "can differ between nodes", YES),
     ("SELECT sqlite_version()", "can differ between nodes", YES),
@@ -177,7 +178,7 @@ fn verdict<T>(outcome: Result<T, Failure>) -> String {
 }
 
 #[test]
-fn the_table_of_statements() {
+fn statements_are_allowed_or_rejected_as_listed() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t.db");
     let writer = Connection::writer(&path).unwrap();
@@ -193,11 +194,11 @@ fn the_table_of_statements() {
         steps: 1_000_000,
     };
     let mut wrong = Vec::new();
-    let mut check = |who: &str, sql: &str, answer: &str, expected: &str| {
-        if answer.contains(expected) && (expected.is_empty() == answer.is_empty()) {
+    let mut check = |who: &str, sql: &str, result: &str, expected: &str| {
+        if result.contains(expected) && (expected.is_empty() == result.is_empty()) {
             return;
         }
-        wrong.push(format!("{who}: {sql}: `{answer}`, expected `{expected}`"));
+        wrong.push(format!("{who}: {sql}: `{result}`, expected `{expected}`"));
     };
     for (sql, write, read) in TABLE {
         writer.begin_entry(&stamp, &limits).unwrap();
@@ -211,16 +212,15 @@ fn the_table_of_statements() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The names that SQLite makes up for columns of a view must not be stored.
 #[test]
-fn what_becomes_of_a_pragma_is_known_before_it_is_sent() {
+fn pragma_rejection_matches_the_authorizer() {
     let pragmas = TABLE
         .iter()
         .filter(|(sql, write, _)| sql.starts_with("PRAGMA") && *write != RESERVED);
     for (sql, write, _) in pragmas {
-        let refused = refused_pragma(sql);
-        assert_eq!(refused.is_none(), write.is_empty(), "{sql}: {refused:?}");
-        assert!(refused.unwrap_or_default().contains(write), "{sql}");
+        let rejected = refused_pragma(sql);
+        assert_eq!(rejected.is_none(), write.is_empty(), "{sql}: {rejected:?}");
+        assert!(rejected.unwrap_or_default().contains(write), "{sql}");
     }
     for sql in [
         "SELECT 1",
@@ -232,6 +232,7 @@ fn what_becomes_of_a_pragma_is_known_before_it_is_sent() {
     }
 }
 
+/// The names that SQLite generates for the columns of a view must not be stored.
 #[test]
 fn columns_are_not_shown_to_writes() {
     let dir = tempfile::tempdir().unwrap();
@@ -252,16 +253,16 @@ fn columns_are_not_shown_to_writes() {
         let sql = format!("SELECT name FROM pragma_{table}('t')");
         let mut statement = writer.prepare(&sql).unwrap();
         let ran = writer.run_tenant(|| statement.raw_query().next().map(drop));
-        let answer = verdict(ran.map_err(|error| writer.failure(error)));
-        assert!(answer.contains("ask it with a query"), "{answer}");
+        let result = verdict(ran.map_err(|error| writer.failure(error)));
+        assert!(result.contains("ask it with a query"), "{result}");
         drop(statement);
         writer.end_entry();
     }
 }
 
-/// A SQLite with a function that is in no list has brought something to look at.
+/// A function that a new SQLite adds must be reviewed and listed.
 #[test]
-fn every_function_of_this_sqlite_was_looked_at() {
+fn every_sqlite_function_is_classified() {
     const REFUSED: &[&str] = &[
         "bm25",
         "fts3_tokenizer",
@@ -295,7 +296,7 @@ fn every_function_of_this_sqlite_was_looked_at() {
         .unwrap();
     let unknown: Vec<&String> = names
         .iter()
-        .filter(|name| !crate::functions::vector::is_one(name))
+        .filter(|name| !crate::functions::vector::is_vector_function(name))
         .filter(|name| {
             let name = name.as_str();
             ![&FUNCTIONS[..], &READ_FUNCTIONS, &ALTER_FUNCTIONS, REFUSED]

@@ -12,23 +12,21 @@ use super::super::authorizer::{self, FirstWord, Mode};
 use super::super::{meter, raw};
 use super::search::SearchUse;
 
-/// Steps of SQLite's machine between two looks at the budget. Few, because each may do a lot, but so many that
-/// looking costs next to nothing.
+/// VM steps between two budget checks. Each step may do much work, so this is as small as negligible overhead allows.
 pub(super) const TICK: u64 = 100;
 
-/// A statement that holds a value of a megabyte may read it again in each step, and nothing counts that. So every
-/// step costs one more for each of these many bytes of the statement's longest argument or literal.
-pub(super) const HELD_BYTES_A_STEP: u64 = 4096;
+/// A statement can reread a large value in every step without being charged. Each step therefore costs one extra step
+/// per this many bytes of the statement's longest argument or literal.
+pub(super) const HELD_BYTES_PER_STEP: u64 = 4096;
 
-/// Columns, tables and functions a statement may refer to, each as often as it is compiled: views are copied to
-/// where they are named, and those they name too.
+/// The limit of a statement's references to columns, tables and functions, with views expanded recursively.
 pub(super) const REFERENCES_MAX: u32 = 50_000;
 
-/// SELECTs a statement may have, counted in the same way: each may have a table of its own in between, of whose
-/// pages up to 64 KiB (`SQLITE_DEFAULT_CACHE_SIZE`, sqlite_options.rs) are nobody's account.
+/// The limit of SELECTs, counted in the same way. Each may have a temporary table with up to 64 KiB of unaccounted
+/// cache (`SQLITE_DEFAULT_CACHE_SIZE` in sqlite_options.rs).
 pub(super) const SELECTS_MAX: u32 = 5_000;
-/// Steps for each page of the database when SQLite looks through a table's pages in one step.
-const STEPS_A_PAGE: u64 = 8;
+/// The cost per database page when SQLite scans a whole table in one step.
+const STEPS_PER_PAGE: u64 = 8;
 
 /// Why a statement was interrupted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +45,7 @@ pub(super) struct Shared {
     word: AtomicU8,
     denied: Mutex<Option<String>>,
     /// The table that the statement makes, and whether a SELECT fills it.
-    made: Mutex<Option<(String, bool)>>,
+    created_table: Mutex<Option<(String, bool)>>,
     references_left: AtomicU32,
     selects_left: AtomicU32,
     /// Pages of the database when an ALTER began.
@@ -67,7 +65,7 @@ impl Shared {
             mode: AtomicU8::new(Mode::Open as u8),
             word: AtomicU8::new(FirstWord::Other as u8),
             denied: Mutex::new(None),
-            made: Mutex::new(None),
+            created_table: Mutex::new(None),
             references_left: AtomicU32::new(u32::MAX),
             selects_left: AtomicU32::new(u32::MAX),
             altered_pages: AtomicU64::new(0),
@@ -97,21 +95,21 @@ impl Shared {
         *self.read.lock() = None;
     }
 
-    /// Judges by another mode until the answer is dropped.
+    /// Switches the authorizer mode until the guard is dropped.
     pub(super) fn mode(&self, mode: Mode) -> impl Drop + use<'_> {
-        Restore {
-            place: &self.mode,
+        ModeGuard {
+            mode: &self.mode,
             before: self.mode.swap(mode as u8, Relaxed),
         }
     }
-    /// Counts steps until the answer is dropped.
+    /// Counts steps until the guard is dropped.
     pub(super) fn count(&self) -> impl Drop + use<'_> {
         self.ended.store(Ended::No as u8, Relaxed);
-        // Compiling may call functions (statistics are compared with constants); a statement that was
-        // compiled before does not.
+        // Discard the work of compiling, which may call functions to compare constants with statistics. A cached
+        // statement skips it.
         meter::reset();
         self.counting.store(true, Relaxed);
-        Stop(&self.counting)
+        CountingGuard(&self.counting)
     }
 
     /// A tenant's statement is about to be prepared.
@@ -121,12 +119,12 @@ impl Shared {
         self.selects_left.store(SELECTS_MAX, Relaxed);
         self.held.store(0, Relaxed);
         *self.denied.lock() = None;
-        *self.made.lock() = None;
+        *self.created_table.lock() = None;
     }
-    /// The table that the statement prepared last made from a SELECT.
+    /// The table that the last prepared statement created from a SELECT.
     pub(super) fn take_filled(&self) -> Option<String> {
-        let made = self.made.lock().take();
-        made.and_then(|(table, filled)| filled.then_some(table))
+        let created_table = self.created_table.lock().take();
+        created_table.and_then(|(table, filled)| filled.then_some(table))
     }
     /// The statement has an argument or a literal of this many bytes.
     pub(super) fn hold(&self, bytes: usize) {
@@ -142,10 +140,9 @@ impl Shared {
     pub(super) fn alters(&self, pages: u64) {
         self.altered_pages.store(pages, Relaxed);
     }
-    /// Counts one more reference, and says which limit it exceeds, if any. SQLite looks at columns
-    /// of views and at statistics with its authorizer off, so a connection that knows them counts
-    /// as one that does not.
-    fn one_too_many(&self, action: &AuthAction<'_>) -> Option<String> {
+    /// Counts a reference, and returns an error message if it exceeds a limit. SQLite resolves view columns and loads
+    /// statistics without the authorizer, so the count does not depend on cached state.
+    fn count_reference(&self, action: &AuthAction<'_>) -> Option<String> {
         let more = |left: &AtomicU32| match left.load(Relaxed) {
             u32::MAX => true,
             0 => false,
@@ -172,7 +169,7 @@ impl Shared {
             )
         })
     }
-    /// The authorizer's last refusal.
+    /// The reason for the authorizer's last rejection.
     pub(super) fn take_denied(&self) -> Option<String> {
         self.denied.lock().take()
     }
@@ -181,7 +178,7 @@ impl Shared {
         self.schema_changed.load(Relaxed)
     }
     /// Notes that the remembered schema may have been rolled back.
-    pub(super) fn doubt_schema(&self) {
+    pub(super) fn invalidate_schema(&self) {
         self.schema_changed.store(true, Relaxed);
     }
     pub(super) fn take_schema_changed(&self) -> bool {
@@ -213,23 +210,23 @@ impl Shared {
             return Authorization::Ignore;
         }
         let word = FirstWord::from(self.word.load(Relaxed));
-        let decided = match self.one_too_many(&context.action) {
+        let decided = match self.count_reference(&context.action) {
             Some(why) => Err(why),
             None => authorizer::decide(context, mode, word, self.search.state()),
         };
         if let AuthAction::Pragma { pragma_name, .. } = context.action
             && pragma_name.eq_ignore_ascii_case(authorizer::CHECKS_ROWS)
         {
-            let steps = self.altered_pages.load(Relaxed) * STEPS_A_PAGE;
-            meter::work(usize::try_from(steps * meter::BYTES_A_STEP).unwrap_or(usize::MAX));
+            let steps = self.altered_pages.load(Relaxed) * STEPS_PER_PAGE;
+            meter::work(usize::try_from(steps * meter::BYTES_PER_STEP).unwrap_or(usize::MAX));
         }
         match context.action {
             AuthAction::CreateTable { table_name } => {
-                let made = || (table_name.to_owned(), false);
-                self.made.lock().get_or_insert_with(made);
+                let created_table = || (table_name.to_owned(), false);
+                self.created_table.lock().get_or_insert_with(created_table);
             }
             AuthAction::Select => {
-                if let Some((_, filled)) = &mut *self.made.lock() {
+                if let Some((_, filled)) = &mut *self.created_table.lock() {
                     *filled = true;
                 }
             }
@@ -243,16 +240,16 @@ impl Shared {
                 Authorization::Allow
             }
             Err(why) => {
-                // The first one is what the statement is about; others may follow from it.
+                // Keep the first reason, because later rejections may result from it.
                 self.denied.lock().get_or_insert(why);
                 Authorization::Deny
             }
         }
     }
 
-    /// The commit hook: whether to roll back instead. If FTS5 went on after one of its statements had ended the
+    /// The commit hook: whether to roll back instead. If FTS5 continued after one of its statements had ended the
     /// transaction, SQLite would commit the rest of the tenant's statement.
-    pub(super) fn refuses_commit(&self) -> bool {
+    pub(super) fn rejects_commit(&self) -> bool {
         self.counting.load(Relaxed) && self.search.connected.load(Relaxed)
     }
 
@@ -262,39 +259,39 @@ impl Shared {
             // FTS5 calls again after a fixed amount of new work.
             meter::reset();
             if cancelled.load(Relaxed) {
-                return self.end_by(Ended::Cancelled);
+                return self.interrupt(Ended::Cancelled);
             }
             if Instant::now() >= *deadline {
-                return self.end_by(Ended::Deadline);
+                return self.interrupt(Ended::Deadline);
             }
             return false;
         }
         if !self.counting.load(Relaxed) {
             return false;
         }
-        let price = 1 + self.held.load(Relaxed) / HELD_BYTES_A_STEP;
-        !meter::charge(TICK * price) && self.end_by(Ended::Steps)
+        let price = 1 + self.held.load(Relaxed) / HELD_BYTES_PER_STEP;
+        !meter::charge(TICK * price) && self.interrupt(Ended::Steps)
     }
-    fn end_by(&self, why: Ended) -> bool {
+    fn interrupt(&self, why: Ended) -> bool {
         self.ended.store(why as u8, Relaxed);
         true
     }
 }
 
-struct Restore<'a> {
-    place: &'a AtomicU8,
+struct ModeGuard<'a> {
+    mode: &'a AtomicU8,
     before: u8,
 }
 
-impl Drop for Restore<'_> {
+impl Drop for ModeGuard<'_> {
     fn drop(&mut self) {
-        self.place.store(self.before, Relaxed);
+        self.mode.store(self.before, Relaxed);
     }
 }
 
-struct Stop<'a>(&'a AtomicBool);
+struct CountingGuard<'a>(&'a AtomicBool);
 
-impl Drop for Stop<'_> {
+impl Drop for CountingGuard<'_> {
     fn drop(&mut self) {
         self.0.store(false, Relaxed);
     }

@@ -7,14 +7,14 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::super::meter;
 use super::super::raw::{RowChange, RowObserver};
 
-/// Sees every row that changes, and sums up what changed.
+/// Accumulates a hash of every changed row.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     sum: u128,
     /// The rules of the entry that runs.
     rules: SqlRules,
     buffer: Vec<u8>,
-    /// A row got the largest rowid: SQLite would draw the table's next one from its own generator.
+    /// A row got the maximum rowid, after which SQLite would pick rowids at random.
     pub(super) largest_rowid: bool,
     /// A row could not be read.
     pub(super) lost: bool,
@@ -35,8 +35,8 @@ impl Changes {
     pub(super) fn take(&mut self) -> u128 {
         std::mem::take(&mut self.sum)
     }
-    /// The number that a row of a table has, or had until now. SQLite defines it here; what comes with the
-    /// values ([`RowChange`]) is undefined for some changes and for tables WITHOUT ROWID.
+    /// Hashes the rowid that the update hook reports. The rowid in a [`RowChange`] is undefined for some changes and
+    /// for WITHOUT ROWID tables.
     pub(super) fn rowid(&mut self, deleted: bool, table: &str, rowid: i64) {
         if self.rules == SqlRules::First || table == super::STATE_TABLE {
             return;
@@ -57,7 +57,7 @@ impl RowObserver for Changes {
         }
         let (old_rowid, new_rowid) = match self.rules {
             SqlRules::First => (change.old_rowid, change.new_rowid),
-            // They are told apart from the values: see `rowid`.
+            // `rowid` hashes them separately.
             _ => (0, 0),
         };
         if change.kind != b'D' && new_rowid == i64::MAX {

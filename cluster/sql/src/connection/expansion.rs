@@ -4,7 +4,7 @@
 //! make a million copies, and no budget is checked meanwhile. The size is therefore estimated from the text first.
 //! The estimate is an upper bound and is the same on every replica, because it depends only on the statement and
 //! the schema. A name, however quoted, counts as the view of that name wherever a table may appear (see
-//! [`scanned_text::Place`]). The growth of column expressions is handled by [`columns`].
+//! [`scanned_text::TableContext`]). The growth of column expressions is handled by [`columns`].
 
 mod columns;
 mod scanned_text;
@@ -16,7 +16,7 @@ mod tests;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use orama_proto::sql::{SqlCode, SqlError};
+use orama_proto::sql::{SqlCode, SqlError, quote_identifier};
 
 use self::columns::Shape;
 use self::scanned_text::{ScannedText, Weights};
@@ -26,54 +26,53 @@ use super::{Connection, Failure, Mode, meter};
 use crate::dump::external_content;
 use crate::tokens::{Token, Tokens};
 
-/// Bytes of text that a statement may have when all is written out: SQLite needs some hundred times this in memory
-/// to compile it, and up to two seconds.
+/// The maximum expanded size of a statement. Compiling it takes several hundred times as much memory, and up to two
+/// seconds.
 pub(super) const EXPANDED_MAX: u64 = 1 << 20;
 
-/// The same of all views, triggers and tables of a database together: some statements compile them all (ALTER, a
-/// check of the file), and one change may set off many triggers.
+/// The maximum expanded size of a whole schema. ALTER and integrity checks compile all of it, and one write may fire
+/// many triggers.
 const EXPANDED_SCHEMA_MAX: u64 = 16 << 20;
-/// The same of a table whose generated columns are written out: reading them all has to fit into a program.
+/// The maximum size of a table with its generated columns expanded, so that one program can read them all.
 const EXPANDED_TABLE_MAX: u64 = 512 << 10;
 /// Bytes of the texts of a schema: every connection parses and keeps them.
 const SCHEMA_TEXT_MAX: u64 = 1 << 20;
-/// SQLite itself ends WITH after a thousand copies, so a text of this length, without views, needs no look.
+/// SQLite itself stops at a thousand copies of a CTE, so a text of this length without views needs no check.
 const SHORT: usize = EXPANDED_MAX as usize / 1024;
-/// Texts of up to this are remembered, this many.
+/// The size and number of cached statements.
 const REMEMBERED_BYTES: usize = 4096;
 const REMEMBERED_MAX: usize = 64;
 
-/// Steps that compiling a byte costs that is not in a statement's text, but in those of views and WITHs that it
-/// names: 0.1 to 0.9 µs were measured, a step takes some 0.04 µs. The text itself costs nothing: it is bounded.
-const STEPS_A_BYTE: u64 = 16;
-/// Steps for a byte of the schema, which is weighed and loaded anew after each statement that changes it: 0.1 to
-/// 0.3 µs.
-const SCHEMA_STEPS_A_BYTE: u64 = 1;
+/// The cost of compiling a byte of expanded views and CTEs. That takes 0.1 to 0.9 µs, and a step about 0.04 µs. The
+/// statement's own text is bounded, and therefore free.
+const STEPS_PER_BYTE: u64 = 16;
+/// The cost per byte of checking and reloading the schema after a change, which takes 0.1 to 0.3 µs.
+const SCHEMA_STEPS_PER_BYTE: u64 = 1;
 
 /// Costs of views and statements that a connection remembers.
 #[derive(Debug, Default)]
 pub(super) struct ExpansionCache {
     views: Option<Arc<Views>>,
-    /// The schema's version that all this is of: always of a reader, of a writer after a change.
+    /// The schema version of the cached data. A writer sets it only after a schema change.
     schema: Option<i64>,
-    /// The weight of statements that are short enough.
-    fine: HashMap<Box<str>, u64>,
+    /// The bytes that expansion adds to each accepted statement.
+    accepted: HashMap<Box<str>, u64>,
     pub(super) verdicts: Verdicts,
 }
 
 impl Connection {
-    /// Refuses a statement that is too long when all is written out, and charges what that costs, whether it is
-    /// compiled now or was before. Answers the bytes of its longest literal, 0 where that does not matter.
-    pub(super) fn weigh(&self, sql: &str) -> Result<usize, Failure> {
-        self.look_at_schema()?;
-        let known = self.weighed.borrow().fine.get(sql).copied();
-        if let Some(written) = known {
-            self.pay(written.saturating_mul(STEPS_A_BYTE))?;
+    /// Rejects a statement whose expansion is too long, and charges for compiling it even if it is cached. Returns the
+    /// size of its longest literal, or 0 for a short statement.
+    pub(super) fn check_expansion(&self, sql: &str) -> Result<usize, Failure> {
+        self.refresh_expansion_cache()?;
+        let known = self.expansion_cache.borrow().accepted.get(sql).copied();
+        if let Some(added) = known {
+            self.charge_steps(added.saturating_mul(STEPS_PER_BYTE))?;
             return Ok(0);
         }
         let views = self.views()?;
-        let (mut literal, mut written) = (0, 0);
-        if sql.len() > SHORT || !views.is_empty() || has_parts(sql) {
+        let (mut literal, mut added) = (0, 0);
+        if sql.len() > SHORT || !views.is_empty() || may_have_subqueries(sql) {
             let scanned = ScannedText::new(sql.as_bytes());
             let expanded = views.expanded_text(sql, &scanned);
             if expanded > EXPANDED_MAX {
@@ -81,54 +80,53 @@ impl Connection {
                     "sql: it has more than {EXPANDED_MAX} bytes when the views and WITHs that it names are written out"
                 )));
             }
-            written = expanded.saturating_sub(sql.len() as u64);
+            added = expanded.saturating_sub(sql.len() as u64);
             if sql.len() > REMEMBERED_BYTES {
                 literal = scanned.longest;
             }
         }
         if sql.len() <= REMEMBERED_BYTES {
-            let mut weighed = self.weighed.borrow_mut();
-            if weighed.fine.len() >= REMEMBERED_MAX {
-                weighed.fine.clear();
+            let mut expansion_cache = self.expansion_cache.borrow_mut();
+            if expansion_cache.accepted.len() >= REMEMBERED_MAX {
+                expansion_cache.accepted.clear();
             }
-            weighed.fine.insert(sql.into(), written);
+            expansion_cache.accepted.insert(sql.into(), added);
         }
-        self.pay(written.saturating_mul(STEPS_A_BYTE))?;
+        self.charge_steps(added.saturating_mul(STEPS_PER_BYTE))?;
         Ok(literal)
     }
-    /// Takes steps of the entry that runs, the same on every replica. A read pays with its time.
-    pub(super) fn pay(&self, steps: u64) -> Result<(), Failure> {
+    /// Charges steps to the current entry. A read is limited by time instead.
+    pub(super) fn charge_steps(&self, steps: u64) -> Result<(), Failure> {
         if self.tenant == Mode::Read {
             return Ok(());
         }
-        // What was noted since the last statement was by compiling, which a connection may have done before.
+        // Work since the last statement came from compiling, which depends on the connection's cache.
         meter::reset();
         match meter::charge(steps) {
             true => Ok(()),
             false => Err(Failure::Statement(self.out_of_steps())),
         }
     }
-    /// Forgets what was remembered of another schema. A writer knows when it changes the schema, a reader has
-    /// to ask.
-    fn look_at_schema(&self) -> Result<(), Failure> {
+    /// Clears the cache if the schema has changed. A writer tracks its own changes, and a reader checks the version.
+    fn refresh_expansion_cache(&self) -> Result<(), Failure> {
         if self.tenant == Mode::Write && !self.shared.schema_changed() {
             return Ok(());
         }
         let version = self.schema_version().map_err(|error| self.failure(error))?;
-        if self.weighed.borrow().schema == Some(version) {
+        if self.expansion_cache.borrow().schema == Some(version) {
             return Ok(());
         }
-        *self.weighed.borrow_mut() = ExpansionCache {
+        *self.expansion_cache.borrow_mut() = ExpansionCache {
             schema: Some(version),
             ..ExpansionCache::default()
         };
         match self.tenant {
-            // SQLite would compile what it has anew while it runs, which nothing bounds.
+            // SQLite would otherwise recompile cached statements while they run, without any limit.
             Mode::Read => self.conn.flush_prepared_statement_cache(),
-            // An entry's next statement may fire triggers whose views have become others.
+            // The entry's next statement may fire triggers whose views have changed.
             _ => {
-                let bytes = self.weigh_schema()?;
-                self.pay(bytes.saturating_mul(SCHEMA_STEPS_A_BYTE))?;
+                let bytes = self.check_schema_size()?;
+                self.charge_steps(bytes.saturating_mul(SCHEMA_STEPS_PER_BYTE))?;
             }
         }
         Ok(())
@@ -139,13 +137,13 @@ impl Connection {
             .prepare_cached(&self.text("PRAGMA schema_version"))
             .and_then(|mut statement| statement.query_row([], |row| row.get(0)))
     }
-    /// Whether what a reader remembers belongs to the present schema.
+    /// Whether a reader's cache belongs to the current schema.
     pub(super) fn schema_is_known(&self) -> bool {
         self.schema_version()
-            .is_ok_and(|version| self.weighed.borrow().schema == Some(version))
+            .is_ok_and(|version| self.expansion_cache.borrow().schema == Some(version))
     }
-    /// Refuses a schema that statements could not be compiled with in time. Answers its bytes.
-    pub(super) fn weigh_schema(&self) -> Result<u64, Failure> {
+    /// Rejects a schema that would take too long to compile, and returns its size.
+    pub(super) fn check_schema_size(&self) -> Result<u64, Failure> {
         let views = self.schema_texts(VIEWS)?;
         let others = self.schema_texts(
             "SELECT type, sql FROM main.sqlite_schema WHERE type <> 'view' AND sql NOT NULL",
@@ -160,13 +158,13 @@ impl Connection {
         let views = self.with_content_views(views)?;
         let mut sum = views.sum();
         for (kind, sql) in &others {
-            let one = views.expanded(sql);
-            if kind == "table" && one > EXPANDED_TABLE_MAX {
+            let size = views.expanded(sql);
+            if kind == "table" && size > EXPANDED_TABLE_MAX {
                 return Err(too_long(format!(
                     "a table has more than {EXPANDED_TABLE_MAX} bytes when the generated columns that it names are written out"
                 )));
             }
-            sum = sum.saturating_add(one);
+            sum = sum.saturating_add(size);
         }
         if sum > EXPANDED_SCHEMA_MAX {
             return Err(too_long(format!(
@@ -176,11 +174,11 @@ impl Connection {
         Ok(bytes as u64)
     }
     fn views(&self) -> Result<Arc<Views>, Failure> {
-        if let Some(views) = &self.weighed.borrow().views {
+        if let Some(views) = &self.expansion_cache.borrow().views {
             return Ok(Arc::clone(views));
         }
         let views = Arc::new(self.with_content_views(self.schema_texts(VIEWS)?)?);
-        self.weighed.borrow_mut().views = Some(Arc::clone(&views));
+        self.expansion_cache.borrow_mut().views = Some(Arc::clone(&views));
         Ok(views)
     }
     /// A full-text table with external content counts as a view of it, because FTS5 compiles a SELECT for each cursor.
@@ -188,11 +186,8 @@ impl Connection {
         let sql = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0";
         for (name, create) in self.schema_texts(sql)? {
             if let Some(content) = external_content(&create) {
-                let content = content.replace('"', "\"\"");
-                views.push((
-                    name,
-                    format!("CREATE VIEW v AS SELECT * FROM \"{content}\""),
-                ));
+                let content = quote_identifier(&content);
+                views.push((name, format!("CREATE VIEW v AS SELECT * FROM {content}")));
             }
         }
         Ok(Views::new(&views))
@@ -211,7 +206,7 @@ impl Connection {
 const VIEWS: &str = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'view'";
 
 /// Whether a text may have parts that are copied: WITH, or a SELECT in another.
-fn has_parts(sql: &str) -> bool {
+fn may_have_subqueries(sql: &str) -> bool {
     let times = |word: &[u8]| {
         let windows = sql.as_bytes().windows(word.len());
         windows.filter(|at| at.eq_ignore_ascii_case(word)).count()
@@ -219,8 +214,8 @@ fn has_parts(sql: &str) -> bool {
     times(b"select") > 1 || times(b"with") > 0
 }
 
-/// Names that stand where a function is called: before a bracket, but for the table of a foreign key.
-pub(super) fn called(sql: &str) -> Vec<String> {
+/// The names of called functions: every name before a parenthesis, except the table of a foreign key.
+pub(super) fn called_functions(sql: &str) -> Vec<String> {
     let tokens: Vec<Token<'_>> = Tokens(sql.as_bytes()).collect();
     let called = tokens.windows(3).filter_map(|three| match three {
         [before, name, Token::Other(b'(')] if !before.is(b"references") => name.name(),
@@ -235,7 +230,7 @@ fn too_long(message: String) -> Failure {
     Failure::Statement(SqlError::new(SqlCode::PayloadTooLarge, message))
 }
 
-/// The length of each view's text when all is written out, by name in lower case.
+/// The expanded length of each view, by lowercase name.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Views {
     weights: BTreeMap<Vec<u8>, u64>,
@@ -245,7 +240,7 @@ pub(super) struct Views {
 impl Views {
     /// Makes the list from names and texts (`CREATE VIEW …`).
     pub(super) fn new(texts: &[(String, String)]) -> Self {
-        // Sorted: what names itself weighs by where one begins, which has to be the same everywhere.
+        // Sorted, because the size of a cycle depends on the starting point, which must be deterministic.
         let mut scanned = BTreeMap::new();
         let mut units = BTreeMap::new();
         for (name, text) in texts {
@@ -260,14 +255,14 @@ impl Views {
         };
         let known = scanned
             .keys()
-            .map(|name| (name.clone(), weights.of(name).unwrap_or(0)))
+            .map(|name| (name.clone(), weights.size_of(name).unwrap_or(0)))
             .collect();
         Self {
             weights: known,
             shapes: columns::shapes(&units),
         }
     }
-    /// A statement's length when all is written out.
+    /// A statement's expanded length.
     pub(super) fn expanded(&self, sql: &str) -> u64 {
         self.expanded_text(sql, &ScannedText::new(sql.as_bytes()))
     }

@@ -10,8 +10,8 @@ use super::budget::Ended;
 use super::setup::PATTERN_MAX;
 use super::{Connection, Failure, Mode, PAGE_BYTES};
 
-/// One text is one statement.
-pub(super) fn several() -> SqlError {
+/// The error for a text with several statements.
+pub(super) fn multiple_statements() -> SqlError {
     let error = SqlError::new(
         SqlCode::TooManyStatements,
         "sql: more than one statement; each must be an op of its own",
@@ -24,11 +24,11 @@ const INDEX_OUT_OF_STEP: &str = "a full-text index does not match its content, b
 const MALFORMED_MATCH: &str = "malformed MATCH expression: check its syntax and column names, and put text with \
     punctuation in double quotes";
 
-/// Bytes of a message; the rest is cut.
+/// Longer messages are truncated.
 const MESSAGE_MAX_BYTES: usize = 1024;
 
 impl Connection {
-    /// Sorts an error of SQLite. Knows of the budget, the deadline and the full disk.
+    /// Classifies an SQLite error, taking the budget, the deadline and a full disk into account.
     pub(in super::super) fn failure(&self, error: Error) -> Failure {
         let (code, message) = match error {
             Error::SqliteFailure(error, message) => (
@@ -37,27 +37,26 @@ impl Connection {
             ),
             Error::SqlInputError { error, msg, .. } => (error.extended_code, msg),
             Error::MultipleStatement => {
-                return Failure::Statement(several());
+                return Failure::Statement(multiple_statements());
             }
-            other => return Failure::Statement(SqlError::invalid(cut(other.to_string()))),
+            other => return Failure::Statement(SqlError::invalid(truncated(other.to_string()))),
         };
-        let no_room = raw::take_disk_full();
+        let disk_full = raw::take_disk_full();
         let denied = self.denied.take();
-        // SQLite says the same of memory that the machine did not give, of what our allocator refused and of
-        // more than SQLite ever asks for.
+        // SQLITE_NOMEM can mean that the host is out of memory, that our allocator denied a request, or that a request
+        // exceeded SQLite's own limit.
         let no_memory = code & 0xff == ffi::SQLITE_NOMEM
             && (denied.is_some() || !raw::take_failed_allocation());
-        if let Some(fault) = fault(code, &message, no_room, self.tenant)
+        if let Some(fault) = fault(code, &message, disk_full, self.tenant)
             && !no_memory
         {
             return Failure::Fault(fault);
         }
-        // What it did before it failed decides, whatever it failed of: it may have drawn numbers that
-        // differ between replicas, and failed of those.
+        // This overrides the actual error, which may result from random rowids that differ between replicas.
         if self.changes.lock().largest_rowid {
             return Failure::Statement(largest_rowid());
         }
-        // Whatever SQLite made of it.
+        // A denied allocation overrides the error that SQLite reports.
         if let Some(denied) = denied {
             return Failure::Statement(self.out_of_memory(denied));
         }
@@ -73,7 +72,7 @@ impl Connection {
                 Some(denied) => {
                     hint = match denied.as_str() {
                         authorizer::CHANGES => Some(SqlHint::Execute),
-                        authorizer::BRACKETS => Some(SqlHint::Transaction),
+                        authorizer::TRANSACTION_CONTROL => Some(SqlHint::Transaction),
                         _ => None,
                     };
                     (SqlCode::InvalidArgument, denied)
@@ -87,8 +86,8 @@ impl Connection {
             ),
             ffi::SQLITE_INTERRUPT => (SqlCode::DeadlineExceeded, self.interrupted()),
             ffi::SQLITE_FULL => match self.scratch.borrow().exhausted() {
-                Some(passing @ (Denied::Reads | Denied::Disk)) => {
-                    return self.out_of_memory(passing);
+                Some(transient @ (Denied::Reads | Denied::Disk)) => {
+                    return self.out_of_memory(transient);
                 }
                 Some(_) => (
                     SqlCode::PayloadTooLarge,
@@ -115,7 +114,7 @@ impl Connection {
         };
         SqlError {
             hint,
-            ..SqlError::new(code, cut(message))
+            ..SqlError::new(code, truncated(message))
         }
     }
 
@@ -172,13 +171,13 @@ impl Connection {
 }
 
 /// The fault that an extended code stands for, if it does.
-fn fault(code: i32, message: &str, no_room: bool, tenant: Mode) -> Option<EngineFault> {
-    let io = || Some(EngineFault::Io(cut(message.to_owned())));
+fn fault(code: i32, message: &str, disk_full: bool, tenant: Mode) -> Option<EngineFault> {
+    let io = || Some(EngineFault::Io(truncated(message.to_owned())));
     match code & 0xff {
-        ffi::SQLITE_FULL | ffi::SQLITE_IOERR | ffi::SQLITE_CANTOPEN if no_room => {
+        ffi::SQLITE_FULL | ffi::SQLITE_IOERR | ffi::SQLITE_CANTOPEN if disk_full => {
             Some(EngineFault::Full)
         }
-        // A file that cannot be opened for writing is tried for reading by SQLite.
+        // SQLite falls back to read-only if it cannot open a file for writing.
         ffi::SQLITE_IOERR | ffi::SQLITE_CANTOPEN | ffi::SQLITE_READONLY
             if raw::take_no_handles() =>
         {
@@ -196,14 +195,14 @@ fn fault(code: i32, message: &str, no_room: bool, tenant: Mode) -> Option<Engine
         // The pages are intact. A tenant's statements can make FTS5 report this, on every replica alike.
         ffi::SQLITE_CORRUPT if code == ffi::SQLITE_CORRUPT_VTAB => None,
         ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => {
-            Some(EngineFault::Damaged(cut(message.to_owned())))
+            Some(EngineFault::Damaged(truncated(message.to_owned())))
         }
         _ => None,
     }
 }
 
-/// A failure to open or set up a connection: nobody's statement.
-pub(super) fn opening(error: &Error) -> EngineFault {
+/// Converts a failure to open or configure a connection to a fault.
+pub(super) fn open_fault(error: &Error) -> EngineFault {
     let message = error.to_string();
     let code = error
         .sqlite_error()
@@ -218,7 +217,7 @@ pub(super) fn largest_rowid() -> SqlError {
     ))
 }
 
-/// SQLite's texts name tables, columns and pieces of the statement. This one quotes a value.
+/// Rewrites the SQLite messages that may quote a value. Other messages contain only names and SQL text.
 fn without_values(message: String) -> String {
     if message == "LIKE or GLOB pattern too complex" {
         return format!("a pattern of LIKE or GLOB may have at most {PATTERN_MAX} bytes");
@@ -233,15 +232,15 @@ fn without_values(message: String) -> String {
     if malformed.iter().any(|start| message.starts_with(start)) {
         return MALFORMED_MATCH.into();
     }
-    for begins in ["bad JSON path", "JSON path error"] {
-        if message.starts_with(begins) {
-            return begins.to_owned();
+    for prefix in ["bad JSON path", "JSON path error"] {
+        if message.starts_with(prefix) {
+            return prefix.to_owned();
         }
     }
     message
 }
 
-fn cut(mut message: String) -> String {
+fn truncated(mut message: String) -> String {
     if message.len() > MESSAGE_MAX_BYTES {
         let mut end = MESSAGE_MAX_BYTES - 3;
         while !message.is_char_boundary(end) {

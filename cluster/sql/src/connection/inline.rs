@@ -61,11 +61,11 @@ impl Connection {
     }
 
     fn verdict(&self, sql: &str) -> Option<Verdict> {
-        self.weighed.borrow().verdicts.0.get(sql).copied()
+        self.expansion_cache.borrow().verdicts.0.get(sql).copied()
     }
 
     fn remember(&self, sql: &str, verdict: Verdict) {
-        let verdicts = &mut self.weighed.borrow_mut().verdicts.0;
+        let verdicts = &mut self.expansion_cache.borrow_mut().verdicts.0;
         if verdicts.len() >= REMEMBERED_MAX && !verdicts.contains_key(sql) {
             verdicts.clear();
         }
@@ -110,7 +110,7 @@ impl Connection {
     }
 
     /// Runs a query that [`Self::may_run_inline`], inside [`raw::without_waiting`]. The statement was checked and
-    /// authorized when it was compiled. If it has left the cache, the authorizer refuses to compile it here.
+    /// authorized when it was compiled. If it has left the cache, the authorizer prevents compiling it here.
     pub(crate) fn query_inline(
         &self,
         (format, sql): (RowFormat, &str),

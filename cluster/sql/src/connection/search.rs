@@ -1,4 +1,4 @@
-//! Full-text tables: keeps what FTS5 remembers in a connection from outliving an entry.
+//! Keeps FTS5's per-connection state from outliving an entry.
 //!
 //! No entry begins with a connected table. An entry that connects one runs on a freshly loaded schema, flushes after
 //! each statement, and ends its transaction. Other entries only read a flag. OVERVIEW.md has the reasons.
@@ -21,7 +21,7 @@ pub(super) struct SearchUse {
 }
 
 impl SearchUse {
-    /// Returns whether tables are still connected. Loading the schema anew disconnects them.
+    /// Returns whether tables are still connected. Reloading the schema disconnects them.
     pub(super) fn begin_entry(&self, rules: SqlRules) -> bool {
         self.may_create.store(rules >= SqlRules::Search, Relaxed);
         self.is_reloaded.store(false, Relaxed);
@@ -55,10 +55,10 @@ impl Connection {
         let _open = self.shared.mode(Mode::Open);
         let sql = "SELECT sum(length(sql)) FROM main.sqlite_schema";
         let bytes = self
-            .load_schema_anew()
+            .reload_schema()
             .and_then(|()| self.conn.query_row(sql, [], |row| row.get::<_, i64>(0)))
             .map_err(|error| self.failure(error))?;
-        self.pay(bytes.unsigned_abs())
+        self.charge_steps(bytes.unsigned_abs())
     }
 
     /// Writes the terms that FTS5 has buffered, within the entry's budget and hash. A savepoint makes it do so.

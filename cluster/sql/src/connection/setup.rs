@@ -27,14 +27,14 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// KiB of pages a connection caches.
 const CACHE_KIB: i64 = 2048;
 
-/// Our own texts carry a token.
+/// Internal statements need extra space for their token.
 const TEXT_MAX: i64 = SQL_STATEMENT_MAX_BYTES as i64 + 1024;
-/// Bytes of the right side of LIKE and GLOB: matching costs up to this times the text's length, in one step
-/// (half a second to one for a text of a megabyte made for it).
+/// The longest LIKE or GLOB pattern. One step may cost this times the text's length: up to a second for a crafted
+/// megabyte.
 pub(super) const PATTERN_MAX: i64 = 256;
-/// Instructions of a compiled statement; SQLite doubles its memory and gives up at 1,376,256 of them. A text of
-/// the longest size that is no attack has some 300,000, but a chain of generated columns doubles at each link.
-/// Beyond it SQLite says "out of memory": `raw::take_failed_allocation` tells it from the machine's.
+/// The instruction limit of a compiled statement. SQLite doubles its buffer, so it fails at 1,376,256. The longest
+/// ordinary statement has about 300,000, but a chain of generated columns doubles with each link. SQLite reports the
+/// limit as "out of memory", which `raw::take_failed_allocation` distinguishes from a real shortage.
 pub(super) const INSTRUCTIONS_MAX: i32 = 1_500_000;
 /// Columns of a table, an index or a result.
 const COLUMNS_MAX: i64 = 1000;
@@ -52,7 +52,7 @@ pub(super) fn writer(path: &Path) -> Result<Connection, EngineFault> {
     open(path, flags, Mode::Write, |sqlite| {
         sqlite.pragma_update(None, "page_size", PAGE_BYTES as i64)?;
         sqlite.pragma_update(None, "journal_mode", "WAL")?;
-        // A kill loses nothing; after a power cut the log has what the file lacks.
+        // A process crash loses nothing. After a power loss, the Raft log has the missing entries.
         sqlite.pragma_update(None, "synchronous", "NORMAL")?;
         sqlite.pragma_update(None, "wal_autocheckpoint", 0)?;
         // The plan must not depend on whether a statement was compiled before its arguments were known.
@@ -97,27 +97,27 @@ fn open(
     raw::take_disk_full();
     raw::take_no_handles();
     let mut sqlite = Sqlite::open_with_flags_and_vfs(path, flags, raw::VFS)
-        .map_err(|error| failure::opening(&error))?;
+        .map_err(|error| failure::open_fault(&error))?;
     let shared = Arc::new(Shared::new());
     let generator = Arc::new(Mutex::new(Generator::default()));
     let changes = Arc::new(Mutex::new(Changes::default()));
-    let numbers = Arc::clone(&changes);
+    let rowid_observer = Arc::clone(&changes);
     let set_up = |sqlite: &mut Sqlite| {
         if tenant == Mode::Write {
             sqlite.update_hook(Some(move |action, _: &str, table: &str, rowid| {
                 let deleted = action == rusqlite::hooks::Action::SQLITE_DELETE;
-                numbers.lock().rowid(deleted, table, rowid);
+                rowid_observer.lock().rowid(deleted, table, rowid);
             }))?;
             let guard = Arc::clone(&shared);
-            sqlite.commit_hook(Some(move || guard.refuses_commit()))?;
+            sqlite.commit_hook(Some(move || guard.rejects_commit()))?;
         }
         settings(sqlite)?;
         prepare(sqlite)?;
         limits(sqlite)?;
         functions::install(sqlite, &generator)?;
-        let judge = Arc::clone(&shared);
+        let authorizer = Arc::clone(&shared);
         sqlite.authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
-            judge.authorize(&context)
+            authorizer.authorize(&context)
         }))?;
         let budget = Arc::clone(&shared);
         sqlite.progress_handler(
@@ -125,7 +125,7 @@ fn open(
             Some(move || budget.tick()),
         )
     };
-    set_up(&mut sqlite).map_err(|error| failure::opening(&error))?;
+    set_up(&mut sqlite).map_err(|error| failure::open_fault(&error))?;
     if !raw::observe_search(&sqlite, Arc::clone(&shared.search.connected)) {
         return Err(EngineFault::Io("no memory".into()));
     }
@@ -144,7 +144,7 @@ fn open(
         generator,
         tenant,
         pages: Cell::new(0),
-        unchecked: Cell::new(false),
+        foreign_keys_off: Cell::new(false),
         has_vectors: Cell::new(true),
         scratch: RefCell::new(raw::limit_scratch(ScratchLimits::none(dir.clone()))),
         dir,
@@ -160,9 +160,9 @@ fn open(
         }),
         denied: Cell::new(None),
         texts: RefCell::new(HashMap::new()),
-        ran: RefCell::default(),
-        notes: Cell::new(tenant == Mode::Read),
-        weighed: RefCell::default(),
+        timings: RefCell::default(),
+        records_timings: Cell::new(tenant == Mode::Read),
+        expansion_cache: RefCell::default(),
     })
 }
 
@@ -177,7 +177,7 @@ fn settings(sqlite: &Sqlite) -> rusqlite::Result<()> {
         (DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, true),
         (DbConfig::SQLITE_DBCONFIG_DQS_DML, true),
         (DbConfig::SQLITE_DBCONFIG_DQS_DDL, true),
-        // Maintenance decides when a log is checkpointed, not whoever closes last.
+        // Only maintenance checkpoints a log.
         (DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true),
     ] {
         sqlite.set_db_config(config, on)?;
@@ -212,7 +212,7 @@ fn limits(sqlite: &Sqlite) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// A number no tenant knows, new for each process.
+/// A secret random number of this process.
 pub(super) fn token() -> u128 {
     static TOKEN: OnceLock<u128> = OnceLock::new();
     *TOKEN.get_or_init(functions::entropy)

@@ -1,4 +1,4 @@
-//! What every connection promises.
+//! Helpers for the tests of connections.
 
 mod budget;
 mod determinism;
@@ -33,11 +33,11 @@ fn stamp(number: u64) -> Stamp {
 }
 
 /// A database file in a directory of its own.
-struct Place {
+struct TestFile {
     dir: tempfile::TempDir,
 }
 
-impl Place {
+impl TestFile {
     fn new() -> Self {
         Self {
             dir: tempfile::tempdir().unwrap(),
@@ -75,7 +75,7 @@ fn step(conn: &Connection, sql: &str, args: &[Value]) -> Result<Vec<Vec<Value>>,
 }
 
 /// One entry of the log as the writer does it: its own transaction, our UPDATE first, a savepoint.
-/// Answers the last statement's rows and the sum of changes.
+/// Returns the last statement's rows and the hash of the changes.
 fn entry_with(
     conn: &Connection,
     number: u64,
@@ -85,7 +85,7 @@ fn entry_with(
     entry_under(conn, number, SqlRules::NEWEST, limits, statements)
 }
 
-/// The same by other rules.
+/// Like [`entry_with`], under the given rules.
 fn entry_under(
     conn: &Connection,
     number: u64,
@@ -111,7 +111,7 @@ fn entry_under(
         Ok(last)
     };
     let outcome = run();
-    if conn.transaction_gone() {
+    if conn.is_autocommit() {
         conn.end_entry();
         return Err(outcome.unwrap_err());
     }
@@ -138,7 +138,7 @@ fn read(conn: &Connection, sql: &str) -> Result<Vec<Vec<Value>>, Failure> {
     rows
 }
 
-fn refused<T: std::fmt::Debug>(outcome: Result<T, Failure>) -> SqlError {
+fn rejected<T: std::fmt::Debug>(outcome: Result<T, Failure>) -> SqlError {
     match outcome.unwrap_err() {
         Failure::Statement(error) => error,
         Failure::Fault(fault) => panic!("a fault: {fault}"),
@@ -146,5 +146,5 @@ fn refused<T: std::fmt::Debug>(outcome: Result<T, Failure>) -> SqlError {
 }
 
 fn code<T: std::fmt::Debug>(outcome: Result<T, Failure>) -> SqlCode {
-    refused(outcome).code
+    rejected(outcome).code
 }

@@ -12,25 +12,24 @@ use super::group_db::{Change, Durable};
 use super::slot::{Info, Slot, Work};
 use super::{Databases, Fenced, files, layout, points};
 
-/// After an unclean stop files up to this size are read whole before they are used.
+/// After an unclean shutdown, files up to this size get an integrity check before their first use.
 const CHECKED_MAX_BYTES: u64 = 64 << 20;
 
 /// Why there is no writer to apply with.
-pub(super) enum NoWriter {
+pub(super) enum WriterError {
     Fenced(String),
     Fault(EngineFault),
 }
 
-impl From<EngineFault> for NoWriter {
+impl From<EngineFault> for WriterError {
     fn from(fault: EngineFault) -> Self {
         Self::Fault(fault)
     }
 }
 
 impl Databases {
-    /// Applies entries to one database, in order; makes it when it is missing. A fenced
-    /// database skips them (`Err` in the inner result); a file that proves damaged when it is
-    /// opened or used is fenced. `Err`: the group must stop.
+    /// Applies entries to one database in order, and creates it if it is missing. A file that proves damaged is fenced,
+    /// and a fenced database skips the entries (the inner `Err`). After the outer `Err` the group must stop.
     pub fn apply(
         &self,
         id: &DatabaseId,
@@ -45,20 +44,20 @@ impl Databases {
             });
             let mut work = slot.work.lock();
             self.check_open()?;
-            if slot.gone() {
+            if slot.retired() {
                 continue;
             }
             let applied = self.apply_to(&slot, &mut work, items);
             return match applied {
                 Ok(applied) => Ok(Ok(applied)),
-                Err(NoWriter::Fault(fault)) => Err(fault),
-                Err(NoWriter::Fenced(why)) => {
+                Err(WriterError::Fault(fault)) => Err(fault),
+                Err(WriterError::Fenced(why)) => {
                     self.table.change(&slot, |info| {
                         if last > info.mark.applied {
                             info.missed = info.missed.max(last);
                         }
                     });
-                    self.table.soil(&slot);
+                    self.table.mark_dirty(&slot);
                     let id = id.clone();
                     Ok(Err(Fenced { id, why }))
                 }
@@ -71,23 +70,23 @@ impl Databases {
         slot: &Arc<Slot>,
         work: &mut Work,
         items: &[Item<'_>],
-    ) -> Result<Vec<Applied>, NoWriter> {
+    ) -> Result<Vec<Applied>, WriterError> {
         let required = {
             let info = slot.info.lock();
             info.incomplete().then_some(info.required)
         };
-        // Who rebuilds it brings what it lacks, in order. Anything later would hide the gap.
+        // The rebuild must first apply the missing entries. A later entry would hide the gap.
         if let Some(required) = required
             && items.first().is_some_and(|item| item.index > required)
         {
             return Err(self.fence_slot(slot, work, "its rebuild did not end")?);
         }
         let writer = self.writer(slot, work)?;
-        let applied = self.apply_and_record(slot, writer, items);
+        let applied = self.histories().apply_and_record(slot, writer, items);
         let mark = writer.mark();
-        let notes = writer.take_notes();
-        if !notes.is_empty() {
-            slot.statements.lock().add(notes);
+        let timings = writer.take_timings();
+        if !timings.is_empty() {
+            slot.statements.lock().add(timings);
         }
         let (bytes, log_bytes) = files::sizes(&slot.path);
         self.table.change(slot, |info| {
@@ -98,26 +97,26 @@ impl Databases {
                 info.remember_all(applied);
             }
         });
-        self.table.soil(slot);
+        self.table.mark_dirty(slot);
         match applied {
             Ok(applied) => Ok(applied),
             Err(EngineFault::Damaged(why)) => Err(self.fence_slot(slot, work, &why)?),
             Err(fault) => {
-                // The file says how far it is when it is opened again.
+                // The applied index is read from the file when it is reopened.
                 self.handles.close(work);
                 Err(fault.into())
             }
         }
     }
 
-    /// The writer of a slot that is not gone. The first one since the start looks at the file.
+    /// Returns the writer of a live slot. The first call after startup validates the file.
     pub(super) fn writer<'a>(
         &self,
         slot: &Arc<Slot>,
         work: &'a mut Work,
-    ) -> Result<&'a mut Writer, NoWriter> {
+    ) -> Result<&'a mut Writer, WriterError> {
         if let Some(why) = slot.fence() {
-            return Err(NoWriter::Fenced(why));
+            return Err(WriterError::Fenced(why));
         }
         if work.writer.is_none() {
             let named = slot.info.lock().named;
@@ -135,7 +134,7 @@ impl Databases {
                 mark != info.safe || !info.hardened
             });
             if ahead {
-                self.table.soil(slot);
+                self.table.mark_dirty(slot);
             }
             work.writer = Some(Box::new(opened));
         }
@@ -146,20 +145,20 @@ impl Databases {
         }
     }
 
-    /// The last entry that anything here has. After a kill a file may have more than its row says, so
-    /// each is opened once.
+    /// The highest index applied to any database or register. After a crash a file may be ahead of its row in
+    /// `group.db`, so each file is opened once.
     pub fn reach(&self) -> Result<u64, EngineFault> {
         let mut reach = self.registers_applied();
         for slot in self.table.all() {
-            // What is wrong with a fenced one is known; where it was counts all the same.
+            // A fenced database is not an error here, and its index still counts.
             let _fenced = self.ready(&slot)?;
             reach = reach.max(slot.info.lock().reached());
         }
         Ok(reach)
     }
 
-    /// Makes a database: first the file, then its row, so that a kill in between leaves a file that
-    /// nothing names. After a power cut either may be missing: see [`Self::open_writer`].
+    /// Creates the file and then its row, so a crash in between leaves only an unreferenced file. After a power loss
+    /// either may be missing: see [`Self::open_writer`].
     fn create(&self, slot: &Arc<Slot>) -> Result<Writer, EngineFault> {
         let writer = self.make_file(slot)?;
         points::reached("file made");
@@ -179,16 +178,16 @@ impl Databases {
 
     fn make_file(&self, slot: &Slot) -> Result<Writer, EngineFault> {
         self.handles
-            .opening(|| self.template.make(&self.dir, &slot.path))
+            .open_with_retry(|| self.template.make(&self.dir, &slot.path))
     }
 
-    fn open_writer(&self, slot: &Arc<Slot>, work: &mut Work) -> Result<Writer, NoWriter> {
+    fn open_writer(&self, slot: &Arc<Slot>, work: &mut Work) -> Result<Writer, WriterError> {
         let (first, new, at_least) = {
             let info = slot.info.lock();
-            // Made after the floor, so replay has all of it. It may be an earlier stop than the
-            // last one that it did not survive: nobody looked at it in between.
+            // It was created after the floor, so replay can recreate it. An earlier crash than the last may have lost
+            // it, if it was not opened in between.
             let new = !info.hardened && info.required == 0;
-            // While it is rebuilt, it may be behind where it is to be.
+            // During a rebuild, the file may be behind its required index.
             let at_least = match info.verified {
                 true => info.mark.applied,
                 false => info.at_least(),
@@ -202,10 +201,13 @@ impl Databases {
         };
         let check = first && (self.unclean || new) && bytes <= CHECKED_MAX_BYTES;
         let opened = match bytes {
-            // One that nothing was ever applied to comes as it went.
+            // An empty file is an error only if entries were applied to it.
             0 if at_least > 0 => Err("its file is missing or empty".to_owned()),
             0 => return Ok(self.make_file(slot)?),
-            _ => match self.handles.opening(|| Writer::open(&slot.path, check)) {
+            _ => match self
+                .handles
+                .open_with_retry(|| Writer::open(&slot.path, check))
+            {
                 Ok(writer) if writer.mark().applied < at_least => Err(format!(
                     "its file is at entry {}, and was at {at_least}",
                     writer.mark().applied
@@ -225,18 +227,18 @@ impl Databases {
         }
     }
 
-    /// Fences a slot that is not gone, durably.
+    /// Durably fences a live slot.
     pub(super) fn fence_slot(
         &self,
         slot: &Arc<Slot>,
         work: &mut Work,
         why: &str,
-    ) -> Result<NoWriter, EngineFault> {
+    ) -> Result<WriterError, EngineFault> {
         self.handles.close(work);
         let fresh = self.table.change(slot, |info| {
             info.verified = true;
             let fresh = info.fenced.is_none();
-            // Whatever becomes of it must be at least where it was.
+            // Its replacement must reach at least the same index.
             info.required = info.required.max(info.mark.applied);
             info.fenced = Some(why.into());
             fresh
@@ -248,7 +250,7 @@ impl Databases {
         self.readers.forget(slot);
         self.table
             .write_rows(Durable::Now, std::slice::from_ref(slot), |_| {})?;
-        Ok(NoWriter::Fenced(why.to_owned()))
+        Ok(WriterError::Fenced(why.to_owned()))
     }
 
     /// Deletes a database. Idempotent.
@@ -259,7 +261,7 @@ impl Databases {
             };
             let mut work = slot.work.lock();
             self.check_open()?;
-            if slot.gone() {
+            if slot.retired() {
                 continue;
             }
             let (named, verified) = {
@@ -267,17 +269,17 @@ impl Databases {
                 (info.named, info.verified)
             };
             if named && !verified {
-                // Only the file knows whether it is a later one than the one that is meant.
+                // Only the file shows whether the database was recreated after this entry.
                 match self.writer(&slot, &mut work) {
-                    Ok(_) | Err(NoWriter::Fenced(_)) => {}
-                    Err(NoWriter::Fault(fault)) => return Err(fault),
+                    Ok(_) | Err(WriterError::Fenced(_)) => {}
+                    Err(WriterError::Fault(fault)) => return Err(fault),
                 }
             }
-            // Replayed: it was made again after this entry.
+            // This is a replay, and the database was recreated after this entry.
             if slot.info.lock().reached() > index {
                 return Ok(());
             }
-            self.table.change(&slot, |info| info.gone = true);
+            self.table.change(&slot, |info| info.retired = true);
             if named {
                 self.table.group_db(|group_db| {
                     let state = group_db.state().clone();
@@ -290,19 +292,19 @@ impl Databases {
         }
     }
 
-    /// Closes what is open of a slot that is gone and deletes its files, or puts them aside.
+    /// Closes the connections of a retired slot, and deletes or quarantines its files.
     pub(super) fn discard(
         &self,
         slot: &Arc<Slot>,
         work: &mut Work,
-        aside: bool,
+        quarantine: bool,
     ) -> Result<(), EngineFault> {
         self.handles.close(work);
         self.readers.forget(slot);
-        self.discard_history(slot);
-        self.table.take_out(slot);
-        let done = match aside {
-            true => layout::set_aside(&self.dir, &slot.path)
+        self.histories().discard(slot);
+        self.table.remove(slot);
+        let done = match quarantine {
+            true => layout::move_to_quarantine(&self.dir, &slot.path)
                 .map(|()| self.untrimmed.store(true, Ordering::Release)),
             false => files::remove(&slot.path),
         };
@@ -317,8 +319,7 @@ impl Databases {
     pub fn registers(&self) -> usize {
         self.table.registers.lock().values.len()
     }
-    /// Sets registers: entries at or before the registers' own mark are skipped by the caller,
-    /// who asks [`Self::registers_applied`].
+    /// Sets registers. The caller must skip entries up to [`Self::registers_applied`].
     pub fn set_registers(
         &self,
         index: u64,

@@ -11,7 +11,7 @@ use super::super::EngineFault;
 use super::files::{self, Copied};
 use super::group_db::{Durable, Saved};
 use super::manifest::{Entry, Manifest, Pair, Pairs};
-use super::metrics::Timed;
+use super::metrics::Timer;
 use super::slot::Slot;
 use super::{Backup, Databases, SaveFault, layout, points};
 use crate::disk::sync_dir;
@@ -19,16 +19,16 @@ use crate::disk::sync_dir;
 /// Serial numbers of backups. Its lock is held while backups are made and deleted.
 pub(super) struct Backups {
     next: u64,
-    /// Of a body that was unpacked last: its manifest may not be known to whoever calls `keep` yet.
+    /// The backups of the last unpacked snapshot. The caller of `keep` may not know its manifest yet.
     pub(super) unpacked: BTreeSet<String>,
 }
 
 impl Backups {
-    /// Numbers go on after those of files that are there, and after `highest`.
+    /// Continues numbering after the existing files and after `highest`.
     pub(super) fn new(names: &BTreeSet<String>, highest: u64) -> Self {
-        let there = names.iter().filter_map(|n| layout::serial(n)).max();
+        let existing = names.iter().filter_map(|n| layout::serial(n)).max();
         Self {
-            next: there.unwrap_or(0).max(highest).saturating_add(1),
+            next: existing.unwrap_or(0).max(highest).saturating_add(1),
             unpacked: BTreeSet::new(),
         }
     }
@@ -44,18 +44,18 @@ enum Outcome {
     Gone,
     Entry(Entry),
     /// The database is empty.
-    Nothing,
+    Empty,
 }
 
 impl Databases {
-    /// Bytes of the databases that changed since the last [`Self::save`]: what the next one writes.
+    /// The size of the databases that changed since the last [`Self::save`], which the next save writes.
     pub fn unsaved_bytes(&self) -> u64 {
         self.table.unsaved()
     }
 
-    /// Backs up (SQLite's backup API) what changed since the last save, and answers the manifest:
-    /// pairs that name every register and every backup with its sum. Applying goes on
-    /// meanwhile: each copy says itself how far it is, at least to where the group was at the call.
+    /// Copies the databases that changed since the last save with SQLite's backup API. Returns the manifest, which
+    /// lists every register and every backup with its checksum. Writes continue meanwhile, so each copy records its own
+    /// index, which is at least the database's index at the time of the call.
     pub fn save(&self) -> Result<Pairs, SaveFault> {
         let mut backups = self.backups.lock();
         self.check_open()?;
@@ -86,7 +86,7 @@ impl Databases {
                         info.saved = None;
                     }
                 });
-                // What stays behind goes with the next `keep`.
+                // The next `keep` deletes leftovers.
                 let _ = files::remove_one(&self.backup_path(&slot.id, saved));
             }
             return Err(fault);
@@ -107,7 +107,7 @@ impl Databases {
                 Outcome::Entry(entry) => {
                     manifest.databases.insert(slot.id.clone(), entry);
                 }
-                // Removed, or replaced, since the call began: then its present slot counts.
+                // The database was removed or replaced during the call, so use its current slot.
                 Outcome::Gone if fresh.len() == before => {
                     let present = self.table.get(&slot.id).filter(|s| !Arc::ptr_eq(s, slot));
                     if let Some(present) = present
@@ -116,7 +116,7 @@ impl Databases {
                         manifest.databases.insert(slot.id.clone(), entry);
                     }
                 }
-                Outcome::Gone | Outcome::Nothing => {}
+                Outcome::Gone | Outcome::Empty => {}
             }
         }
         Ok(())
@@ -134,7 +134,7 @@ impl Databases {
         }
         {
             let info = slot.info.lock();
-            if info.gone || !info.named {
+            if info.retired || !info.named {
                 return Ok(Outcome::Gone);
             }
             if info.incomplete() {
@@ -144,7 +144,7 @@ impl Databases {
                 }));
             }
             if info.mark.applied == 0 {
-                return Ok(Outcome::Nothing);
+                return Ok(Outcome::Empty);
             }
             if let Some(saved) = &info.saved
                 && saved.mark() == info.mark
@@ -155,16 +155,16 @@ impl Databases {
         let serial = backups.serial();
         let part = layout::backups(&self.dir).join(format!("{serial}.part"));
         let copied = match self.copy(slot, &part, true) {
-            // Whether it succeeded or not: it may have been read without its log, which was deleted.
-            _ if slot.gone() => {
+            // Even a successful copy is invalid: the write-ahead log may have been deleted before it was read.
+            _ if slot.retired() => {
                 files::remove(&part)?;
-                Self::wait_until_gone(slot);
+                Self::wait_until_removed(slot);
                 return Ok(Outcome::Gone);
             }
             Ok(copied) => copied,
             Err(fault) => {
                 let _ = files::remove(&part);
-                return self.not_saved(slot, fault);
+                return self.handle_save_fault(slot, fault);
             }
         };
         let saved = Saved {
@@ -180,8 +180,7 @@ impl Databases {
         Ok(Outcome::Entry(Entry::Saved(saved)))
     }
 
-    /// Checks a file that was not used since an unclean stop, because later rebuilds rely on what
-    /// is saved.
+    /// Validates a file that was not used since an unclean shutdown, because rebuilds rely on its backup.
     fn ready_to_save(&self, slot: &Arc<Slot>) -> Result<Result<(), String>, EngineFault> {
         let known = {
             let info = slot.info.lock();
@@ -194,13 +193,13 @@ impl Databases {
         }
     }
 
-    /// A file that cannot be read as a database is fenced, and the rest is saved.
-    fn not_saved(&self, slot: &Arc<Slot>, fault: SaveFault) -> Result<Outcome, SaveFault> {
+    /// Fences a damaged database, so that the others can still be saved.
+    fn handle_save_fault(&self, slot: &Arc<Slot>, fault: SaveFault) -> Result<Outcome, SaveFault> {
         let SaveFault::Engine(EngineFault::Damaged(why)) = fault else {
             return Err(fault);
         };
         let mut work = slot.work.lock();
-        if slot.gone() {
+        if slot.retired() {
             return Ok(Outcome::Gone);
         }
         self.fence_slot(slot, &mut work, &why)?;
@@ -209,13 +208,13 @@ impl Databases {
     }
 
     fn copy(&self, slot: &Slot, to: &Path, durable: bool) -> Result<Copied, SaveFault> {
-        let _timed = Timed::new(&self.metrics.backup_seconds);
-        let copied =
-            self.handles
-                .opening(|| match files::copy_database(&slot.path, to, durable) {
-                    Err(SaveFault::Engine(fault @ EngineFault::Handles)) => Err(fault),
-                    other => Ok(other),
-                })??;
+        let _timed = Timer::new(&self.metrics.backup_seconds);
+        let copied = self.handles.open_with_retry(|| {
+            match files::copy_database(&slot.path, to, durable) {
+                Err(SaveFault::Engine(fault @ EngineFault::Handles)) => Err(fault),
+                other => Ok(other),
+            }
+        })??;
         self.metrics.backups.inc();
         self.metrics.backup_bytes.inc_by(copied.bytes);
         Ok(copied)
@@ -225,8 +224,8 @@ impl Databases {
         layout::backup_file(&self.dir, &id.namespace, saved.applied, saved.serial)
     }
 
-    /// Deletes backups that none of these manifests names. The last one of a database that is fenced
-    /// stays: snapshots that were made since have no copy of it, and it may be the last one there is.
+    /// Deletes backups that none of these manifests lists. The last backup of a fenced database is kept, because newer
+    /// snapshots omit that database and no other copy may exist.
     pub fn keep(&self, manifests: &[Pairs]) -> io::Result<()> {
         let mut backups = self.backups.lock();
         let mut named = BTreeSet::new();
@@ -244,7 +243,7 @@ impl Databases {
         }
         for slot in self.table.all() {
             let info = slot.info.lock();
-            if let (Some(_), Some(s), false) = (&info.fenced, &info.saved, info.gone) {
+            if let (Some(_), Some(s), false) = (&info.fenced, &info.saved, info.retired) {
                 let namespace = &slot.id.namespace;
                 named.insert(layout::backup_name(namespace, s.applied, s.serial));
             }
@@ -280,8 +279,8 @@ impl Databases {
             self.check_open()?;
             let slot = self.table.get(id).filter(|slot| slot.info.lock().named);
             let Some(slot) = slot else { return Ok(None) };
-            if slot.gone() {
-                Self::wait_until_gone(&slot);
+            if slot.retired() {
+                Self::wait_until_removed(&slot);
                 continue;
             }
             let incomplete = slot.info.lock().incomplete();
@@ -293,14 +292,14 @@ impl Databases {
                 return Err(EngineFault::Damaged(why).into());
             }
             let copied = match self.copy(&slot, to, false) {
-                // Read without its log, perhaps.
-                _ if slot.gone() => continue,
+                // The copy may have been read without its write-ahead log.
+                _ if slot.retired() => continue,
                 Ok(copied) => copied,
                 Err(fault) => {
-                    // One that is damaged is fenced like one that is saved.
+                    // Fence a damaged database, as `save` does.
                     if let SaveFault::Engine(EngineFault::Damaged(why)) = &fault {
                         let mut work = slot.work.lock();
-                        if !slot.gone() {
+                        if !slot.retired() {
                             self.fence_slot(&slot, &mut work, why)?;
                         }
                     }
@@ -316,20 +315,19 @@ impl Databases {
         }
     }
 
-    /// This node's last copy of a database, verified, whether a manifest still names it or not: when
-    /// everything that the database was ever given is in it.
+    /// Verifies and returns this node's last backup of a database if it contains all of the database's entries, even if
+    /// no manifest lists it any more.
     pub fn last_copy(&self, id: &DatabaseId) -> io::Result<Option<Backup>> {
-        let whole = self.table.get(id).and_then(|slot| {
+        let complete = self.table.get(id).and_then(|slot| {
             let info = slot.info.lock();
             let reached = info.reached();
             info.saved.clone().filter(|s| s.applied >= reached)
         });
-        whole.map(|s| self.checked(id, &s)).transpose()
+        complete.map(|s| self.verified_backup(id, &s)).transpose()
     }
 
-    /// A backup proved damaged, or is missing: the next save makes another one, also of a database that
-    /// nobody writes to.
-    pub(super) fn distrust(&self, id: &DatabaseId, saved: &Saved, error: &io::Error) {
+    /// Forgets a damaged or missing backup, so that the next save replaces it even if the database is idle.
+    pub(super) fn forget_damaged_backup(&self, id: &DatabaseId, saved: &Saved, error: &io::Error) {
         use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
         if !matches!(error.kind(), InvalidData | NotFound | UnexpectedEof) {
             return;
@@ -341,7 +339,7 @@ impl Databases {
         }
     }
 
-    fn checked(&self, id: &DatabaseId, saved: &Saved) -> io::Result<Backup> {
+    fn verified_backup(&self, id: &DatabaseId, saved: &Saved) -> io::Result<Backup> {
         let path = self.backup_path(id, saved);
         verify(&path, saved, || files::sum(&path))?;
         Ok(Backup {
@@ -360,12 +358,12 @@ impl Databases {
                 io::ErrorKind::InvalidData,
                 format!("the snapshot has no copy of {id}: {why}"),
             )),
-            Some(Entry::Saved(saved)) => self.checked(id, saved).map(Some),
+            Some(Entry::Saved(saved)) => self.verified_backup(id, saved).map(Some),
         }
     }
 }
 
-/// Compares a backup, read one way or another, with what was written.
+/// Compares the length and checksum that `read` returns with the recorded values.
 pub(super) fn verify(
     path: &Path,
     saved: &Saved,

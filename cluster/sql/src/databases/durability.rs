@@ -8,38 +8,37 @@ use orama_proto::Timestamp;
 
 use super::super::EngineFault;
 use super::group_db::Durable;
-use super::metrics::Timed;
+use super::metrics::Timer;
 use super::slot::Slot;
 use super::{Databases, Floor, SaveFault, files, layout, points};
 use crate::disk::sync_dir;
 
-/// A write-ahead log that is longer than this is checkpointed at the next look.
+/// Maintenance checkpoints a write-ahead log from this size.
 pub(super) const LOG_BYTES: u64 = 8 << 20;
-/// A log that is longer than this is emptied, even if applying has to wait a moment for readers to
-/// end.
+/// A log of this size is truncated even if writes have to wait briefly for readers.
 const LOG_LONG_BYTES: u64 = 64 << 20;
 /// How long applying waits for readers to end.
 const READERS_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long emptying a log waits for a running entry. The other databases' logs grow meanwhile.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(2);
-/// A log that is longer than this is worth a warning, and another one whenever it has doubled.
+/// A warning is logged when a log reaches this size, and whenever it has doubled.
 const LOG_WARN_BYTES: u64 = 256 << 20;
 /// Databases that are checkpointed at the same time when the floor is raised.
-const SYNCED_AT_ONCE: usize = 4;
+const PARALLEL_SYNCS: usize = 4;
 
 impl Databases {
-    /// Checkpoints everything written since the last floor, then makes this the floor. Applying
-    /// goes on meanwhile; everything up to `floor.index` was applied before the call.
+    /// Checkpoints everything written since the last floor, then records the new floor. Writes continue meanwhile. All
+    /// entries up to `floor.index` must be applied before the call.
     pub fn raise_floor(&self, floor: &Floor) -> Result<(), SaveFault> {
         let _floor = self.floor.lock();
         self.check_open()?;
-        let _timed = Timed::new(&self.metrics.harden_seconds);
-        self.make_safe(|state| state.set_floor(Some(floor)))?;
+        let _timed = Timer::new(&self.metrics.harden_seconds);
+        self.sync_dirty(|state| state.set_floor(Some(floor)))?;
         Ok(())
     }
 
-    /// Makes all that was written safe and then says so, with a change of the state.
-    fn make_safe(&self, change: impl FnOnce(&mut super::State)) -> Result<(), EngineFault> {
+    /// Syncs all dirty databases, then commits their rows together with `change`.
+    fn sync_dirty(&self, change: impl FnOnce(&mut super::State)) -> Result<(), EngineFault> {
         let slots = self.table.take_dirty();
         let done = self
             .sync_all(&slots)
@@ -59,16 +58,16 @@ impl Databases {
                 self.table.write_rows(Durable::Now, &slots, change)
             });
         if done.is_err() {
-            for slot in slots.iter().filter(|slot| !slot.gone()) {
-                self.table.soil(slot);
+            for slot in slots.iter().filter(|slot| !slot.retired()) {
+                self.table.mark_dirty(slot);
             }
         }
         done
     }
 
-    /// Syncs many files, some at a time: the disk takes several for little more than one.
+    /// Syncs several files in parallel, which takes little longer than syncing one.
     fn sync_all(&self, slots: &[Arc<Slot>]) -> Result<(), EngineFault> {
-        if slots.len() <= SYNCED_AT_ONCE {
+        if slots.len() <= PARALLEL_SYNCS {
             return slots.iter().try_for_each(|slot| self.sync_slot(slot));
         }
         let next = AtomicUsize::new(0);
@@ -77,7 +76,7 @@ impl Databases {
             std::iter::from_fn(at).try_for_each(|slot| self.sync_slot(slot))
         };
         std::thread::scope(|scope| {
-            let workers: Vec<_> = (0..SYNCED_AT_ONCE).map(|_| scope.spawn(work)).collect();
+            let workers: Vec<_> = (0..PARALLEL_SYNCS).map(|_| scope.spawn(work)).collect();
             let ended = workers.into_iter().map(|worker| {
                 let panicked = |_| Err(EngineFault::Io("a checkpoint panicked".into()));
                 worker.join().unwrap_or_else(panicked)
@@ -86,11 +85,11 @@ impl Databases {
         })
     }
 
-    /// Syncs what a database has in its files.
+    /// Syncs a database's files.
     fn sync_slot(&self, slot: &Arc<Slot>) -> Result<(), EngineFault> {
         let mark = {
             let info = slot.info.lock();
-            if info.gone || info.fenced.is_some() {
+            if info.retired || info.fenced.is_some() {
                 return Ok(());
             }
             info.mark
@@ -99,14 +98,14 @@ impl Databases {
             return Ok(());
         }
         // The log will not replay these entries again.
-        self.sync_history(slot);
-        let _timed = Timed::new(&self.metrics.checkpoint_seconds);
-        let synced = self
-            .handles
-            .opening(|| files::checkpoint(&slot.path).and_then(|_| Self::end_log_of_closed(slot)));
+        self.histories().sync(slot);
+        let _timed = Timer::new(&self.metrics.checkpoint_seconds);
+        let synced = self.handles.open_with_retry(|| {
+            files::checkpoint(&slot.path).and_then(|_| Self::remove_log_if_closed(slot))
+        });
         match synced {
-            _ if slot.gone() => {
-                Self::wait_until_gone(slot);
+            _ if slot.retired() => {
+                Self::wait_until_removed(slot);
                 Ok(())
             }
             Ok(()) => {
@@ -115,24 +114,28 @@ impl Databases {
                 self.table.change(slot, |info| info.safe = mark);
                 Ok(())
             }
-            Err(fault) => self.failed(slot, fault),
+            Err(fault) => self.handle_checkpoint_fault(slot, fault),
         }
     }
 
-    /// A database that nobody has open for writing does not keep its log: whoever opens it next
-    /// would have to read all of that. Who reads it meanwhile keeps it there.
-    fn end_log_of_closed(slot: &Slot) -> Result<(), EngineFault> {
+    /// Deletes the log of a database without an open writer, so that the next open need not read it. An open reader
+    /// prevents the deletion.
+    fn remove_log_if_closed(slot: &Slot) -> Result<(), EngineFault> {
         match slot.work.try_lock() {
-            Some(work) if work.writer.is_none() && !slot.gone() => files::end_log(&slot.path),
+            Some(work) if work.writer.is_none() && !slot.retired() => files::remove_log(&slot.path),
             _ => Ok(()),
         }
     }
 
-    /// A file that could not be checkpointed: damaged ones are fenced, and the rest goes on.
-    fn failed(&self, slot: &Arc<Slot>, fault: EngineFault) -> Result<(), EngineFault> {
+    /// Handles a failed checkpoint. A damaged database is fenced, so that the others can continue.
+    fn handle_checkpoint_fault(
+        &self,
+        slot: &Arc<Slot>,
+        fault: EngineFault,
+    ) -> Result<(), EngineFault> {
         let mut work = slot.work.lock();
         match fault {
-            _ if slot.gone() => Ok(()),
+            _ if slot.retired() => Ok(()),
             EngineFault::Damaged(why) => self.fence_slot(slot, &mut work, &why).map(drop),
             _ if !slot.path.exists() => {
                 let why = "its file is missing";
@@ -150,36 +153,38 @@ impl Databases {
         log_bytes
     }
 
-    /// Keeps write-ahead logs short: checkpoints those that are long. Called often.
+    /// Checkpoints long write-ahead logs. Called often.
     pub fn checkpoint(&self) -> Result<(), SaveFault> {
         self.readers.close_old();
         self.trim();
-        // Whoever raises the floor does the same.
+        // Raising the floor checkpoints them too.
         let Some(_floor) = self.floor.try_lock() else {
             return Ok(());
         };
         self.check_open()?;
-        self.maintain_history(Timestamp::now());
+        self.histories().maintain(Timestamp::now());
         self.table.group_db(|group_db| group_db.checkpoint())?;
         for slot in self.table.dirty() {
             let long = {
                 let info = slot.info.lock();
-                !info.gone && info.fenced.is_none() && info.log_bytes >= LOG_BYTES
+                !info.retired && info.fenced.is_none() && info.log_bytes >= LOG_BYTES
             };
             if long {
-                self.shorten(&slot)?;
+                self.truncate_long_log(&slot)?;
             }
         }
         Ok(())
     }
 
-    /// Empties a long log. What is slow, writing and syncing pages, happens beside applying; applying
-    /// stands still only while the little that came meanwhile is written.
-    fn shorten(&self, slot: &Arc<Slot>) -> Result<(), EngineFault> {
-        let _timed = Timed::new(&self.metrics.checkpoint_seconds);
-        let synced = self.handles.opening(|| files::checkpoint(&slot.path));
+    /// Truncates a long log. Most pages are copied and synced while writes continue. Writes pause only for the few
+    /// pages that were added meanwhile.
+    fn truncate_long_log(&self, slot: &Arc<Slot>) -> Result<(), EngineFault> {
+        let _timed = Timer::new(&self.metrics.checkpoint_seconds);
+        let synced = self
+            .handles
+            .open_with_retry(|| files::checkpoint(&slot.path));
         if let Err(fault) = synced {
-            return self.failed(slot, fault);
+            return self.handle_checkpoint_fault(slot, fault);
         }
         self.metrics.checkpoints.inc();
         let long = slot.info.lock().log_bytes >= LOG_LONG_BYTES;
@@ -192,15 +197,15 @@ impl Databases {
             let Some(_work) = slot.work.try_lock_for(WRITER_TIMEOUT) else {
                 return Ok(());
             };
-            if slot.gone() {
+            if slot.retired() {
                 return Ok(());
             }
             self.handles
-                .opening(|| files::truncate_log(&slot.path, wait))
+                .open_with_retry(|| files::truncate_log(&slot.path, wait))
         };
         let emptied = match emptied {
             Ok(emptied) => emptied,
-            Err(fault) => return self.failed(slot, fault),
+            Err(fault) => return self.handle_checkpoint_fault(slot, fault),
         };
         let bytes = self.measure(slot);
         if emptied {
@@ -224,15 +229,15 @@ impl Databases {
         }
         self.readers.close();
         for slot in self.table.all() {
-            // Waits for who is at it; whoever comes later sees that it is closed.
+            // Waits for the current user of the file. Later callers see `closed`.
             self.handles.close(&mut slot.work.lock());
-            // Then its log is put into the file and deleted below.
+            // A dirty database's log is checkpointed and deleted below.
             if slot.info.lock().log_bytes > 0 {
-                self.table.soil(&slot);
+                self.table.mark_dirty(&slot);
             }
         }
         let generation = *self.generation.lock();
-        let safe = self.make_safe(|state| {
+        let safe = self.sync_dirty(|state| {
             state.clean = true;
             state.generation = generation;
         });

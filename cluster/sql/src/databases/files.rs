@@ -18,22 +18,21 @@ use xxhash_rust::xxh3::Xxh3;
 use super::super::{EngineFault, Mark, raw};
 use super::SaveFault;
 
-/// How long to wait for another connection's lock: of a recovery, or of a last one closing.
+/// How long to wait for a lock that another connection holds during recovery or while closing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes that are read at once.
 pub(super) const CHUNK: usize = 128 << 10;
 /// Suffixes of the files that SQLite keeps beside a database.
-const BESIDE: [&str; 3] = ["-wal", "-shm", "-journal"];
+const SIDECAR_SUFFIXES: [&str; 3] = ["-wal", "-shm", "-journal"];
 
-/// Turns an error of SQLite about a statement of this engine into a fault, because the statement is
-/// never to blame.
+/// Converts the error of an internal statement to a fault, because such a statement is always valid.
 pub(crate) fn fault(error: &rusqlite::Error) -> EngineFault {
-    let no_room = raw::take_disk_full();
+    let disk_full = raw::take_disk_full();
     let code = error.sqlite_error().map(|e| e.extended_code & 0xff);
     match code {
         Some(ffi::SQLITE_FULL) => EngineFault::Full,
-        Some(_) if no_room => EngineFault::Full,
-        // A file that cannot be opened for writing is tried for reading by SQLite.
+        Some(_) if disk_full => EngineFault::Full,
+        // SQLite falls back to read-only if it cannot open a file for writing.
         Some(ffi::SQLITE_CANTOPEN | ffi::SQLITE_IOERR | ffi::SQLITE_READONLY)
             if raw::take_no_handles() =>
         {
@@ -44,7 +43,7 @@ pub(crate) fn fault(error: &rusqlite::Error) -> EngineFault {
     }
 }
 
-/// The fault that an error of the file system is.
+/// Converts a file system error to a fault.
 pub(super) fn io_fault(path: &Path, error: &io::Error) -> EngineFault {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineFault::Full,
@@ -53,14 +52,14 @@ pub(super) fn io_fault(path: &Path, error: &io::Error) -> EngineFault {
     }
 }
 
-/// An error that says which file is not what was written.
+/// An error that names a corrupt file.
 pub(super) fn damaged(path: &Path, why: &str) -> io::Error {
     let text = format!("{}: {why}", path.display());
     io::Error::new(ErrorKind::InvalidData, text)
 }
 
-/// Opens a file for maintenance, without making it. Closing it writes nothing, even when it is the last
-/// one: what is written back, and when, is said here and not by who happens to close last.
+/// Opens an existing file for maintenance. Closing the connection never checkpoints, so checkpoints happen only when
+/// this module requests them.
 pub(super) fn open(path: &Path, write: bool) -> Result<Connection, EngineFault> {
     let mode = match write {
         true => OpenFlags::SQLITE_OPEN_READ_WRITE,
@@ -69,7 +68,7 @@ pub(super) fn open(path: &Path, write: bool) -> Result<Connection, EngineFault> 
     open_with(path, mode)
 }
 
-/// Opens a file, or makes it.
+/// Opens or creates a file.
 pub(super) fn create(path: &Path) -> Result<Connection, EngineFault> {
     open_with(
         path,
@@ -91,7 +90,7 @@ fn open_with(path: &Path, mode: OpenFlags) -> Result<Connection, EngineFault> {
 }
 
 /// A file that SQLite keeps beside the database `path`.
-pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
+pub(super) fn sidecar(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
@@ -100,18 +99,18 @@ pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
 /// Bytes of a database file and of its write-ahead log.
 pub(super) fn sizes(path: &Path) -> (u64, u64) {
     let size = |path: &Path| fs::metadata(path).map_or(0, |m| m.len());
-    (size(path), size(&beside(path, "-wal")))
+    (size(path), size(&sidecar(path, "-wal")))
 }
 
-/// Deletes a database file and what is beside it, the database last.
+/// Deletes a database's sidecar files, and then the database.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
-    for suffix in BESIDE.into_iter().rev() {
-        remove_one(&beside(path, suffix))?;
+    for suffix in SIDECAR_SUFFIXES.into_iter().rev() {
+        remove_one(&sidecar(path, suffix))?;
     }
     remove_one(path)
 }
 
-/// Deletes a file that may be gone already.
+/// Deletes a file if it exists.
 pub(super) fn remove_one(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
@@ -121,32 +120,33 @@ pub(super) fn remove_one(path: &Path) -> io::Result<()> {
 
 /// The database file that a file in a directory belongs to, by its name.
 pub(super) fn owner(name: &str) -> &str {
-    let stripped = BESIDE.iter().find_map(|suffix| name.strip_suffix(suffix));
+    let stripped = SIDECAR_SUFFIXES
+        .iter()
+        .find_map(|suffix| name.strip_suffix(suffix));
     stripped.unwrap_or(name)
 }
 
-/// Makes everything that is committed in a database durable: what the database file lacks is
-/// in the synced write-ahead log. Never waits for readers, never holds up a writer. Answers
-/// whether the whole log is in the file.
+/// Makes all commits durable, either in the database file or in the synced write-ahead log. It neither waits for
+/// readers nor blocks a writer. Returns whether the whole log was copied to the file.
 ///
-/// In `walCheckpoint` (SQLite 3.54.1) the log is synced before the first page is copied and the
-/// file after the last one, if nobody wrote meanwhile; the log is begun anew only after that.
-/// When a reader or another checkpoint keeps it from copying, the log is synced here.
+/// `walCheckpoint` (SQLite 3.54.1) syncs the log before it copies the first page, and the file after the last page if
+/// there was no concurrent write. Only then does the log restart. If a reader or another checkpoint prevents the copy,
+/// this function syncs the log.
 pub(super) fn checkpoint(path: &Path) -> Result<bool, EngineFault> {
     let conn = open(path, true)?;
     let (busy, log, copied) = run_checkpoint(&conn, "PRAGMA wal_checkpoint(PASSIVE)")?;
     if busy == 0 && log >= 0 && copied >= log {
         return Ok(true);
     }
-    let wal = beside(path, "-wal");
+    let wal = sidecar(path, "-wal");
     match File::open(&wal).and_then(|file| file.sync_data()) {
         Err(e) if e.kind() != ErrorKind::NotFound => Err(io_fault(&wal, &e)),
         _ => Ok(false),
     }
 }
 
-/// Empties the write-ahead log; waits for readers at most this long. Nobody may write meanwhile.
-/// Answers whether it is empty.
+/// Truncates the write-ahead log, waiting up to `wait` for readers. Returns whether it succeeded. The caller must
+/// prevent concurrent writes.
 pub(super) fn truncate_log(path: &Path, wait: Duration) -> Result<bool, EngineFault> {
     let conn = open(path, true)?;
     conn.busy_timeout(wait).map_err(|e| fault(&e))?;
@@ -154,8 +154,8 @@ pub(super) fn truncate_log(path: &Path, wait: Duration) -> Result<bool, EngineFa
     Ok(busy == 0)
 }
 
-/// Brings the whole write-ahead log of a file that nobody else has open into it, and deletes the log.
-pub(super) fn settle(path: &Path) -> Result<(), EngineFault> {
+/// Merges the write-ahead log into a file that has no other connection, and deletes the log.
+pub(super) fn merge_log(path: &Path) -> Result<(), EngineFault> {
     if !truncate_log(path, BUSY_TIMEOUT)? {
         let why = format!(
             "{}: its write-ahead log cannot be truncated",
@@ -163,22 +163,22 @@ pub(super) fn settle(path: &Path) -> Result<(), EngineFault> {
         );
         return Err(EngineFault::Io(why));
     }
-    for suffix in BESIDE {
-        let beside = beside(path, suffix);
-        remove_one(&beside).map_err(|e| io_fault(&beside, &e))?;
+    for suffix in SIDECAR_SUFFIXES {
+        let sidecar = sidecar(path, suffix);
+        remove_one(&sidecar).map_err(|e| io_fault(&sidecar, &e))?;
     }
     Ok(())
 }
 
-/// Puts all of the write-ahead log into the file and deletes it, if no other connection has the
-/// file open. Nobody may write meanwhile.
-pub(super) fn end_log(path: &Path) -> Result<(), EngineFault> {
-    end_log_of(open(path, true)?)
+/// Checkpoints the write-ahead log, and deletes it if the file has no other connection. The caller must prevent
+/// concurrent writes.
+pub(super) fn remove_log(path: &Path) -> Result<(), EngineFault> {
+    close_and_remove_log(open(path, true)?)
 }
 
-/// The same for a maintenance connection, which it closes.
-pub(super) fn end_log_of(conn: Connection) -> Result<(), EngineFault> {
-    // Written and synced here, where an error is told. Closing finds nothing left but to delete.
+/// Like [`remove_log`] for an open maintenance connection, which it closes.
+pub(super) fn close_and_remove_log(conn: Connection) -> Result<(), EngineFault> {
+    // Checkpoint explicitly, so that errors are reported. Closing then only deletes the log.
     run_checkpoint(&conn, "PRAGMA wal_checkpoint(PASSIVE)")?;
     let keep = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
     conn.set_db_config(keep, false).map_err(|e| fault(&e))?;
@@ -186,8 +186,8 @@ pub(super) fn end_log_of(conn: Connection) -> Result<(), EngineFault> {
 }
 
 fn run_checkpoint(conn: &Connection, sql: &str) -> Result<(i64, i64, i64), EngineFault> {
-    let answer = conn.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)));
-    answer.map_err(|e| fault(&e))
+    let result = conn.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)));
+    result.map_err(|e| fault(&e))
 }
 
 /// A copy that was just made.
@@ -198,8 +198,8 @@ pub(super) struct Copied {
     pub(super) sum: u128,
 }
 
-/// Copies a database as of one moment into a new file, while it is written to. With `durable`
-/// the file is synced; its directory is the caller's.
+/// Writes a consistent copy of a database to a new file while writes continue. With `durable` the file is synced. The
+/// caller syncs the directory.
 pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Copied, SaveFault> {
     remove(to)?;
     let (source, mark) = begin_read(from)?;
@@ -248,7 +248,7 @@ fn read_mark(conn: &Connection) -> Result<Mark, EngineFault> {
             hash: u128::from_be_bytes(hash),
         }),
         Err(error @ rusqlite::Error::SqliteFailure(..)) => match fault(&error) {
-            // Another's file: it lacks our table.
+            // The file was not created by this engine.
             EngineFault::Io(why) if why.contains("no such table") => Err(EngineFault::Damaged(why)),
             other => Err(other),
         },
@@ -271,13 +271,13 @@ pub(super) fn sum(path: &Path) -> io::Result<(u64, u128)> {
     }
 }
 
-/// Copies a closed file to a new one, synced; answers its length and sum. The directory is the caller's.
+/// Copies a closed file and syncs the copy. Returns its length and checksum. The caller syncs the directory.
 pub(super) fn copy_file(from: &Path, to: &Path) -> io::Result<(u64, u128)> {
     remove(to)?;
     let mut source = File::open(from)?;
     let mut target = File::create_new(to)?;
     io::copy(&mut source, &mut target)?;
     target.sync_all()?;
-    // What was written, as it is read back.
+    // Read the copy back, so that the checksum covers the written bytes.
     sum(to)
 }

@@ -1,5 +1,4 @@
-//! What a group's files and snapshots are made of stays what it is, and so does the hash
-//! by which replicas of different builds are compared.
+//! The formats of a group's files and snapshots, and the effect hash, must not change between builds.
 
 use std::path::Path;
 
@@ -48,7 +47,7 @@ fn fenced() -> Entry {
     }
 }
 
-/// Each with its length in front, key and value in turn.
+/// Concatenates the length-prefixed keys and values.
 fn flat(pairs: &[Pair]) -> Vec<u8> {
     let parts = pairs.iter().flat_map(|(key, value)| [key, value]);
     let part = |part: &Vec<u8>| {
@@ -108,7 +107,7 @@ fn golden_bodies() {
     });
 }
 
-/// What lies in the tables of `group.db`, one after the other.
+/// The concatenated contents of the tables of `group.db`.
 fn tables(dir: &Path) -> Vec<u8> {
     let file = rusqlite::Connection::open(layout::group_db(dir)).unwrap();
     let mut all = Vec::new();
@@ -167,7 +166,7 @@ fn golden_directories() {
     let dir = tempfile::tempdir().unwrap();
     let (first, second) = (dir.path().join("first"), dir.path().join("second"));
     let written = make(&first, &state, &row);
-    // Checksums stand in the rows: what is opened was verified as it was written.
+    // Opening verifies the checksums of the rows.
     golden.holds("directory", &written, |_| {
         let (group_db, loaded) = GroupDb::open(&first).unwrap().unwrap();
         make(&second, group_db.state(), &loaded.rows[0].1)
@@ -189,8 +188,8 @@ fn golden_effects() {
     effects(&mut golden, SqlRules::Search, "-search");
 }
 
-/// Each kind of effect, under names that end with `of`.
-fn effects(golden: &mut Golden, rules: SqlRules, of: &str) {
+/// Each kind of effect, under names that end with `suffix`.
+fn effects(golden: &mut Golden, rules: SqlRules, suffix: &str) {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("group"));
     let mut entries = vec![
@@ -253,6 +252,6 @@ fn effects(golden: &mut Golden, rules: SqlRules, of: &str) {
         };
         let applied = databases.apply(&transaction.database, &[item]);
         let hash = applied.unwrap().unwrap()[0].hash.to_be_bytes();
-        golden.holds(&format!("{sample}{of}"), &hash, <[u8]>::to_vec);
+        golden.holds(&format!("{sample}{suffix}"), &hash, <[u8]>::to_vec);
     }
 }

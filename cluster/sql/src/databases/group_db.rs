@@ -1,8 +1,8 @@
-//! `group.db`: which databases there are and in which files, the registers, the floor.
+//! `group.db` stores a group's list of databases and their files, its registers and its floor.
 //!
-//! An SQLite file of its own. Every row carries a checksum, because SQLite's own check does not
-//! see a flipped bit in a value. Most commits are as durable as a database's (not synced: the
-//! log has what is lost); those that raise the floor or exchange files are synced, and sync all before them.
+//! It is a separate SQLite file. Every row has a checksum, because SQLite's integrity check misses a flipped bit in a
+//! value. Most commits are not synced, because the Raft log can replay them. Commits that raise the floor or swap files
+//! are synced, which also makes all earlier commits durable.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,9 +20,9 @@ use super::files::{self, fault};
 use super::{Floor, layout};
 use crate::disk::sync_dir;
 
-/// Version of the records in it.
+/// The version of its records.
 const VERSION: u8 = 1;
-/// Its write-ahead log is emptied when it is longer.
+/// The write-ahead log is truncated above this size.
 const LOG_MAX: u64 = 1 << 20;
 
 /// The values that exist once for the group.
@@ -30,7 +30,7 @@ const LOG_MAX: u64 = 1 << 20;
 pub(super) struct State {
     /// `None` until it is opened for the first time.
     pub(super) group: Option<GroupId>,
-    /// Whether everything was closed in order; false while it is open.
+    /// Whether the last shutdown was clean. False while the group is open.
     pub(super) clean: bool,
     /// The last generation that was given to a file.
     pub(super) generation: u64,
@@ -81,14 +81,13 @@ impl Saved {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) generation: u64,
-    /// Whether its file is known to be on disk. One that is not may be lost in a power cut, and
-    /// comes again by replay, which begins before it was made.
+    /// Whether the file is known to be durable. If not, a power loss may lose it, and replay recreates it.
     pub(super) hardened: bool,
-    /// The entry up to which the database is on disk at least.
+    /// The database is durable at least up to this index.
     pub(super) applied: u64,
     pub(super) hash: u128,
-    /// It must be as far as this when it is opened, because replay will not bring what is before:
-    /// more than `applied` while it is fenced or rebuilt.
+    /// The index that the file must have when it is opened, because replay starts after it. It exceeds `applied` while
+    /// the database is fenced or being rebuilt.
     pub(super) required: u64,
     pub(super) bytes: u64,
     pub(super) fenced: Option<String>,
@@ -101,7 +100,7 @@ pub(super) struct Loaded {
     pub(super) registers: BTreeMap<String, String>,
 }
 
-/// Whether a commit is on disk when it is answered.
+/// Whether a commit is synced before it returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Durable {
     Now,
@@ -123,34 +122,35 @@ pub(super) struct GroupDb {
 }
 
 impl GroupDb {
-    /// Makes a new one under its name, whole or not at all.
+    /// Creates `group.db` atomically.
     pub(super) fn create(dir: &Path, state: &State, changes: &[Change<'_>]) -> io::Result<()> {
         let (new, path) = (layout::group_db_new(dir), layout::group_db(dir));
         files::remove(&new)?;
         for suffix in ["-wal", "-shm", "-journal"] {
-            files::remove_one(&files::beside(&path, suffix))?;
+            files::remove_one(&files::sidecar(&path, suffix))?;
         }
         let conn = files::create(&new).map_err(io::Error::other)?;
         let schema = "CREATE TABLE state (id INTEGER PRIMARY KEY, record BLOB NOT NULL, sum INTEGER NOT NULL);
             CREATE TABLE databases (namespace TEXT NOT NULL, born INTEGER NOT NULL, record BLOB NOT NULL,
                 sum INTEGER NOT NULL, PRIMARY KEY (namespace, born)) WITHOUT ROWID;
             CREATE TABLE registers (key TEXT PRIMARY KEY, value TEXT NOT NULL, sum INTEGER NOT NULL) WITHOUT ROWID;";
-        let made = conn.execute_batch(schema);
-        made.map_err(|e| io::Error::other(fault(&e)))?;
-        let mut made = Self {
+        let created = conn.execute_batch(schema);
+        created.map_err(|e| io::Error::other(fault(&e)))?;
+        let mut created = Self {
             path: new.clone(),
             conn,
             state: state.clone(),
         };
-        made.commit(Durable::Now, state.clone(), changes)
+        created
+            .commit(Durable::Now, state.clone(), changes)
             .map_err(io::Error::other)?;
-        drop(made);
+        drop(created);
         File::open(&new)?.sync_all()?;
         fs::rename(&new, &path)?;
         sync_dir(dir)
     }
 
-    /// Opens it and reads all of it. The inner error is why it cannot be trusted.
+    /// Opens and loads `group.db`. The inner error describes corruption.
     pub(super) fn open(dir: &Path) -> io::Result<Result<(Self, Loaded), String>> {
         let path = layout::group_db(dir);
         match Self::try_open(&path) {
@@ -162,7 +162,7 @@ impl GroupDb {
     }
 
     fn try_open(path: &Path) -> Result<(Self, Loaded), EngineFault> {
-        let sql = |e: rusqlite::Error| unreadable(&e);
+        let sql = |e: rusqlite::Error| read_fault(&e);
         let conn = files::open(path, true)?;
         let mode: String = conn
             .query_row("PRAGMA journal_mode=WAL", [], |row| row.get(0))
@@ -207,7 +207,7 @@ impl GroupDb {
             .map_err(|e| fault(&e))?;
         let transaction = self.conn.transaction().map_err(|e| fault(&e))?;
         for change in changes {
-            make(&transaction, change)?;
+            apply_change(&transaction, change)?;
         }
         if state != self.state || durable == Durable::Now {
             let record = encode(&state)?;
@@ -230,14 +230,14 @@ impl GroupDb {
         done.map_err(|e| fault(&e))
     }
 
-    /// Closes it in order: everything is in one file afterwards.
+    /// Closes it cleanly, leaving no write-ahead log.
     pub(super) fn close(self) -> Result<(), EngineFault> {
         self.conn.flush_prepared_statement_cache();
-        files::end_log_of(self.conn)
+        files::close_and_remove_log(self.conn)
     }
 }
 
-fn make(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFault> {
+fn apply_change(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFault> {
     match change {
         Change::Put(id, row) => {
             let record = encode(row)?;
@@ -292,8 +292,8 @@ fn row_sum(namespace: &str, born: i64, record: &[u8]) -> i64 {
     ])
 }
 
-/// While it is read, whatever does not fit is damage; only the machine's trouble is not.
-fn unreadable(error: &rusqlite::Error) -> EngineFault {
+/// Treats every read error as corruption, unless the host caused it.
+fn read_fault(error: &rusqlite::Error) -> EngineFault {
     match fault(error) {
         EngineFault::Io(why) => match error.sqlite_error().map(|e| e.code) {
             Some(
@@ -310,28 +310,28 @@ fn unreadable(error: &rusqlite::Error) -> EngineFault {
     }
 }
 
-fn verified(what: &str, expected: i64, found: i64) -> Result<(), EngineFault> {
+fn verify_checksum(subject: &str, expected: i64, found: i64) -> Result<(), EngineFault> {
     match expected == found {
         true => Ok(()),
-        false => Err(EngineFault::Damaged(format!("the checksum of {what}"))),
+        false => Err(EngineFault::Damaged(format!("the checksum of {subject}"))),
     }
 }
 
-fn decoded<T: serde::de::DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, EngineFault> {
-    record::decode(VERSION, bytes).map_err(|e| EngineFault::Damaged(format!("{what}: {e}")))
+fn decode<T: serde::de::DeserializeOwned>(subject: &str, bytes: &[u8]) -> Result<T, EngineFault> {
+    record::decode(VERSION, bytes).map_err(|e| EngineFault::Damaged(format!("{subject}: {e}")))
 }
 
 fn read_state(conn: &Connection) -> Result<State, EngineFault> {
     let sql = "SELECT record, sum FROM state WHERE id = 1";
     let (bytes, found): (Vec<u8>, i64) = conn
         .query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
-        .map_err(|e| unreadable(&e))?;
-    verified("its state", sum(&[b"state", &bytes]), found)?;
-    decoded("its state", &bytes)
+        .map_err(|e| read_fault(&e))?;
+    verify_checksum("its state", sum(&[b"state", &bytes]), found)?;
+    decode("its state", &bytes)
 }
 
 fn read_rows(conn: &Connection) -> Result<Vec<(DatabaseId, Row)>, EngineFault> {
-    let damaged = |e: rusqlite::Error| unreadable(&e);
+    let damaged = |e: rusqlite::Error| read_fault(&e);
     let sql = "SELECT namespace, born, record, sum FROM databases ORDER BY namespace, born";
     let mut statement = conn.prepare(sql).map_err(damaged)?;
     let mut rows = statement.query([]).map_err(damaged)?;
@@ -341,19 +341,19 @@ fn read_rows(conn: &Connection) -> Result<Vec<(DatabaseId, Row)>, EngineFault> {
         let born: i64 = row.get(1).map_err(damaged)?;
         let bytes: Vec<u8> = row.get(2).map_err(damaged)?;
         let found = row.get(3).map_err(damaged)?;
-        verified("a database's row", row_sum(&name, born, &bytes), found)?;
+        verify_checksum("a database's row", row_sum(&name, born, &bytes), found)?;
         let namespace = Namespace::parse(&name).map_err(|e| EngineFault::Damaged(e.to_string()))?;
         let born = Timestamp(born.cast_unsigned());
         read.push((
             DatabaseId { namespace, born },
-            decoded("a database's row", &bytes)?,
+            decode("a database's row", &bytes)?,
         ));
     }
     Ok(read)
 }
 
 fn read_registers(conn: &Connection) -> Result<BTreeMap<String, String>, EngineFault> {
-    let damaged = |e: rusqlite::Error| unreadable(&e);
+    let damaged = |e: rusqlite::Error| read_fault(&e);
     let sql = "SELECT key, value, sum FROM registers";
     let mut statement = conn.prepare(sql).map_err(damaged)?;
     let mut rows = statement.query([]).map_err(damaged)?;
@@ -362,7 +362,7 @@ fn read_registers(conn: &Connection) -> Result<BTreeMap<String, String>, EngineF
         let key: String = row.get(0).map_err(damaged)?;
         let value: String = row.get(1).map_err(damaged)?;
         let expected = sum(&[b"register", key.as_bytes(), value.as_bytes()]);
-        verified("a register", expected, row.get(2).map_err(damaged)?)?;
+        verify_checksum("a register", expected, row.get(2).map_err(damaged)?)?;
         read.insert(key, value);
     }
     Ok(read)

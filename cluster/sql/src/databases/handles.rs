@@ -16,21 +16,20 @@ use super::metrics::Metrics;
 use super::readers::Pool;
 use super::slot::{Slot, Work};
 
-/// Databases that are open for writing, unless the process may open too few files.
+/// The limit of write connections, if the open file limit allows that many.
 const WRITERS_MAX: usize = 512;
-/// Read connections, unless the process may open too few files.
+/// The limit of read connections, if the open file limit allows that many.
 const READERS_MAX: usize = 256;
-/// Connections of each kind there may be at least, whatever the process may open.
-const LEAST: usize = 8;
+/// The lowest limit for each kind of connection, regardless of the open file limit.
+const CONNECTIONS_MIN: usize = 8;
 /// Files that a connection has open: the database, its log, the log's index.
-const FILES_EACH: u64 = 3;
-/// Connections to databases get one in this many of the files that the process may open. The others
-/// are for clients, peers, logs and blobs.
-const SHARE: u64 = 2;
-/// Having no handles left is logged at most this often.
+const FILES_PER_CONNECTION: u64 = 3;
+/// Database connections get the open file limit divided by this. The rest is for clients, peers, logs and blobs.
+const FILE_LIMIT_DIVISOR: u64 = 2;
+/// Running out of file descriptors is logged at most this often.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Bounds of what a node holds open, for all of its groups: clones share them.
+/// The connection and history limits of a node. Clones share them between groups.
 #[derive(Clone)]
 pub struct DatabasesOptions {
     pub(super) node: Arc<Node>,
@@ -51,13 +50,13 @@ pub(super) struct Node {
 
 #[derive(Default)]
 struct Writers {
-    turn: u64,
+    last_use: u64,
     /// The slots with an open writer, by when they were used last, with the number of their group.
     slots: BTreeMap<u64, (u64, Arc<Slot>)>,
 }
 
 impl DatabasesOptions {
-    /// Makes the limits from the highest numbers of writers and readers.
+    /// Limits the numbers of open writers and readers.
     pub fn new(writers_max: usize, readers_max: usize) -> Self {
         Self {
             node: Arc::new(Node {
@@ -80,7 +79,7 @@ impl DatabasesOptions {
 }
 
 impl Default for DatabasesOptions {
-    /// The bounds that fit the limit of open files that the process has now.
+    /// Derives the limits from the process's current open file limit.
     fn default() -> Self {
         let (writers, readers) = bounds(getrlimit(Resource::Nofile).current);
         Self::new(writers, readers)
@@ -98,9 +97,13 @@ impl fmt::Debug for DatabasesOptions {
 
 /// Writers and readers that fit a limit of open files (`None`: there is none).
 fn bounds(limit: Option<u64>) -> (usize, usize) {
-    let connections = limit.unwrap_or(u64::MAX) / SHARE / FILES_EACH;
+    let connections = limit.unwrap_or(u64::MAX) / FILE_LIMIT_DIVISOR / FILES_PER_CONNECTION;
     let readers = connections / 3;
-    let fit = |wanted: u64, max: usize| usize::try_from(wanted).unwrap_or(max).clamp(LEAST, max);
+    let fit = |wanted: u64, max: usize| {
+        usize::try_from(wanted)
+            .unwrap_or(max)
+            .clamp(CONNECTIONS_MIN, max)
+    };
     (
         fit(connections - readers, WRITERS_MAX),
         fit(readers, READERS_MAX),
@@ -108,9 +111,8 @@ fn bounds(limit: Option<u64>) -> (usize, usize) {
 }
 
 impl Node {
-    /// Opens something. When there are no file handles left, everything that is idle on the node is
-    /// closed and it is tried once more.
-    pub(super) fn opening<T>(
+    /// Calls `open`. If file descriptors have run out, closes the node's idle connections and retries once.
+    pub(super) fn open_with_retry<T>(
         &self,
         metrics: &Metrics,
         open: impl Fn() -> Result<T, EngineFault>,
@@ -131,15 +133,15 @@ impl Node {
         }
     }
 
-    /// Closes the writers that nobody uses; answers how many.
+    /// Closes the idle writers, and returns their number.
     fn close_idle(&self, metrics: &Metrics) -> usize {
         let mut closing = Vec::new();
-        self.changing(metrics, |writers| writers.close(usize::MAX, &mut closing));
+        self.update_writers(metrics, |writers| writers.close(usize::MAX, &mut closing));
         closing.len()
     }
 
-    /// Changes which writers are open; the gauge follows.
-    fn changing(&self, metrics: &Metrics, change: impl FnOnce(&mut Writers)) {
+    /// Changes the set of open writers, and updates the gauge.
+    fn update_writers(&self, metrics: &Metrics, change: impl FnOnce(&mut Writers)) {
         let mut writers = self.writers.lock();
         let before = writers.slots.len();
         change(&mut writers);
@@ -148,7 +150,7 @@ impl Node {
 }
 
 impl Writers {
-    /// Takes this many writers out, the least recently used first. Those in use are passed over.
+    /// Removes up to `extra` idle writers, the least recently used first.
     fn close(&mut self, mut extra: usize, closing: &mut Vec<Option<Box<Writer>>>) {
         if extra == 0 {
             return;
@@ -160,7 +162,7 @@ impl Writers {
             };
             extra -= 1;
             closing.push(work.writer.take());
-            work.turn = 0;
+            work.last_use = 0;
             false
         });
     }
@@ -189,17 +191,16 @@ impl Handles {
         }
     }
 
-    /// Notes that a slot's writer is used, and closes others, of any group, when there are too
-    /// many. Those in use are passed over, this slot's own too: its lock is taken. Closing is
-    /// cheap: nothing is checkpointed then (`NO_CKPT_ON_CLOSE`).
+    /// Marks a slot's writer as recently used, and closes writers of any group that exceed the limit. Locked writers,
+    /// including this slot's, are skipped. Closing is cheap, because it does not checkpoint (`NO_CKPT_ON_CLOSE`).
     pub(super) fn used(&self, slot: &Arc<Slot>, work: &mut Work) {
         let mut closing = Vec::new();
-        self.node.changing(&self.metrics, |writers| {
-            writers.slots.remove(&work.turn);
-            writers.turn += 1;
-            work.turn = writers.turn;
+        self.node.update_writers(&self.metrics, |writers| {
+            writers.slots.remove(&work.last_use);
+            writers.last_use += 1;
+            work.last_use = writers.last_use;
             let used = (self.group, Arc::clone(slot));
-            writers.slots.insert(work.turn, used);
+            writers.slots.insert(work.last_use, used);
             let extra = writers.slots.len().saturating_sub(self.node.writers_max);
             writers.close(extra, &mut closing);
         });
@@ -209,18 +210,18 @@ impl Handles {
     /// Closes a slot's writer.
     pub(super) fn close(&self, work: &mut Work) {
         work.writer = None;
-        self.node.changing(&self.metrics, |writers| {
-            writers.slots.remove(&work.turn);
+        self.node.update_writers(&self.metrics, |writers| {
+            writers.slots.remove(&work.last_use);
         });
-        work.turn = 0;
+        work.last_use = 0;
     }
 
-    /// Opens something, with another try when there are no file handles left.
-    pub(super) fn opening<T>(
+    /// Calls `open`, and retries once if file descriptors have run out.
+    pub(super) fn open_with_retry<T>(
         &self,
         open: impl Fn() -> Result<T, EngineFault>,
     ) -> Result<T, EngineFault> {
-        self.node.opening(&self.metrics, open)
+        self.node.open_with_retry(&self.metrics, open)
     }
 
     #[cfg(test)]
@@ -231,18 +232,18 @@ impl Handles {
 
 impl Drop for Handles {
     fn drop(&mut self) {
-        let mut left = Vec::new();
-        self.node.changing(&self.metrics, |writers| {
+        let mut removed = Vec::new();
+        self.node.update_writers(&self.metrics, |writers| {
             writers.slots.retain(|_, (group, slot)| {
                 let mine = *group == self.group;
                 if mine {
-                    left.push(Arc::clone(slot));
+                    removed.push(Arc::clone(slot));
                 }
                 !mine
             });
         });
-        // Closed with their slots, and not under the lock that all groups share.
-        drop(left);
+        // Dropping the slots closes their writers, which must happen outside the lock that all groups share.
+        drop(removed);
     }
 }
 
@@ -255,10 +256,12 @@ mod tests {
         assert_eq!(bounds(None), (WRITERS_MAX, READERS_MAX));
         assert_eq!(bounds(Some(65_536)), (WRITERS_MAX, READERS_MAX));
         assert_eq!(bounds(Some(1024)), (114, 56));
-        assert_eq!(bounds(Some(0)), (LEAST, LEAST));
+        assert_eq!(bounds(Some(0)), (CONNECTIONS_MIN, CONNECTIONS_MIN));
         for limit in (256..100_000).step_by(97) {
             let (writers, readers) = bounds(Some(limit));
-            assert!((writers + readers) as u64 * FILES_EACH <= limit / SHARE);
+            assert!(
+                (writers + readers) as u64 * FILES_PER_CONNECTION <= limit / FILE_LIMIT_DIVISOR
+            );
             assert!(writers <= WRITERS_MAX && readers <= READERS_MAX);
         }
     }

@@ -1,4 +1,4 @@
-//! Names of files. All of them are made here, from numbers and validated namespaces.
+//! File names, which are built only from numbers and validated namespaces.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,17 +12,17 @@ use orama_proto::sql::DatabaseId;
 use super::files;
 use crate::disk::{make_dir, sync_dir};
 
-/// How many of the files that were set aside are kept; the oldest go first.
+/// How many quarantined files are kept. The oldest are deleted first.
 const QUARANTINED_MAX: usize = 4;
 
 pub(super) fn group_db(dir: &Path) -> PathBuf {
     dir.join("group.db")
 }
-/// A new `group.db` that is not whole yet.
+/// A `group.db` that is still being created.
 pub(super) fn group_db_new(dir: &Path) -> PathBuf {
     dir.join("group.db.new")
 }
-/// Its presence beside a missing `group.db` says that a rebuild did not end.
+/// If this file exists and `group.db` does not, a rebuild was interrupted.
 pub(super) fn group_db_damaged(dir: &Path) -> PathBuf {
     dir.join("group.db.damaged")
 }
@@ -39,7 +39,7 @@ pub(super) fn history(dir: &Path) -> PathBuf {
 pub(super) fn history_name(id: &DatabaseId, generation: u64) -> String {
     format!("{}.{}.{generation}", id.namespace, id.born.0)
 }
-/// Files that are to replace others, until they do.
+/// The directory for replacement files that are being prepared.
 pub(super) fn staged(dir: &Path) -> PathBuf {
     dir.join("staged")
 }
@@ -64,7 +64,7 @@ pub(super) fn live_name(namespace: &Namespace, generation: u64) -> String {
 pub(super) fn live_file(dir: &Path, namespace: &Namespace, generation: u64) -> PathBuf {
     live(dir).join(live_name(namespace, generation))
 }
-/// An empty database while its image is taken. No live name is like it, so what a kill leaves is swept.
+/// The temporary file from which the template is read. No database has this name, so startup deletes a leftover.
 pub(super) fn template(dir: &Path) -> PathBuf {
     live(dir).join("empty.db")
 }
@@ -101,7 +101,7 @@ pub(super) fn names(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Deletes every file in `live` that belongs to none of these; before anything of it is open.
+/// Deletes the files in `live` that belong to no listed database. Call it before any database is opened.
 pub(super) fn sweep(dir: &Path, named: &BTreeSet<String>) -> io::Result<usize> {
     let (live, mut swept) = (live(dir), 0);
     for name in names(&live)? {
@@ -116,13 +116,13 @@ pub(super) fn sweep(dir: &Path, named: &BTreeSet<String>) -> io::Result<usize> {
     Ok(swept)
 }
 
-/// Moves a database's files aside for inspection. The caller must have [`trim_aside`] run later,
+/// Moves a database's files aside for inspection. The caller must have [`trim_quarantine`] run later,
 /// when no request is waiting, because deleting large files is slow.
-pub(super) fn set_aside(dir: &Path, file: &Path) -> io::Result<()> {
+pub(super) fn move_to_quarantine(dir: &Path, file: &Path) -> io::Result<()> {
     let aside = quarantine(dir);
     make_dir(&aside)?;
     for suffix in ["", "-wal"] {
-        let from = files::beside(file, suffix);
+        let from = files::sidecar(file, suffix);
         let Some(name) = from.file_name() else {
             continue;
         };
@@ -134,26 +134,26 @@ pub(super) fn set_aside(dir: &Path, file: &Path) -> io::Result<()> {
     files::remove(file)
 }
 
-/// Deletes the oldest of the files that were set aside, beyond the last few; how many are left.
-pub(super) fn trim_aside(dir: &Path) -> io::Result<usize> {
+/// Deletes the oldest quarantined files beyond the limit, and returns how many remain.
+pub(super) fn trim_quarantine(dir: &Path) -> io::Result<usize> {
     let aside = quarantine(dir);
-    let mut there = Vec::new();
+    let mut existing = Vec::new();
     for name in names(&aside)? {
         if name == files::owner(&name) {
-            let made = fs::metadata(aside.join(&name)).and_then(|m| m.modified());
-            there.push((made.ok(), name));
+            let modified_at = fs::metadata(aside.join(&name)).and_then(|m| m.modified());
+            existing.push((modified_at.ok(), name));
         }
     }
-    there.sort();
-    let extra = there.len().saturating_sub(QUARANTINED_MAX);
-    for (_, name) in there.drain(..extra) {
+    existing.sort();
+    let extra = existing.len().saturating_sub(QUARANTINED_MAX);
+    for (_, name) in existing.drain(..extra) {
         files::remove(&aside.join(name))?;
     }
-    Ok(there.len())
+    Ok(existing.len())
 }
 
-/// How many files are set aside.
-pub(super) fn aside(dir: &Path) -> usize {
+/// The number of quarantined files.
+pub(super) fn quarantined_count(dir: &Path) -> usize {
     let names = names(&quarantine(dir)).unwrap_or_default();
     names
         .iter()

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::group_db::Saved;
 
-/// Version of the records in it.
+/// The version of the manifest's records.
 const VERSION: u8 = 1;
-/// Keys: one for the whole, then the registers, then the databases.
+/// The key of the header, and the key prefixes of registers and databases.
 const HEAD: &[u8] = b"m";
 const REGISTER: u8 = b'r';
 const DATABASE: u8 = b'd';
@@ -24,8 +24,8 @@ pub(super) type Pairs = Vec<Pair>;
 pub(super) enum Entry {
     /// The database is in a backup.
     Saved(Saved),
-    /// It could not be saved, because it was fenced or was being rebuilt: whoever starts from this
-    /// snapshot has to get it from elsewhere. It must be at least at this entry.
+    /// The database was fenced or being rebuilt, and was not saved. A replica that starts from this snapshot must get a
+    /// copy elsewhere, with at least the entry `required`.
     Fenced { required: u64, why: String },
 }
 
@@ -44,8 +44,8 @@ struct Head {
     databases: u64,
 }
 
-fn bad(what: impl std::fmt::Display) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("the manifest: {what}"))
+fn invalid(reason: impl std::fmt::Display) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, format!("the manifest: {reason}"))
 }
 
 impl Manifest {
@@ -55,50 +55,50 @@ impl Manifest {
             registers: self.registers.len() as u64,
             databases: self.databases.len() as u64,
         };
-        let head = record::encode(VERSION, &head).map_err(bad)?;
+        let head = record::encode(VERSION, &head).map_err(invalid)?;
         let mut pairs = vec![(HEAD.to_vec(), head)];
         for (key, value) in &self.registers {
             pairs.push((tagged(REGISTER, key.as_bytes()), value.clone().into_bytes()));
         }
         for (id, entry) in &self.databases {
-            let id = record::encode(VERSION, id).map_err(bad)?;
-            let entry = record::encode(VERSION, entry).map_err(bad)?;
+            let id = record::encode(VERSION, id).map_err(invalid)?;
+            let entry = record::encode(VERSION, entry).map_err(invalid)?;
             pairs.push((tagged(DATABASE, &id), entry));
         }
         Ok(pairs)
     }
 
-    /// Reads pairs; nothing at all describes a group without anything in it.
+    /// Parses a manifest. No pairs mean an empty group.
     pub(super) fn read(pairs: &[Pair]) -> io::Result<Self> {
         let mut manifest = Self::default();
         let mut head = None;
         for (key, value) in pairs {
             match key.split_first() {
                 Some((&REGISTER, key)) => {
-                    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(bad);
+                    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(invalid);
                     manifest.registers.insert(text(key)?, text(value)?);
                 }
                 Some((&DATABASE, id)) => {
-                    let id = record::decode(VERSION, id).map_err(bad)?;
-                    let entry = record::decode(VERSION, value).map_err(bad)?;
+                    let id = record::decode(VERSION, id).map_err(invalid)?;
+                    let entry = record::decode(VERSION, value).map_err(invalid)?;
                     manifest.databases.insert(id, entry);
                 }
                 _ if key == HEAD => {
-                    head = Some(record::decode::<Head>(VERSION, value).map_err(bad)?);
+                    head = Some(record::decode::<Head>(VERSION, value).map_err(invalid)?);
                 }
-                _ => return Err(bad("unknown key")),
+                _ => return Err(invalid("unknown key")),
             }
         }
         let Some(head) = head else {
             return match pairs {
                 [] => Ok(manifest),
-                _ => Err(bad("it has no header")),
+                _ => Err(invalid("it has no header")),
             };
         };
         let complete = head.registers == manifest.registers.len() as u64
             && head.databases == manifest.databases.len() as u64;
         if !complete {
-            return Err(bad("pairs are missing"));
+            return Err(invalid("pairs are missing"));
         }
         manifest.registers_applied = head.registers_applied;
         Ok(manifest)

@@ -4,165 +4,80 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Instant;
 
 use super::super::raw;
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, PullingGauge, Registry};
+use prometheus::{Histogram, IntCounter, IntGauge, PullingGauge};
 
-/// Counters and gauges of all groups; registered once a node.
-#[derive(Debug, Clone)]
-pub struct Metrics {
-    pub(super) databases: IntGauge,
-    pub(super) bytes: IntGauge,
-    pub(super) log_bytes: IntGauge,
-    pub(super) open: IntGauge,
-    pub(super) readers: IntGauge,
-    pub(super) inline_reads: IntCounter,
-    pub(super) fenced: IntGauge,
-    pub(super) quarantined: IntGauge,
-    pub(super) fences: IntCounter,
-    pub(super) replaced: IntCounter,
-    pub(super) evicted: IntCounter,
-    pub(super) exhausted: IntCounter,
-    pub(super) checkpoints: IntCounter,
-    pub(super) checkpoints_blocked: IntCounter,
-    pub(super) checkpoint_seconds: Histogram,
-    pub(super) harden_seconds: Histogram,
-    pub(super) backups: IntCounter,
-    pub(super) backup_bytes: IntCounter,
-    pub(super) backup_seconds: Histogram,
-    pub(super) history_bytes: IntGauge,
-    pub(super) history_lost: IntCounter,
-}
+/// The buckets of all durations.
+const SECONDS: &[f64] = &[0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0];
 
-impl Metrics {
-    /// Creates and registers the metrics.
-    pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let gauge = |name: &str, help: &str| {
-            let gauge = IntGauge::new(name, help)?;
-            registry.register(Box::new(gauge.clone())).map(|()| gauge)
-        };
-        let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(name, help)?;
-            registry
-                .register(Box::new(counter.clone()))
-                .map(|()| counter)
-        };
-        let seconds = |name: &str, help: &str| {
-            let buckets = vec![0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0];
-            let histogram = Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets))?;
-            registry
-                .register(Box::new(histogram.clone()))
-                .map(|()| histogram)
-        };
-        let read_memory = PullingGauge::new(
-            "orama_sql_read_memory_bytes",
-            "Memory held by running queries (large values, sorts, intermediate results), in bytes.",
-            Box::new(|| raw::read_memory() as f64),
-        )?;
-        registry.register(Box::new(read_memory))?;
-        let scratch = PullingGauge::new(
-            "orama_sql_sort_disk_bytes",
-            "Disk space used by sorts and intermediate results that spilled from memory, in bytes.",
-            Box::new(|| raw::scratch_on_disk() as f64),
-        )?;
-        registry.register(Box::new(scratch))?;
-        Ok(Self {
-            databases: gauge("orama_sql_databases", "Databases on this node.")?,
-            bytes: gauge(
-                "orama_sql_bytes",
-                "Size of the databases on this node, including their write-ahead logs, in bytes.",
-            )?,
-            log_bytes: gauge(
-                "orama_sql_log_bytes",
-                "Size of the databases' write-ahead logs (WAL), in bytes.",
-            )?,
-            open: gauge(
-                "orama_sql_open_databases",
-                "Open write connections, one per database.",
-            )?,
-            readers: gauge("orama_sql_open_readers", "Open read connections.")?,
-            inline_reads: counter(
-                "orama_sql_inline_reads_total",
-                "Reads that were cheap enough to run on the calling thread instead of a reader thread.",
-            )?,
-            fenced: gauge(
-                "orama_sql_fenced",
-                "Databases that are fenced: damaged or diverged, and offline until rebuilt.",
-            )?,
-            quarantined: gauge(
-                "orama_sql_quarantined_files",
-                "Damaged or diverged database files that were set aside.",
-            )?,
-            fences: counter(
-                "orama_sql_fenced_total",
-                "Times a database was fenced because it was damaged or had diverged.",
-            )?,
-            replaced: counter(
-                "orama_sql_rebuilt_total",
-                "Database files replaced by a rebuilt copy.",
-            )?,
-            evicted: counter(
-                "orama_sql_evictions_total",
-                "Write connections closed to stay within the limit of open connections.",
-            )?,
-            exhausted: counter(
-                "orama_sql_handles_exhausted_total",
-                "Times the first attempt to open a database failed for lack of file descriptors.",
-            )?,
-            checkpoints: counter(
-                "orama_sql_checkpoints_total",
-                "WAL checkpoints of databases.",
-            )?,
-            checkpoints_blocked: counter(
-                "orama_sql_checkpoints_blocked_total",
-                "Checkpoints that could not truncate the write-ahead log because of active readers.",
-            )?,
-            checkpoint_seconds: seconds(
-                "orama_sql_checkpoint_seconds",
-                "Duration of one database's WAL checkpoint.",
-            )?,
-            harden_seconds: seconds(
-                "orama_sql_harden_seconds",
-                "Duration of a group checkpoint, which makes all of a data group's databases durable.",
-            )?,
-            backups: counter(
-                "orama_sql_backups_total",
-                "Database copies written for Raft snapshots.",
-            )?,
-            backup_bytes: counter(
-                "orama_sql_backup_bytes_total",
-                "Bytes of database copies written for Raft snapshots.",
-            )?,
-            history_bytes: gauge(
-                "orama_sql_history_bytes",
-                "Size of the databases' histories for point-in-time recovery on this node, in bytes.",
-            )?,
-            history_lost: counter(
-                "orama_sql_history_lost_total",
-                "Times a database's history was discarded because of low disk space, an I/O error or missing entries.",
-            )?,
-            backup_seconds: seconds(
-                "orama_sql_backup_seconds",
-                "Duration of copying one database for a Raft snapshot.",
-            )?,
-        })
+orama_proto::metrics! {
+    /// The metrics of all groups, registered once per node.
+    #[derive(Debug, Clone)]
+    pub struct Metrics {
+        /// Databases on this node.
+        pub(super) databases: IntGauge("orama_sql_databases"),
+        /// Size of the databases on this node, including their write-ahead logs, in bytes.
+        pub(super) bytes: IntGauge("orama_sql_bytes"),
+        /// Size of the databases' write-ahead logs (WAL), in bytes.
+        pub(super) log_bytes: IntGauge("orama_sql_log_bytes"),
+        /// Open write connections, one per database.
+        pub(super) open: IntGauge("orama_sql_open_databases"),
+        /// Open read connections.
+        pub(super) readers: IntGauge("orama_sql_open_readers"),
+        /// Reads that were cheap enough to run on the calling thread instead of a reader thread.
+        pub(super) inline_reads: IntCounter("orama_sql_inline_reads_total"),
+        /// Databases that are fenced: damaged or diverged, and offline until rebuilt.
+        pub(super) fenced: IntGauge("orama_sql_fenced"),
+        /// Damaged or diverged database files that were set aside.
+        pub(super) quarantined: IntGauge("orama_sql_quarantined_files"),
+        /// Times a database was fenced because it was damaged or had diverged.
+        pub(super) fences: IntCounter("orama_sql_fenced_total"),
+        /// Database files replaced by a rebuilt copy.
+        pub(super) replaced: IntCounter("orama_sql_rebuilt_total"),
+        /// Write connections closed to stay within the limit of open connections.
+        pub(super) evicted: IntCounter("orama_sql_evictions_total"),
+        /// Times the first attempt to open a database failed for lack of file descriptors.
+        pub(super) exhausted: IntCounter("orama_sql_handles_exhausted_total"),
+        /// WAL checkpoints of databases.
+        pub(super) checkpoints: IntCounter("orama_sql_checkpoints_total"),
+        /// Checkpoints that could not truncate the write-ahead log because of active readers.
+        pub(super) checkpoints_blocked: IntCounter("orama_sql_checkpoints_blocked_total"),
+        /// Duration of one database's WAL checkpoint.
+        pub(super) checkpoint_seconds: Histogram("orama_sql_checkpoint_seconds", SECONDS),
+        /// Duration of a group checkpoint, which makes all of a data group's databases durable.
+        pub(super) harden_seconds: Histogram("orama_sql_harden_seconds", SECONDS),
+        /// Database copies written for Raft snapshots.
+        pub(super) backups: IntCounter("orama_sql_backups_total"),
+        /// Bytes of database copies written for Raft snapshots.
+        pub(super) backup_bytes: IntCounter("orama_sql_backup_bytes_total"),
+        /// Duration of copying one database for a Raft snapshot.
+        pub(super) backup_seconds: Histogram("orama_sql_backup_seconds", SECONDS),
+        /// Size of the databases' histories for point-in-time recovery on this node, in bytes.
+        pub(super) history_bytes: IntGauge("orama_sql_history_bytes"),
+        /// Times a database's history was discarded because of low disk space, an I/O error or missing entries.
+        pub(super) history_lost: IntCounter("orama_sql_history_lost_total"),
+        /// Memory held by running queries (large values, sorts, intermediate results), in bytes.
+        _read_memory: PullingGauge("orama_sql_read_memory_bytes", Box::new(|| raw::read_memory() as f64)),
+        /// Disk space used by sorts and intermediate results that spilled from memory, in bytes.
+        _scratch: PullingGauge("orama_sql_sort_disk_bytes", Box::new(|| raw::scratch_on_disk() as f64)),
     }
 }
 
-/// Observes how long something took when it is dropped.
-pub(super) struct Timed(Histogram, Instant);
+/// Records the elapsed time when dropped.
+pub(super) struct Timer(Histogram, Instant);
 
-impl Timed {
+impl Timer {
     pub(super) fn new(histogram: &Histogram) -> Self {
         Self(histogram.clone(), Instant::now())
     }
 }
 
-impl Drop for Timed {
+impl Drop for Timer {
     fn drop(&mut self) {
         self.0.observe(self.1.elapsed().as_secs_f64());
     }
 }
 
-/// One group's part of a gauge; given back when the group closes.
+/// One group's contribution to a gauge, which is subtracted when the group closes.
 #[derive(Debug)]
 pub(super) struct Share {
     gauge: IntGauge,

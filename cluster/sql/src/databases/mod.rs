@@ -1,5 +1,5 @@
-//! The databases of one data group on this node: which there are, their files,
-//! the connections that are open, and how far all of them are safely on disk.
+//! The databases of one data group on this node: their files, their open connections, and the index up to which they
+//! are durable.
 //!
 //! ```text
 //! DIR/group.db              registers, the floor, which databases there are and in which file
@@ -14,6 +14,7 @@
 mod apply;
 mod backups;
 mod durability;
+mod erasure;
 mod files;
 #[cfg(test)]
 mod golden_tests;
@@ -26,7 +27,6 @@ mod metrics;
 mod points;
 mod read;
 mod readers;
-mod remains;
 mod replace;
 mod restores;
 mod slot;
@@ -51,11 +51,12 @@ pub(crate) use self::files::fault as sqlite_fault;
 use self::group_db::{Durable, GroupDb, State};
 pub use self::handles::DatabasesOptions;
 use self::handles::Handles;
-use self::history::Histories;
-pub use self::history::{HistoryOptions, PastError};
+use self::history::HistoryState;
+pub use self::history::{Histories, HistoryOptions, PastError};
 pub use self::metrics::Metrics;
 use self::readers::Readers;
 pub use self::replace::{Exchanged, Staged};
+pub use self::restores::RestoreFiles;
 pub(crate) use self::restores::{claim_restore_file, scrub_version};
 use self::slot::{Info, Slot};
 use self::table::{Registers, Table};
@@ -63,13 +64,12 @@ use self::template::Template;
 use super::{EngineFault, Mark};
 use crate::disk::{make_dir, sync_dir};
 
-/// Everything up to `at` is safely in the files: where a restart goes on. `opaque` is the
-/// caller's (position and membership, encoded).
+/// A group checkpoint. All entries up to `index` are durable in the files, and replay after a restart begins there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Floor {
-    /// The entry up to which the files have everything.
+    /// The last durable entry.
     pub index: u64,
-    /// Data of the caller, which is returned with the floor.
+    /// The caller's encoded position and membership.
     pub opaque: Vec<u8>,
 }
 
@@ -83,14 +83,14 @@ pub struct Fenced {
     pub why: String,
 }
 
-/// What is known of a database without opening it.
+/// The state of a database that is known without opening it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseInfo {
     pub id: DatabaseId,
     /// The last entry applied to it, and the hash after that entry.
     pub mark: Mark,
-    /// What its hash was at a boundary of the group's log that other replicas have passed too,
-    /// most likely; of one that was written since.
+    /// The hash at a recent boundary of the group's log, which other replicas have probably passed too. It is set only
+    /// if the database was written since then.
     pub passed: Option<Mark>,
     /// Length of its file and its log.
     pub bytes: u64,
@@ -115,37 +115,37 @@ pub struct Backup {
 pub enum SaveFault {
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A database's file or SQLite refused.
+    /// SQLite or a database file failed.
     #[error(transparent)]
     Engine(#[from] EngineFault),
 }
 
-/// The databases of one group. Shared by who applies (one thread per database: the methods
-/// that change take `&self` and a lock inside), readers and maintenance. Everything here blocks.
+/// The databases of one group, shared by the apply threads (one per database), readers and maintenance. All methods
+/// lock internally, and may block.
 pub struct Databases {
     dir: PathBuf,
     table: Table,
     handles: Handles,
     readers: Readers,
     template: Template,
-    histories: Histories,
+    history_state: HistoryState,
     backups: Mutex<Backups>,
-    /// Held while the floor is raised and while files are exchanged. After `backups`.
+    /// Held while the floor is raised or files are swapped. It is locked after `backups`.
     floor: Mutex<()>,
     /// The last generation that was given to a file.
     generation: Mutex<u64>,
-    /// The process before was killed, or power failed: files are looked at before they are used.
+    /// Whether the last shutdown was unclean, so that files must be checked before use.
     unclean: bool,
     closed: AtomicBool,
-    /// Files were set aside, perhaps more than are kept.
+    /// Whether there may be more quarantined files than the limit.
     untrimmed: AtomicBool,
     metrics: Metrics,
     quarantined: metrics::Share,
 }
 
 impl Databases {
-    /// Opens what is there; sweeps files that nothing names. The inner error: `group.db` cannot
-    /// be trusted and is to be rebuilt ([`Self::reset_dir`]).
+    /// Opens a group's directory and deletes unreferenced files. The inner error means that `group.db` is corrupt and
+    /// must be rebuilt with [`Self::reset_dir`].
     pub fn open(
         dir: &Path,
         group: GroupId,
@@ -188,7 +188,8 @@ impl Databases {
         let live = rows.map(|(id, row)| layout::live_name(&id.namespace, row.generation));
         let swept = layout::sweep(dir, &live.collect::<BTreeSet<_>>())?;
         let highest = loaded.rows.iter().map(|(_, row)| row.generation).max();
-        let there: BTreeSet<String> = layout::names(&layout::backups(dir))?.into_iter().collect();
+        let existing: BTreeSet<String> =
+            layout::names(&layout::backups(dir))?.into_iter().collect();
         let saved = loaded
             .rows
             .iter()
@@ -197,15 +198,15 @@ impl Databases {
             values: loaded.registers,
             applied: state.registers_applied,
         };
-        let histories = Histories::new(dir, &options, metrics);
+        let history_state = HistoryState::new(dir, &options, metrics);
         let handles = Handles::new(options.node, metrics);
         let databases = Self {
             table: Table::new(group_db, registers, metrics),
             readers: Readers::new(&handles, metrics),
             handles,
             template: Template::default(),
-            histories,
-            backups: Mutex::new(Backups::new(&there, saved.max().unwrap_or(0))),
+            history_state,
+            backups: Mutex::new(Backups::new(&existing, saved.max().unwrap_or(0))),
             floor: Mutex::new(()),
             generation: Mutex::new(state.generation.max(highest.unwrap_or(0))),
             unclean,
@@ -215,20 +216,20 @@ impl Databases {
             quarantined: metrics::Share::new(&metrics.quarantined),
             dir: dir.to_owned(),
         };
-        databases.quarantined.set(layout::aside(dir));
+        databases.quarantined.set(layout::quarantined_count(dir));
         for (id, row) in loaded.rows {
-            let mut info = Info::of(&row);
+            let mut info = Info::from_row(&row);
             let path = layout::live_file(dir, &id.namespace, row.generation);
             info.may_have_scrubbed_pages = files::sizes(&path).1 > 0;
-            // Old copies are deleted without a word to the rows.
+            // Deleting an old backup does not update its row.
             info.saved = info.saved.filter(|s| {
-                there.contains(&layout::backup_name(&id.namespace, s.applied, s.serial))
+                existing.contains(&layout::backup_name(&id.namespace, s.applied, s.serial))
             });
             databases
                 .table
                 .put(&databases.slot(id, row.generation, info));
         }
-        databases.sweep_history();
+        databases.histories().sweep();
         let count = databases.table.all().len();
         tracing::info!(%group, databases = count, unclean, swept, "databases are open");
         Ok(Ok(databases))
@@ -237,7 +238,7 @@ impl Databases {
     /// Deletes everything of the group on this node.
     pub fn erase(dir: &Path) -> io::Result<()> {
         remove_erased(dir)?;
-        // Renamed first, so that a crash leaves no half of it under its name.
+        // Rename first, so that a crash leaves no partial directory under the group's name.
         match fs::rename(dir, layout::erased(dir)) {
             Err(e) if e.kind() == ErrorKind::NotFound => return Ok(()),
             other => other?,
@@ -259,18 +260,18 @@ impl Databases {
     /// All databases, by id.
     pub fn list(&self) -> Vec<DatabaseInfo> {
         let slots = self.table.all().into_iter();
-        slots.filter_map(|slot| slot.shown()).collect()
+        slots.filter_map(|slot| slot.public_info()).collect()
     }
 
     /// The state of one database. Its file may be replaced at the same moment.
     pub fn find(&self, id: &DatabaseId) -> Option<DatabaseInfo> {
         loop {
             let slot = self.table.get(id)?;
-            let shown = slot.shown();
-            if shown.is_some() || !slot.gone() {
-                return shown;
+            let public_info = slot.public_info();
+            if public_info.is_some() || !slot.retired() {
+                return public_info;
             }
-            Self::wait_until_gone(&slot);
+            Self::wait_until_removed(&slot);
         }
     }
 
@@ -305,7 +306,7 @@ impl Databases {
     }
 }
 
-/// A fault as the file system's error that it is.
+/// Converts a fault to an I/O error.
 fn io_error(fault: EngineFault) -> io::Error {
     match fault {
         EngineFault::Full => ErrorKind::StorageFull.into(),

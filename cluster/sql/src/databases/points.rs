@@ -1,6 +1,6 @@
 //! Crash points: tests stop the process at these points and check the files.
 
-/// Called at such a moment. Does nothing outside of tests.
+/// Marks a crash point. Does nothing outside of tests.
 #[cfg(not(test))]
 pub(super) fn reached(_name: &'static str) {}
 

@@ -7,17 +7,16 @@ use std::time::Instant;
 use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, SqlValue, StatementUse};
 
 use super::super::{EngineFault, Query};
-use super::apply::NoWriter;
-use super::readers::NoReader;
+use super::apply::WriterError;
+use super::readers::ReaderError;
 use super::slot::Slot;
 use super::{Databases, Fenced, files};
 
-/// A file may be replaced while it is being opened. When that happens more often than this
-/// something is wrong.
-const TRIES: usize = 16;
+/// How often a read starts again because its file was replaced. More attempts would indicate a bug.
+const ATTEMPTS: usize = 16;
 
 impl Databases {
-    /// Runs queries on one moment of the database. One that was never written to is empty.
+    /// Runs queries in one read transaction. A database that was never written to is empty.
     pub fn read(
         &self,
         id: &DatabaseId,
@@ -27,7 +26,7 @@ impl Databases {
         deadline: Instant,
         cancelled: &Arc<AtomicBool>,
     ) -> Result<Result<Vec<Result<Rows, SqlError>>, Fenced>, EngineFault> {
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS {
             self.check_open()?;
             let slot = self.table.get(id).filter(|slot| slot.info.lock().named);
             if let Some(slot) = &slot
@@ -38,53 +37,53 @@ impl Databases {
                     why,
                 }));
             }
-            let lent = self.readers.lend(slot.as_ref(), deadline, cancelled);
-            let fault = match lent {
-                Ok(mut lent) => {
-                    // One that was replaced meanwhile would answer from the past.
-                    if let Some(slot) = slot.as_ref().filter(|slot| slot.gone()) {
-                        drop(lent);
-                        Self::wait_until_gone(slot);
+            let pooled = self.readers.checkout(slot.as_ref(), deadline, cancelled);
+            let fault = match pooled {
+                Ok(mut pooled) => {
+                    // A file that was replaced meanwhile would return stale rows.
+                    if let Some(slot) = slot.as_ref().filter(|slot| slot.retired()) {
+                        drop(pooled);
+                        Self::wait_until_removed(slot);
                         continue;
                     }
-                    let Some(reader) = lent.reader() else {
+                    let Some(reader) = pooled.reader() else {
                         continue;
                     };
-                    let answers = reader.run(queries, rows, bytes, deadline, cancelled);
-                    let notes = reader.take_notes();
-                    if let Some(slot) = slot.as_ref().filter(|_| !notes.is_empty()) {
-                        slot.statements.lock().add(notes);
+                    let results = reader.run(queries, rows, bytes, deadline, cancelled);
+                    let timings = reader.take_timings();
+                    if let Some(slot) = slot.as_ref().filter(|_| !timings.is_empty()) {
+                        slot.statements.lock().add(timings);
                     }
-                    match answers {
-                        Ok(answers) => {
-                            lent.give_back();
+                    match results {
+                        Ok(results) => {
+                            pooled.release();
                             // Its log may have been deleted before the first query opened it.
-                            if let Some(slot) = slot.as_ref().filter(|slot| slot.gone()) {
-                                Self::wait_until_gone(slot);
+                            if let Some(slot) = slot.as_ref().filter(|slot| slot.retired()) {
+                                Self::wait_until_removed(slot);
                                 continue;
                             }
-                            return Ok(Ok(answers));
+                            return Ok(Ok(results));
                         }
                         Err(fault) => fault,
                     }
                 }
-                Err(NoReader::Late) => {
+                Err(ReaderError::TimedOut) => {
                     let why = "timed out waiting for a read connection";
                     let late = SqlError::new(SqlCode::DeadlineExceeded, why);
                     return Ok(Ok(queries.iter().map(|_| Err(late.clone())).collect()));
                 }
-                Err(NoReader::Fault(fault)) => fault,
+                Err(ReaderError::Fault(fault)) => fault,
             };
             let Some(slot) = slot else { return Err(fault) };
-            if slot.gone() {
-                Self::wait_until_gone(&slot);
+            if slot.retired() {
+                Self::wait_until_removed(&slot);
                 continue;
             }
             let EngineFault::Damaged(why) = fault else {
                 return Err(fault);
             };
             let mut work = slot.work.lock();
-            if !slot.gone() {
+            if !slot.retired() {
                 self.fence_slot(&slot, &mut work, &why)?;
                 return Ok(Err(Fenced {
                     id: id.clone(),
@@ -107,24 +106,28 @@ impl Databases {
         let slot = self.table.get(id)?;
         let is_readable = || {
             let info = slot.info.lock();
-            info.named && info.verified && !info.gone && info.fenced.is_none() && !info.incomplete()
+            info.named
+                && info.verified
+                && !info.retired
+                && info.fenced.is_none()
+                && !info.incomplete()
         };
         if !is_readable() {
             return None;
         }
-        let mut lent = self.readers.lend_idle(&slot)?;
-        let reader = lent.reader()?;
-        let answers = reader.run_inline(queries, deadline);
-        let notes = reader.take_notes();
-        lent.give_back();
+        let mut pooled = self.readers.checkout_idle(&slot)?;
+        let reader = pooled.reader()?;
+        let results = reader.run_inline(queries, deadline);
+        let timings = reader.take_timings();
+        pooled.release();
         // The file may have been replaced or fenced meanwhile.
-        let answers = answers.filter(|_| is_readable())?;
-        slot.statements.lock().add(notes);
+        let results = results.filter(|_| is_readable())?;
+        slot.statements.lock().add(timings);
         self.metrics.inline_reads.inc();
-        Some(answers)
+        Some(results)
     }
 
-    /// What the statements of a database took on this node.
+    /// The statistics of a database's statements on this node.
     pub fn statements(&self, id: &DatabaseId) -> Vec<StatementUse> {
         let slot = self.table.get(id);
         slot.map_or_else(Vec::new, |slot| slot.statements.lock().all())
@@ -132,7 +135,7 @@ impl Databases {
 
     /// The pages of a database, and how many of them are free.
     pub fn pages(&self, id: &DatabaseId) -> Option<(u64, u64)> {
-        let slot = self.table.get(id).filter(|slot| !slot.gone())?;
+        let slot = self.table.get(id).filter(|slot| !slot.retired())?;
         let file = files::open(&slot.path, false).ok()?;
         let count = |pragma: &str| file.query_row(pragma, [], |row| row.get::<_, i64>(0));
         let (all, free) = (count("PRAGMA page_count"), count("PRAGMA freelist_count"));
@@ -142,12 +145,12 @@ impl Databases {
         ))
     }
 
-    /// Who deletes a database holds its `work` until nothing names it. A connection that was opened
-    /// before and used after that has made a log anew, for a file that is no more: it goes too.
-    pub(super) fn wait_until_gone(slot: &Slot) {
+    /// Waits until a retired slot is removed, during which its `work` lock is held. Then deletes the write-ahead log
+    /// that a connection which outlived the file may have recreated.
+    pub(super) fn wait_until_removed(slot: &Slot) {
         let _work = slot.work.lock();
         if !slot.path.exists() {
-            // What stays behind is swept at the next start.
+            // The next startup deletes leftovers.
             let _ = files::remove(&slot.path);
         }
     }
@@ -160,23 +163,23 @@ impl Databases {
             if let Some(why) = &info.fenced {
                 return Ok(Err(why.to_string()));
             }
-            // Its copy is there, and what came after the copy is not yet.
-            if !info.gone && info.verified && info.incomplete() {
+            // The copy is installed, but the entries after it are not applied yet.
+            if !info.retired && info.verified && info.incomplete() {
                 return Ok(Err("it is being rebuilt".to_owned()));
             }
-            if info.gone || info.verified {
+            if info.retired || info.verified {
                 return Ok(Ok(()));
             }
         }
         let mut work = slot.work.lock();
         self.check_open()?;
-        if slot.gone() {
+        if slot.retired() {
             return Ok(Ok(()));
         }
         match self.writer(slot, &mut work) {
             Ok(_) => Ok(Ok(())),
-            Err(NoWriter::Fenced(why)) => Ok(Err(why)),
-            Err(NoWriter::Fault(fault)) => Err(fault),
+            Err(WriterError::Fenced(why)) => Ok(Err(why)),
+            Err(WriterError::Fault(fault)) => Err(fault),
         }
     }
 }

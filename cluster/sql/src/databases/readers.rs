@@ -1,5 +1,5 @@
-//! Read connections: several for a database, a limited number for all groups of a node, closed when
-//! idle.
+//! The pool of read connections. A database may have several, all groups share one limit, and idle connections are
+//! closed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::handles::{Handles, Node, difference};
 use super::metrics::Metrics;
 use super::slot::Slot;
 
-/// A connection that nobody used for this long is closed.
+/// A connection that is idle for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a caller that waits for a connection checks whether the read was cancelled.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -37,7 +37,7 @@ struct Connections {
 pub(super) struct Readers {
     node: Arc<Node>,
     group: u64,
-    /// Changed and asked under the pool's lock.
+    /// Read and written under the pool's lock.
     closed: AtomicBool,
     metrics: Metrics,
 }
@@ -51,19 +51,19 @@ struct Idle {
     since: Instant,
 }
 
-/// A connection in use; it is closed when it is not given back.
+/// A connection in use. Dropping it without `release` closes it.
 pub(super) struct PooledReader<'a> {
     readers: &'a Readers,
     slot: Option<Arc<Slot>>,
     reader: Option<Reader>,
-    /// Whether its place among the open ones is still its own.
+    /// Whether dropping this must decrement the count of open connections.
     counted: bool,
 }
 
-/// Why no connection could be lent.
-pub(super) enum NoReader {
+/// Why no connection is available.
+pub(super) enum ReaderError {
     /// All connections were in use until the deadline, or the read was cancelled.
-    Late,
+    TimedOut,
     Fault(EngineFault),
 }
 
@@ -76,15 +76,15 @@ fn same(a: Option<&Arc<Slot>>, b: Option<&Arc<Slot>>) -> bool {
 }
 
 impl Pool {
-    /// Closes those idle ones; answers how many.
-    fn close_idle(&self, metrics: &Metrics, which: impl Fn(&Idle) -> bool) -> usize {
+    /// Closes the idle connections that match, and returns their number.
+    fn close_idle(&self, metrics: &Metrics, should_close: impl Fn(&Idle) -> bool) -> usize {
         let mut closing = Vec::new();
         let mut pool = self.connections.lock();
         let idle = std::mem::take(&mut pool.idle);
-        for one in idle {
-            match which(&one) {
-                true => closing.push(one),
-                false => pool.idle.push_back(one),
+        for connection in idle {
+            match should_close(&connection) {
+                true => closing.push(connection),
+                false => pool.idle.push_back(connection),
             }
         }
         pool.set_open(metrics, |open| open - closing.len());
@@ -95,14 +95,14 @@ impl Pool {
         closing.len()
     }
 
-    /// Closes all that nobody uses; answers how many.
+    /// Closes all idle connections, and returns their number.
     pub(super) fn close_all(&self, metrics: &Metrics) -> usize {
         self.close_idle(metrics, |_| true)
     }
 }
 
 impl Connections {
-    /// Changes how many are open; the gauge follows.
+    /// Changes the count of open connections, and updates the gauge.
     fn set_open(&mut self, metrics: &Metrics, change: impl FnOnce(usize) -> usize) {
         let before = self.open;
         self.open = change(before);
@@ -120,26 +120,26 @@ impl Readers {
         }
     }
 
-    /// Lends a connection to this file. Waits while there are too many.
-    pub(super) fn lend(
+    /// Checks out a connection to this file. Waits while the pool is exhausted.
+    pub(super) fn checkout(
         &self,
         slot: Option<&Arc<Slot>>,
         deadline: Instant,
         cancelled: &AtomicBool,
-    ) -> Result<PooledReader<'_>, NoReader> {
-        let mut lent = self.acquire(slot, deadline, cancelled)?;
-        if lent.reader.is_none() {
-            let opened = self.node.opening(&self.metrics, || match slot {
+    ) -> Result<PooledReader<'_>, ReaderError> {
+        let mut pooled = self.acquire(slot, deadline, cancelled)?;
+        if pooled.reader.is_none() {
+            let opened = self.node.open_with_retry(&self.metrics, || match slot {
                 Some(slot) => Reader::open(&slot.path),
                 None => Reader::empty(),
             });
-            lent.reader = Some(opened.map_err(NoReader::Fault)?);
+            pooled.reader = Some(opened.map_err(ReaderError::Fault)?);
         }
-        Ok(lent)
+        Ok(pooled)
     }
 
-    /// Lends the most recently used idle connection to this file. Neither waits nor opens one.
-    pub(super) fn lend_idle(&self, slot: &Arc<Slot>) -> Option<PooledReader<'_>> {
+    /// Checks out the most recently used idle connection to this file, without waiting or opening one.
+    pub(super) fn checkout_idle(&self, slot: &Arc<Slot>) -> Option<PooledReader<'_>> {
         let mut pool = self.node.readers.connections.lock();
         let fits = |idle: &Idle| same(idle.slot.as_ref(), Some(slot));
         let at = pool.idle.iter().rposition(fits)?;
@@ -152,14 +152,14 @@ impl Readers {
         })
     }
 
-    /// A place among the open ones, with a connection if an idle one fits.
+    /// Reserves capacity in the pool, with an idle connection to this file if there is one.
     fn acquire(
         &self,
         slot: Option<&Arc<Slot>>,
         deadline: Instant,
         cancelled: &AtomicBool,
-    ) -> Result<PooledReader<'_>, NoReader> {
-        let lent = |reader| PooledReader {
+    ) -> Result<PooledReader<'_>, ReaderError> {
+        let pooled = |reader| PooledReader {
             readers: self,
             slot: slot.cloned(),
             reader,
@@ -169,25 +169,25 @@ impl Readers {
         let mut pool = shared.connections.lock();
         loop {
             if self.closed.load(Ordering::Relaxed) {
-                return Err(NoReader::Fault(super::table::closed()));
+                return Err(ReaderError::Fault(super::table::closed()));
             }
             let fits = |idle: &Idle| same(idle.slot.as_ref(), slot);
             let found = pool.idle.iter().rposition(fits);
             if let Some(idle) = found.and_then(|at| pool.idle.remove(at)) {
-                return Ok(lent(Some(idle.reader)));
+                return Ok(pooled(Some(idle.reader)));
             }
             if pool.open < self.node.readers_max {
                 pool.set_open(&self.metrics, |open| open + 1);
-                return Ok(lent(None));
+                return Ok(pooled(None));
             }
             if let Some(evicted) = pool.idle.pop_front() {
                 drop(pool);
                 drop(evicted);
-                return Ok(lent(None));
+                return Ok(pooled(None));
             }
             let now = Instant::now();
             if now >= deadline || cancelled.load(Ordering::Relaxed) {
-                return Err(NoReader::Late);
+                return Err(ReaderError::TimedOut);
             }
             shared
                 .free
@@ -197,17 +197,17 @@ impl Readers {
 
     /// Closes idle connections to this file.
     pub(super) fn forget(&self, slot: &Arc<Slot>) {
-        let its = |idle: &Idle| idle.slot.as_ref().is_some_and(|s| Arc::ptr_eq(s, slot));
-        self.node.readers.close_idle(&self.metrics, its);
+        let is_same_file = |idle: &Idle| idle.slot.as_ref().is_some_and(|s| Arc::ptr_eq(s, slot));
+        self.node.readers.close_idle(&self.metrics, is_same_file);
     }
 
-    /// Closes what nobody used for a while, of any group.
+    /// Closes the connections of all groups that have exceeded the idle timeout.
     pub(super) fn close_old(&self) {
         let old = |idle: &Idle| idle.since.elapsed() >= IDLE_TIMEOUT;
         self.node.readers.close_idle(&self.metrics, old);
     }
 
-    /// Closes everything of this group; those in use as soon as they are given back.
+    /// Closes this group's connections. Connections in use are closed when they are released.
     pub(super) fn close(&self) {
         let shared = &self.node.readers;
         {
@@ -215,15 +215,15 @@ impl Readers {
             self.closed.store(true, Ordering::Relaxed);
         }
         shared.close_idle(&self.metrics, |idle| idle.group == self.group);
-        // Who waits for one hears of it.
+        // Wake the waiting readers, so that they see `closed`.
         shared.free.notify_all();
     }
 
     #[cfg(test)]
-    pub(super) fn idle_of_gone(&self) -> usize {
+    pub(super) fn idle_of_retired(&self) -> usize {
         let pool = self.node.readers.connections.lock();
-        let gone = |idle: &&Idle| idle.slot.as_ref().is_some_and(|slot| slot.gone());
-        pool.idle.iter().filter(gone).count()
+        let retired = |idle: &&Idle| idle.slot.as_ref().is_some_and(|slot| slot.retired());
+        pool.idle.iter().filter(retired).count()
     }
     /// Makes idle connections look as if they had not been used for this long.
     #[cfg(test)]
@@ -249,14 +249,13 @@ impl PooledReader<'_> {
         self.reader.as_mut()
     }
 
-    /// Gives the connection back for others to use.
-    pub(super) fn give_back(mut self) {
+    /// Returns the connection to the pool.
+    pub(super) fn release(mut self) {
         let readers = self.readers;
         let mut pool = readers.node.readers.connections.lock();
-        // Asked under the lock: who deletes a file says that it is gone first, and then closes what
-        // is idle here.
-        let gone = self.slot.as_ref().is_some_and(|slot| slot.gone());
-        if readers.closed.load(Ordering::Relaxed) || gone {
+        // Check under the lock: a deletion first retires the slot, and then closes its idle connections.
+        let retired = self.slot.as_ref().is_some_and(|slot| slot.retired());
+        if readers.closed.load(Ordering::Relaxed) || retired {
             // Closing takes the lock.
             drop(pool);
             return;
@@ -270,14 +269,14 @@ impl PooledReader<'_> {
             reader,
             since: Instant::now(),
         });
-        // The place goes with it.
+        // The idle connection still counts as open.
         self.counted = false;
     }
 }
 
 impl Drop for PooledReader<'_> {
     fn drop(&mut self) {
-        // Closed before somebody else opens one in its place.
+        // Close it before another connection may be opened.
         self.reader = None;
         let shared = &self.readers.node.readers;
         if self.counted {

@@ -23,8 +23,8 @@ use crate::disk::{make_dir, sync_dir};
 /// The write-ahead log of a staged file is emptied at this length.
 const STAGED_LOG_BYTES: u64 = 8 << 20;
 
-/// A file that is to replace a database, and is brought up to date beside it. It goes with this
-/// when it was not put in place. Everything of it blocks.
+/// A replacement for a database file, which catches up while the old file stays in place. It is deleted on drop unless
+/// it was installed. All methods block.
 pub struct Staged {
     id: DatabaseId,
     path: PathBuf,
@@ -32,7 +32,7 @@ pub struct Staged {
     old: Option<Arc<Slot>>,
     writer: Option<Box<Writer>>,
     mark: Mark,
-    placed: bool,
+    installed: bool,
 }
 
 /// The result of replacing a file.
@@ -44,18 +44,18 @@ pub enum Exchanged {
 }
 
 impl Staged {
-    /// How far it is, as the file says itself: index and hash are always one pair of one file.
+    /// The applied index and hash, both read from the file.
     pub fn mark(&self) -> Mark {
         self.mark
     }
 
-    /// The entry that the database had got to before and this one has not yet.
+    /// The old database's last entry, if this file does not have it yet.
     pub fn lacks(&self) -> Option<u64> {
         let reached = self.old.as_ref().map_or(0, |old| old.info.lock().reached());
         (reached > self.mark.applied).then_some(reached)
     }
 
-    /// Applies entries to it, in order; those that it has are skipped.
+    /// Applies entries in order, skipping any that are applied already.
     pub fn apply(&mut self, items: &[Item<'_>]) -> Result<Vec<Applied>, EngineFault> {
         let writer = match &mut self.writer {
             Some(writer) => writer,
@@ -75,8 +75,8 @@ impl Staged {
         if self.writer.take().is_none() {
             return Ok(());
         }
-        // Of the last connection: its end leaves no write-ahead log.
-        files::settle(&self.path)?;
+        // That was the only connection, so the write-ahead log can be removed.
+        files::merge_log(&self.path)?;
         File::open(&self.path)?.sync_all()?;
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Staged {
 impl Drop for Staged {
     fn drop(&mut self) {
         self.writer = None;
-        if !self.placed
+        if !self.installed
             && let Err(error) = files::remove(&self.path)
         {
             tracing::warn!(database = %self.id, %error, "cannot delete an unused copy; it stays until the next start");
@@ -101,7 +101,7 @@ impl Databases {
             let Some(slot) = slot else { return Ok(()) };
             let mut work = slot.work.lock();
             self.check_open()?;
-            if !slot.gone() {
+            if !slot.retired() {
                 return self.fence_slot(&slot, &mut work, why).map(drop);
             }
         }
@@ -115,8 +115,8 @@ impl Databases {
         })
     }
 
-    /// Puts a verified copy (or nothing: `None`) beside the database that it is to replace, and
-    /// reads it whole. Takes as long as that takes, and holds up nobody.
+    /// Stages a verified copy, or an empty database for `None`, and checks its integrity. This may be slow, but blocks
+    /// no other work.
     pub fn stage(&self, id: &DatabaseId, copy: Option<&Path>) -> Result<Staged, SaveFault> {
         self.check_open()?;
         let dir = layout::staged(&self.dir);
@@ -127,7 +127,7 @@ impl Databases {
             old: self.table.get(id),
             writer: None,
             mark: Mark::default(),
-            placed: false,
+            installed: false,
         };
         if let Some(copy) = copy {
             let bytes = fs::metadata(copy)?.len();
@@ -143,12 +143,12 @@ impl Databases {
         Ok(staged)
     }
 
-    /// Puts what was staged in the place of the fenced database and lifts the fence. The caller,
-    /// who holds up applying, sees to it that nothing is lacking: until the database is where it
-    /// was, it is taken for fenced. Refused when the database is another one than at the beginning.
+    /// Replaces the fenced database with the staged file and lifts the fence. The caller must pause applying and bring
+    /// the file up to date: the database counts as fenced until it reaches its old index. Fails if the database was
+    /// dropped or replaced since staging.
     ///
-    /// Who raises the floor, which may take seconds, is waited for no longer than this, and
-    /// then nothing is done. [`Self::trim`] is to be called when applying is not held up any more.
+    /// Raising the floor may take seconds. This waits for it up to `within`, and then returns `Busy`. Call
+    /// [`Self::trim`] once applying has resumed.
     pub fn exchange(&self, mut staged: Staged, within: Duration) -> Result<Exchanged, SaveFault> {
         staged.seal()?;
         let Some(_floor) = self.floor.try_lock_for(within) else {
@@ -156,11 +156,11 @@ impl Databases {
         };
         self.check_open()?;
         let (id, old) = (staged.id.clone(), staged.old.clone());
-        // Nobody uses the old file from here on: its row is about to name the new one.
+        // Lock the old file, because its row is about to name the new file.
         let mut old_work = old.as_ref().map(|old| old.work.lock());
         let same = match (&old, &self.table.get(&id)) {
             (None, None) => true,
-            (Some(old), Some(now)) => Arc::ptr_eq(old, now) && !old.gone(),
+            (Some(old), Some(now)) => Arc::ptr_eq(old, now) && !old.retired(),
             _ => false,
         };
         if !same {
@@ -187,7 +187,7 @@ impl Databases {
             let (bytes, log_bytes) = files::sizes(&path);
             (info.bytes, info.log_bytes) = (bytes + log_bytes, log_bytes);
         }
-        staged.placed = true;
+        staged.installed = true;
         points::reached("copy placed");
         let slot = self.slot(id.clone(), generation, info);
         let named = sync_dir(&layout::live(&self.dir))
@@ -198,7 +198,7 @@ impl Databases {
                     state.generation = state.generation.max(generation);
                     let row = slot.info.lock().row(generation);
                     group_db.commit(Durable::Now, state, &[Change::Put(&id, row)])?;
-                    // Before anybody who waits for `group.db` writes the old one's row again.
+                    // Do this under the lock of `group.db`, so that no waiting thread writes the old row again.
                     self.table.put(&slot);
                     Ok(())
                 });
@@ -220,17 +220,17 @@ impl Databases {
         Ok(Exchanged::Done)
     }
 
-    /// Waits until the floor that is being raised is raised.
+    /// Waits for a group checkpoint in progress.
     pub fn wait_for_floor(&self) {
         drop(self.floor.lock());
     }
 
-    /// Deletes files that were set aside, beyond the last few.
+    /// Deletes quarantined files beyond the limit.
     pub fn trim(&self) {
         if !self.untrimmed.swap(false, Ordering::AcqRel) {
             return;
         }
-        match layout::trim_aside(&self.dir) {
+        match layout::trim_quarantine(&self.dir) {
             Ok(left) => self.quarantined.set(left),
             Err(error) => {
                 self.untrimmed.store(true, Ordering::Release);
@@ -239,8 +239,8 @@ impl Databases {
         }
     }
 
-    /// As if the floor were being raised, until the answer is dropped: for tests of who waits for that.
-    pub fn raising(&self) -> parking_lot::MutexGuard<'_, ()> {
+    /// Simulates a group checkpoint in progress until the guard is dropped. For tests.
+    pub fn lock_floor(&self) -> parking_lot::MutexGuard<'_, ()> {
         self.floor.lock()
     }
 
@@ -258,21 +258,20 @@ impl Databases {
         }
     }
 
-    /// Replaces everything live by what a manifest names (or by nothing), and sets the floor.
-    /// Atomic: after a crash it is all old or all new.
+    /// Replaces all databases and registers with a manifest's, and sets the floor. This is atomic, even in a crash.
     pub fn reset(&self, manifest: &[Pair], floor: Option<&Floor>) -> Result<(), SaveFault> {
         let _backups = self.backups.lock();
         let _floor = self.floor.lock();
         self.check_open()?;
         let manifest = Manifest::read(manifest)?;
-        let rows = place_all(&self.dir, &manifest, || self.next_generation())?;
+        let rows = install_all(&self.dir, &manifest, || self.next_generation())?;
         points::reached("copies placed");
         let slots: Vec<Arc<Slot>> = rows
             .iter()
-            .map(|(id, row)| self.slot(id.clone(), row.generation, Info::of(row)))
+            .map(|(id, row)| self.slot(id.clone(), row.generation, Info::from_row(row)))
             .collect();
         let generation = *self.generation.lock();
-        // Nobody sees the new rows before the old slots are gone.
+        // The new rows become visible only once the old slots are retired.
         let replaced = self.table.group_db(|group_db| {
             let mut state = group_db.state().clone();
             state.generation = generation;
@@ -300,8 +299,8 @@ impl Databases {
         Ok(())
     }
 
-    /// The same for a directory that cannot be opened: [`Self::open`] succeeds afterwards. A
-    /// crash on the way leaves one that still cannot be opened.
+    /// Like [`Self::reset`] for a directory that cannot be opened. [`Self::open`] succeeds afterwards, but still fails
+    /// if this was interrupted.
     pub fn reset_dir(dir: &Path, manifest: &[Pair], floor: Option<&Floor>) -> io::Result<()> {
         make_dir(dir)?;
         remove_erased(dir)?;
@@ -317,7 +316,7 @@ impl Databases {
         // Generations start again, so an old history would be taken for a new file's.
         disk::remove_dir(&layout::history(dir))?;
         let mut state = State::new();
-        let rows = place_all(dir, &manifest, || {
+        let rows = install_all(dir, &manifest, || {
             state.generation += 1;
             state.generation
         })?;
@@ -333,14 +332,14 @@ impl Databases {
     }
 }
 
-/// Copies all that a manifest names to new places, durably.
-fn place_all(
+/// Durably copies a manifest's backups to new live files.
+fn install_all(
     dir: &Path,
     manifest: &Manifest,
     mut generation: impl FnMut() -> u64,
 ) -> io::Result<Vec<(DatabaseId, Row)>> {
     let mut rows = Vec::with_capacity(manifest.databases.len());
-    let placed = manifest.databases.iter().try_for_each(|(id, entry)| {
+    let installed = manifest.databases.iter().try_for_each(|(id, entry)| {
         let generation = generation();
         let row = match entry {
             Entry::Saved(saved) => {
@@ -363,12 +362,12 @@ fn place_all(
         rows.push((id.clone(), row));
         Ok(())
     });
-    let placed = placed.and_then(|()| sync_dir(&layout::live(dir)));
-    match placed {
+    let installed = installed.and_then(|()| sync_dir(&layout::live(dir)));
+    match installed {
         Ok(()) => Ok(rows),
         Err(error) => {
             for (id, row) in rows {
-                // What stays behind is swept at the next start.
+                // The next startup deletes leftovers.
                 let _ = files::remove(&layout::live_file(dir, &id.namespace, row.generation));
             }
             Err(error)

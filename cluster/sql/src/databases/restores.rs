@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use orama_proto::sql::{DatabaseId, SqlError, SqlRules};
 use orama_proto::{Namespace, Timestamp};
 
+use super::table::Table;
 use super::{Databases, files, io_error, layout, points};
 use crate::EngineFault;
 use crate::disk::{make_dir, sync_dir};
@@ -73,10 +74,26 @@ pub(crate) fn claim_restore_file(
     }
 }
 
+/// The past copies that a group keeps for its restore entries. All methods may block.
+pub struct RestoreFiles<'a> {
+    dir: &'a Path,
+    table: &'a Table,
+}
+
 impl Databases {
+    /// The past copies for restores of these databases.
+    pub fn restore_files(&self) -> RestoreFiles<'_> {
+        RestoreFiles {
+            dir: &self.dir,
+            table: &self.table,
+        }
+    }
+}
+
+impl RestoreFiles<'_> {
     /// Tries a restore from the copy `past` in the new file `scratch`, which the caller deletes. Returns the copy's
     /// length, checksum and [`RestoreFile::version`].
-    pub fn rehearse_restore(
+    pub fn rehearse(
         &self,
         id: &DatabaseId,
         past: &Path,
@@ -87,7 +104,7 @@ impl Databases {
         let unused = || SqlError::invalid("nothing was ever written to the database");
         let slot = self.table.get(id).ok_or_else(unused)?;
         let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch);
-        if slot.gone() {
+        if slot.retired() {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());
         }
         merged?;
@@ -96,22 +113,17 @@ impl Databases {
     }
 
     /// Durably moves the verified copy `from` to where its restore entry finds it.
-    pub fn keep_restore_file(
-        &self,
-        id: &DatabaseId,
-        file: RestoreFile,
-        from: &Path,
-    ) -> io::Result<()> {
+    pub fn keep(&self, id: &DatabaseId, file: RestoreFile, from: &Path) -> io::Result<()> {
         let dir = self.dir.join(DIR);
         make_dir(&dir)?;
         File::open(from)?.sync_all()?;
         fs::rename(from, dir.join(name_of(id, file)))?;
         sync_dir(&dir)?;
-        sync_dir(&self.dir)
+        sync_dir(self.dir)
     }
 
     /// The database of each past copy that is kept.
-    pub fn restore_files(&self) -> io::Result<Vec<DatabaseId>> {
+    pub fn owners(&self) -> io::Result<Vec<DatabaseId>> {
         let names = layout::names(&self.dir.join(DIR))?;
         let parsed = names.iter().filter_map(|name| parse(name));
         Ok(parsed.map(|(id, ..)| id).collect())
@@ -119,11 +131,7 @@ impl Databases {
 
     /// The past copies that no entry needs, if no replay starts before the entry `snapshot` and every entry that was
     /// committed at `now` is applied.
-    pub fn unneeded_restore_files(
-        &self,
-        snapshot: u64,
-        now: Timestamp,
-    ) -> io::Result<Vec<PathBuf>> {
+    pub fn unneeded(&self, snapshot: u64, now: Timestamp) -> io::Result<Vec<PathBuf>> {
         let dir = self.dir.join(DIR);
         let mut unneeded = Vec::new();
         for name in layout::names(&dir)? {

@@ -1,4 +1,4 @@
-//! The in-memory state of one database file. A replaced file gets a new slot, and the old slot is marked `gone` so
+//! The in-memory state of one database file. A replaced file gets a new slot, and the old slot is marked `retired` so
 //! that its holders look the database up again.
 
 use std::collections::VecDeque;
@@ -17,14 +17,12 @@ use super::history::History;
 
 /// How many entries' effect hashes are remembered.
 const RECENT: usize = 64;
-/// Distance of *boundaries* in the group's log, in entries. What a database's hash was when the log
-/// got there is remembered longer. For a database that is written to all the time is never at the
-/// same entry on two replicas when they are asked, but it was at the same boundaries.
+/// The number of log entries between *boundaries*, at which a database's hash is remembered for longer. A busy database
+/// is never at the same index on two replicas, but both have passed the same boundaries.
 const BOUNDARY: u64 = 1024;
 /// How many boundaries are remembered.
 const BOUNDARIES: usize = 32;
-/// How many boundaries back the one is that replicas compare: another replica may not have got to
-/// the last.
+/// Replicas compare this many boundaries back, because another replica may not have reached the latest.
 const BOUNDARY_BACK: usize = 2;
 
 /// One database in one file. A few hundred bytes while it is not open.
@@ -34,34 +32,34 @@ pub(super) struct Slot {
     pub(super) path: PathBuf,
     /// Held while the database or its file is changed, which may take long.
     pub(super) work: Mutex<Work>,
-    /// Held briefly, also by those who hold `work`.
+    /// Held briefly. It may be locked while `work` is held.
     pub(super) info: Mutex<Info>,
-    /// What its statements took. Held briefly, while no other lock is taken.
+    /// Statement statistics. Held briefly, while no other lock is taken.
     pub(super) statements: Mutex<Statements>,
     pub(super) history: History,
 }
 
-/// State that belongs to whoever has the file for itself.
+/// State that needs exclusive access to the file.
 #[derive(Default)]
 pub(super) struct Work {
     pub(super) writer: Option<Box<Writer>>,
-    /// Its place among the open writers.
-    pub(super) turn: u64,
+    /// Its key in the node's LRU order of open writers.
+    pub(super) last_use: u64,
 }
 
 /// State that can be read while the file is in use.
 #[derive(Debug, Default)]
 pub(super) struct Info {
-    /// Whether `group.db` names it. Before, it does not exist for anybody else.
+    /// Whether it has a row in `group.db`. Until then it is invisible to other threads.
     pub(super) named: bool,
     /// Whether the file was removed or replaced.
-    pub(super) gone: bool,
-    /// Whether it was opened and looked at since the start.
+    pub(super) retired: bool,
+    /// Whether the file was opened and validated since startup.
     pub(super) verified: bool,
     /// See [`Row::hardened`].
     pub(super) hardened: bool,
     pub(super) mark: Mark,
-    /// The mark that is on disk for certain.
+    /// The last mark that is known to be durable.
     pub(super) safe: Mark,
     /// See [`Row::required`].
     pub(super) required: u64,
@@ -69,7 +67,7 @@ pub(super) struct Info {
     pub(super) missed: u64,
     pub(super) bytes: u64,
     pub(super) log_bytes: u64,
-    /// Whether it is among those that the next floor has to look at.
+    /// Whether the next group checkpoint must sync it.
     pub(super) dirty: bool,
     /// Bytes of its log when readers last kept it from being emptied.
     pub(super) blocked: u64,
@@ -96,9 +94,9 @@ impl Slot {
     }
     /// The state of the database as others may see it; `None` before it has a row, and after it was
     /// removed.
-    pub(super) fn shown(&self) -> Option<DatabaseInfo> {
+    pub(super) fn public_info(&self) -> Option<DatabaseInfo> {
         let info = self.info.lock();
-        (info.named && !info.gone).then(|| DatabaseInfo {
+        (info.named && !info.retired).then(|| DatabaseInfo {
             id: self.id.clone(),
             mark: info.mark,
             passed: info.passed(),
@@ -106,8 +104,8 @@ impl Slot {
             fenced: info.fenced.as_deref().map(str::to_owned),
         })
     }
-    pub(super) fn gone(&self) -> bool {
-        self.info.lock().gone
+    pub(super) fn retired(&self) -> bool {
+        self.info.lock().retired
     }
     pub(super) fn fence(&self) -> Option<String> {
         self.info.lock().fenced.as_deref().map(str::to_owned)
@@ -115,7 +113,7 @@ impl Slot {
 }
 
 impl Info {
-    pub(super) fn of(row: &Row) -> Self {
+    pub(super) fn from_row(row: &Row) -> Self {
         let mark = Mark {
             applied: row.applied,
             hash: row.hash,
@@ -150,11 +148,11 @@ impl Info {
     pub(super) fn at_least(&self) -> u64 {
         self.required.max(self.mark.applied)
     }
-    /// Everything that this database was ever given.
+    /// The last entry that this database has applied or skipped.
     pub(super) fn reached(&self) -> u64 {
         self.at_least().max(self.missed)
     }
-    /// Whether it is being rebuilt and lacks entries that only its rebuilder brings.
+    /// Whether it lacks entries that a running rebuild has yet to apply.
     pub(super) fn incomplete(&self) -> bool {
         self.required > self.mark.applied
     }
@@ -177,7 +175,7 @@ impl Info {
         let fresh = applied.iter().filter(|a| a.outcome.is_some());
         let mut before = self.recent.back().copied();
         for done in fresh.clone() {
-            // The last boundary before this entry, unless the one before it is past it too.
+            // Record the last boundary before this entry, unless the previous entry was past it too.
             let boundary = done.index.saturating_sub(1) / BOUNDARY * BOUNDARY;
             if let Some((_, hash)) = before.filter(|(at, _)| *at <= boundary) {
                 if self.boundaries.len() >= BOUNDARIES {
@@ -214,7 +212,7 @@ impl Info {
 
     /// The database's share of the group's totals.
     pub(super) fn part(&self, id: &DatabaseId) -> Part {
-        if !self.named || self.gone {
+        if !self.named || self.retired {
             return Part::default();
         }
         let saved = self.saved.as_ref().is_some_and(|s| s.mark() == self.mark);
@@ -301,7 +299,7 @@ mod tests {
             assert_eq!(passed.applied % BOUNDARY, 0);
             assert!(passed.applied + 2 * BOUNDARY < last);
         }
-        // One that is written seldom has those that it jumped over, the last of them each time.
+        // A rarely written database records only the last boundary before each write.
         let mut seldom = Info::default();
         seldom.remember_all(&[applied(10), applied(5000)]);
         assert_eq!(

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! "ORAMASQL" version  registers_applied  n registers: len key, len value
-//! n databases: len (id, what is said of it), then the file's bytes      xxh3-128 of all before
+//! n databases: len (id, manifest entry), then the file's bytes          xxh3-128 of all before
 //! ```
 //!
-//! Numbers are big-endian. Lengths are bounded before anything is allocated or written by them,
-//! and files get names of this node's own.
+//! Numbers are big-endian. Lengths are checked before anything is allocated or written, and the receiver chooses the
+//! file names.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
@@ -25,73 +25,73 @@ use crate::disk::sync_dir;
 
 const MAGIC: &[u8; 8] = b"ORAMASQL";
 const VERSION: u8 = 1;
-/// Registers and databases a body may have.
+/// The maximum number of registers, and of databases.
 const COUNT_MAX: u32 = 100_000;
-/// Bytes of a register's key or value. Longest are the drops that a group remembers.
+/// The maximum size of a register's key or value. The longest value is the list of tombstones.
 const TEXT_MAX: u32 = 1 << 20;
 /// Bytes of all registers together.
 const TEXTS_MAX: usize = 256 << 20;
 /// The longest description of a database, in bytes.
 const RECORD_MAX: u32 = 8 << 10;
 
-fn bad(what: impl std::fmt::Display) -> io::Error {
+fn invalid(description: impl std::fmt::Display) -> io::Error {
     io::Error::new(
         ErrorKind::InvalidData,
-        format!("the snapshot's body: {what}"),
+        format!("the snapshot's body: {description}"),
     )
 }
 
 /// A writer that computes the checksum of what passes through it.
-struct Out<'a> {
+struct HashingWriter<'a> {
     to: &'a mut dyn Write,
     sum: Xxh3,
 }
 
-impl Out<'_> {
+impl HashingWriter<'_> {
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.sum.update(bytes);
         self.to.write_all(bytes)
     }
     fn text(&mut self, bytes: &[u8], max: u32) -> io::Result<()> {
         let length = u32::try_from(bytes.len()).ok().filter(|n| *n <= max);
-        let length = length.ok_or_else(|| bad("a text is too long"))?;
+        let length = length.ok_or_else(|| invalid("a text is too long"))?;
         self.bytes(&length.to_be_bytes())?;
         self.bytes(bytes)
     }
     fn count(&mut self, count: usize) -> io::Result<()> {
         let count = u32::try_from(count).ok().filter(|n| *n <= COUNT_MAX);
-        let count = count.ok_or_else(|| bad("it has too many items"))?;
+        let count = count.ok_or_else(|| invalid("it has too many items"))?;
         self.bytes(&count.to_be_bytes())
     }
 }
 
 /// A reader that computes the checksum of what passes through it.
-struct In<'a> {
+struct HashingReader<'a> {
     from: &'a mut dyn Read,
     sum: Xxh3,
 }
 
-impl In<'_> {
+impl HashingReader<'_> {
     fn exact<const N: usize>(&mut self) -> io::Result<[u8; N]> {
         let mut bytes = [0; N];
         self.from.read_exact(&mut bytes)?;
         self.sum.update(&bytes);
         Ok(bytes)
     }
-    fn number(&mut self, what: &str, max: u32) -> io::Result<u32> {
+    fn number(&mut self, description: &str, max: u32) -> io::Result<u32> {
         match u32::from_be_bytes(self.exact()?) {
             n if n <= max => Ok(n),
-            n => Err(bad(format_args!("{what}: {n}, at most {max}"))),
+            n => Err(invalid(format_args!("{description}: {n}, at most {max}"))),
         }
     }
-    fn text(&mut self, what: &str, max: u32) -> io::Result<Vec<u8>> {
-        let length = self.number(what, max)?;
+    fn text(&mut self, description: &str, max: u32) -> io::Result<Vec<u8>> {
+        let length = self.number(description, max)?;
         let mut bytes = vec![0; length as usize];
         self.from.read_exact(&mut bytes)?;
         self.sum.update(&bytes);
         Ok(bytes)
     }
-    /// Copies this many bytes to a file; answers their sum.
+    /// Copies this many bytes to a file, and returns their checksum.
     fn copy(&mut self, bytes: u64, to: &mut dyn Write) -> io::Result<u128> {
         let (mut left, mut sum, mut chunk) = (bytes, Xxh3::new(), vec![0; CHUNK]);
         while left > 0 {
@@ -108,10 +108,10 @@ impl In<'_> {
 }
 
 impl Databases {
-    /// Streams manifest and backups as one body (for another replica): verifies the sums.
+    /// Streams a manifest and its backups to another replica, and verifies their checksums.
     pub fn write_body(&self, manifest: &[Pair], to: &mut dyn Write) -> io::Result<()> {
         let manifest = Manifest::read(manifest)?;
-        let mut out = Out {
+        let mut out = HashingWriter {
             to,
             sum: Xxh3::new(),
         };
@@ -125,11 +125,11 @@ impl Databases {
         }
         out.count(manifest.databases.len())?;
         for (id, entry) in &manifest.databases {
-            out.text(&said(id, entry)?, RECORD_MAX)?;
+            out.text(&entry_record(id, entry)?, RECORD_MAX)?;
             if let Entry::Saved(saved) = entry {
                 let path = self.backup_path(id, saved);
                 verify(&path, saved, || send(&path, saved.bytes, &mut out))
-                    .inspect_err(|error| self.distrust(id, saved, error))?;
+                    .inspect_err(|error| self.forget_damaged_backup(id, saved, error))?;
             }
         }
         let sum = out.sum.digest128();
@@ -144,18 +144,18 @@ impl Databases {
         let registers = manifest.registers.iter();
         let registers: usize = registers.map(|(k, v)| 8 + k.len() + v.len()).sum();
         let databases = manifest.databases.iter().map(|(id, entry)| {
-            let said = said(id, entry).map_or(0, |s| s.len() as u64);
-            4 + said + bytes_of(entry)
+            let entry_record = entry_record(id, entry).map_or(0, |s| s.len() as u64);
+            4 + entry_record + bytes_of(entry)
         });
         let head = MAGIC.len() + 1 + 8 + 4 + 4 + 16;
         (head + registers) as u64 + databases.sum::<u64>()
     }
 
-    /// Unpacks such a body into backups and answers its manifest; the live files stay as they are.
+    /// Unpacks a snapshot stream into backups and returns its manifest. The live files are unchanged.
     pub fn unpack(&self, body: &mut dyn Read) -> io::Result<Pairs> {
         let mut backups = self.backups.lock();
         self.check_open().map_err(super::io_error)?;
-        let mut body = In {
+        let mut body = HashingReader {
             from: body,
             sum: Xxh3::new(),
         };
@@ -164,7 +164,7 @@ impl Databases {
         let read = read.and_then(|()| sync_dir(&layout::backups(&self.dir)));
         if let Err(error) = read {
             for (id, saved) in manifest.saved() {
-                // What stays behind goes with the next `keep`.
+                // The next `keep` deletes leftovers.
                 let _ = files::remove_one(&self.backup_path(id, saved));
             }
             return Err(error);
@@ -179,15 +179,15 @@ impl Databases {
     fn read_body(
         &self,
         backups: &mut Backups,
-        body: &mut In<'_>,
+        body: &mut HashingReader<'_>,
         manifest: &mut Manifest,
     ) -> io::Result<()> {
         if body.exact::<8>()? != *MAGIC {
-            return Err(bad("it does not start with the snapshot signature"));
+            return Err(invalid("it does not start with the snapshot signature"));
         }
         let [version] = body.exact()?;
         if version != VERSION {
-            return Err(bad(format_args!(
+            return Err(invalid(format_args!(
                 "it has version {version}, expected {VERSION}"
             )));
         }
@@ -198,16 +198,17 @@ impl Databases {
             let value = body.text("bytes of a register", TEXT_MAX)?;
             texts += key.len() + value.len();
             if texts > TEXTS_MAX {
-                return Err(bad("the registers are too long"));
+                return Err(invalid("the registers are too long"));
             }
-            let text = |bytes| String::from_utf8(bytes).map_err(bad);
+            let text = |bytes| String::from_utf8(bytes).map_err(invalid);
             manifest.registers.insert(text(key)?, text(value)?);
         }
         for _ in 0..body.number("databases", COUNT_MAX)? {
-            let said = body.text("bytes of a database's record", RECORD_MAX)?;
-            let (id, entry): (DatabaseId, Entry) = record::decode(VERSION, &said).map_err(bad)?;
+            let entry_record = body.text("bytes of a database's record", RECORD_MAX)?;
+            let (id, entry): (DatabaseId, Entry) =
+                record::decode(VERSION, &entry_record).map_err(invalid)?;
             if manifest.databases.contains_key(&id) {
-                return Err(bad(format_args!("{id} occurs twice")));
+                return Err(invalid(format_args!("{id} occurs twice")));
             }
             let entry = match entry {
                 fenced @ Entry::Fenced { .. } => fenced,
@@ -216,7 +217,7 @@ impl Databases {
                     ..theirs
                 }),
             };
-            // Known before it is written, so that it is deleted when something is wrong.
+            // List the file before writing it, so that an error deletes it.
             manifest.databases.insert(id.clone(), entry.clone());
             if let Entry::Saved(saved) = entry {
                 self.receive(&id, &saved, body)?;
@@ -224,15 +225,20 @@ impl Databases {
         }
         let sum = body.sum.digest128();
         if u128::from_be_bytes(body.exact()?) != sum {
-            return Err(bad("its checksum does not match"));
+            return Err(invalid("its checksum does not match"));
         }
         match body.from.read(&mut [0])? {
             0 => Ok(()),
-            _ => Err(bad("unexpected data after its end")),
+            _ => Err(invalid("unexpected data after its end")),
         }
     }
 
-    fn receive(&self, id: &DatabaseId, saved: &Saved, body: &mut In<'_>) -> io::Result<()> {
+    fn receive(
+        &self,
+        id: &DatabaseId,
+        saved: &Saved,
+        body: &mut HashingReader<'_>,
+    ) -> io::Result<()> {
         let path = self.backup_path(id, saved);
         if !disk::leaves(&self.dir, saved.bytes, disk::BULK_RESERVED_BYTES) {
             return Err(ErrorKind::StorageFull.into());
@@ -241,14 +247,14 @@ impl Databases {
         let mut file = File::create_new(&path)?;
         let sum = body.copy(saved.bytes, &mut file)?;
         if sum != saved.sum {
-            return Err(bad(format_args!("the copy of {id} arrived damaged")));
+            return Err(invalid(format_args!("the copy of {id} arrived damaged")));
         }
         file.sync_all()
     }
 }
 
-fn said(id: &DatabaseId, entry: &Entry) -> io::Result<Vec<u8>> {
-    // Numbers of this node's are nobody else's business, and would change the length.
+fn entry_record(id: &DatabaseId, entry: &Entry) -> io::Result<Vec<u8>> {
+    // Serial numbers are local to a node, and would change the length.
     let entry = match entry {
         Entry::Saved(saved) => Entry::Saved(Saved {
             serial: 0,
@@ -256,7 +262,7 @@ fn said(id: &DatabaseId, entry: &Entry) -> io::Result<Vec<u8>> {
         }),
         fenced @ Entry::Fenced { .. } => fenced.clone(),
     };
-    record::encode(VERSION, &(id, entry)).map_err(bad)
+    record::encode(VERSION, &(id, entry)).map_err(invalid)
 }
 
 fn bytes_of(entry: &Entry) -> u64 {
@@ -266,8 +272,12 @@ fn bytes_of(entry: &Entry) -> u64 {
     }
 }
 
-/// Sends a file, and not a byte more than was announced.
-fn send(path: &std::path::Path, announced: u64, out: &mut Out<'_>) -> io::Result<(u64, u128)> {
+/// Sends at most the announced number of bytes of a file.
+fn send(
+    path: &std::path::Path,
+    announced: u64,
+    out: &mut HashingWriter<'_>,
+) -> io::Result<(u64, u128)> {
     let mut file = File::open(path)?.take(announced.saturating_add(1));
     let (mut bytes, mut sum, mut chunk) = (0, Xxh3::new(), vec![0; CHUNK]);
     loop {

@@ -37,7 +37,7 @@ pub(super) struct Table {
     slots: RwLock<BTreeMap<DatabaseId, Arc<Slot>>>,
     pub(super) registers: Mutex<Registers>,
     totals: Mutex<Totals>,
-    /// Slots with anything that is not on disk for certain.
+    /// Slots with changes that may not be durable.
     dirty: Mutex<Vec<Arc<Slot>>>,
     /// `None` when closed.
     group_db: Mutex<Option<GroupDb>>,
@@ -82,42 +82,42 @@ impl Table {
     pub(super) fn all(&self) -> Vec<Arc<Slot>> {
         self.slots.read().values().cloned().collect()
     }
-    /// The slot of a database; `make` is asked for one when there is none.
+    /// Returns a database's slot, and calls `make` if there is none.
     pub(super) fn get_or(&self, id: &DatabaseId, make: impl FnOnce() -> Arc<Slot>) -> Arc<Slot> {
         let mut slots = self.slots.write();
         Arc::clone(slots.entry(id.clone()).or_insert_with(make))
     }
-    /// Puts a slot in the place of what is there, which is gone from here on.
+    /// Inserts a slot, and retires the slot that it replaces.
     pub(super) fn put(&self, slot: &Arc<Slot>) -> Option<Arc<Slot>> {
-        // Before anybody can change it.
+        // Count it before another thread can change it.
         self.add(slot);
         let mut slots = self.slots.write();
-        // Before anybody can find the new one.
+        // Retire the old slot before the new slot is visible.
         if let Some(old) = slots.get(&slot.id) {
-            self.change(old, |info| info.gone = true);
+            self.change(old, |info| info.retired = true);
         }
         slots.insert(slot.id.clone(), Arc::clone(slot))
     }
-    /// Counts a slot's present state, which was not counted yet.
+    /// Adds a new slot to the totals.
     fn add(&self, slot: &Slot) {
         let info = slot.info.lock();
         self.count(Part::default(), info.part(&slot.id));
     }
-    /// Takes a slot out; it is gone already.
-    pub(super) fn take_out(&self, slot: &Arc<Slot>) {
+    /// Removes a retired slot.
+    pub(super) fn remove(&self, slot: &Arc<Slot>) {
         let mut slots = self.slots.write();
         if slots.get(&slot.id).is_some_and(|s| Arc::ptr_eq(s, slot)) {
             slots.remove(&slot.id);
         }
     }
 
-    /// Changes what is known of a slot; the totals follow.
+    /// Changes a slot's state, and updates the totals.
     pub(super) fn change<T>(&self, slot: &Slot, change: impl FnOnce(&mut Info) -> T) -> T {
         let mut info = slot.info.lock();
         let before = info.part(&slot.id);
-        let answer = change(&mut info);
+        let result = change(&mut info);
         self.count(before, info.part(&slot.id));
-        answer
+        result
     }
 
     fn count(&self, before: Part, after: Part) {
@@ -150,13 +150,13 @@ impl Table {
         self.totals.lock().sum.unsaved
     }
 
-    /// Notes that a slot has something that is not on disk for certain.
-    pub(super) fn soil(&self, slot: &Arc<Slot>) {
+    /// Records that a slot has changes that may not be durable.
+    pub(super) fn mark_dirty(&self, slot: &Arc<Slot>) {
         if !std::mem::replace(&mut slot.info.lock().dirty, true) {
             self.dirty.lock().push(Arc::clone(slot));
         }
     }
-    /// Takes the list of slots that are not safely on disk. Later changes are noted anew.
+    /// Takes the dirty slots. A later change marks a slot as dirty again.
     pub(super) fn take_dirty(&self) -> Vec<Arc<Slot>> {
         let taken = std::mem::take(&mut *self.dirty.lock());
         for slot in &taken {
@@ -168,12 +168,12 @@ impl Table {
         self.dirty.lock().clone()
     }
 
-    /// Looks at the open `group.db`.
+    /// Runs `action` on the open `group.db`.
     pub(super) fn group_db<T>(
         &self,
-        look: impl FnOnce(&mut GroupDb) -> Result<T, EngineFault>,
+        action: impl FnOnce(&mut GroupDb) -> Result<T, EngineFault>,
     ) -> Result<T, EngineFault> {
-        look(self.group_db.lock().as_mut().ok_or_else(closed)?)
+        action(self.group_db.lock().as_mut().ok_or_else(closed)?)
     }
     pub(super) fn state(&self) -> Result<State, EngineFault> {
         self.group_db(|group_db| Ok(group_db.state().clone()))
@@ -183,7 +183,7 @@ impl Table {
         group_db.map_or(Ok(()), GroupDb::close)
     }
 
-    /// Writes the rows of these slots as they are now, but for those that are gone.
+    /// Writes the current rows of these slots, skipping retired slots.
     pub(super) fn write_rows(
         &self,
         durable: Durable,
@@ -194,7 +194,7 @@ impl Table {
             let mut changes = Vec::with_capacity(slots.len());
             for slot in slots {
                 let info = slot.info.lock();
-                if !info.gone && info.named {
+                if !info.retired && info.named {
                     changes.push(Change::Put(&slot.id, info.row(slot.generation)));
                 }
             }
@@ -204,7 +204,7 @@ impl Table {
         })
     }
 
-    /// Sets registers, all or none.
+    /// Sets registers atomically.
     pub(super) fn set_registers(
         &self,
         index: u64,
@@ -231,19 +231,19 @@ impl Table {
         })
     }
 
-    /// Replaces the whole state and answers the old slots. They are marked as gone before any of
-    /// the new ones can be found, so that nobody reads an old file after a new one was read.
+    /// Replaces the whole state and returns the old slots. They are retired before any new slot is visible, so no read
+    /// sees an old file after a new file.
     pub(super) fn replace_all(&self, slots: &[Arc<Slot>], registers: Registers) -> Vec<Arc<Slot>> {
         for slot in slots {
             self.add(slot);
         }
         let new = slots.iter().map(|s| (s.id.clone(), Arc::clone(s)));
         let old: Vec<_> = {
-            let mut there = self.slots.write();
-            for slot in there.values() {
-                self.change(slot, |info| info.gone = true);
+            let mut current = self.slots.write();
+            for slot in current.values() {
+                self.change(slot, |info| info.retired = true);
             }
-            std::mem::replace(&mut *there, new.collect())
+            std::mem::replace(&mut *current, new.collect())
                 .into_values()
                 .collect()
         };

@@ -12,14 +12,13 @@ use parking_lot::Mutex;
 use super::super::{EngineFault, Writer};
 use super::{files, layout};
 
-/// The image, as soon as it is needed for the first time: a few pages.
+/// The few pages of an empty database, built on first use.
 #[derive(Default)]
 pub(super) struct Template(Mutex<Option<Arc<[u8]>>>);
 
 impl Template {
-    /// Makes a database that has nothing in it, and opens it. What was in its place goes. The file
-    /// is synced, its directory is not: SQLite throws the log of a file without bytes away, and a
-    /// file without a name has no log.
+    /// Creates and opens an empty database, replacing any file at `path`. The file is synced, because SQLite discards
+    /// the log of an empty file. The directory is not: a missing file has no log to lose.
     pub(super) fn make(&self, dir: &Path, path: &Path) -> Result<Writer, EngineFault> {
         let image = self.image(dir)?;
         files::remove(path)
@@ -29,18 +28,18 @@ impl Template {
     }
 
     fn image(&self, dir: &Path) -> Result<Arc<[u8]>, EngineFault> {
-        let mut known = self.0.lock();
-        if let Some(image) = &*known {
+        let mut cached = self.0.lock();
+        if let Some(image) = &*cached {
             return Ok(Arc::clone(image));
         }
         let path = layout::template(dir);
         let io = |e: io::Error| files::io_fault(&path, &e);
         files::remove(&path).map_err(io)?;
         drop(Writer::open(&path, false)?);
-        files::end_log(&path)?;
+        files::remove_log(&path)?;
         let image: Arc<[u8]> = fs::read(&path).map_err(io)?.into();
         files::remove(&path).map_err(io)?;
-        Ok(Arc::clone(known.insert(image)))
+        Ok(Arc::clone(cached.insert(image)))
     }
 }
 
@@ -55,20 +54,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_is_what_sqlite_makes() {
+    fn template_copy_equals_a_file_created_by_sqlite() {
         let dir = tempfile::tempdir().unwrap();
         layout::make(dir.path()).unwrap();
         let (copied, made) = (dir.path().join("copied"), dir.path().join("made"));
         let template = Template::default();
-        // Whatever is in its place goes, its log first.
+        // An existing file and its log are replaced.
         fs::write(&copied, [7; 9000]).unwrap();
-        fs::write(files::beside(&copied, "-wal"), [7; 900]).unwrap();
+        fs::write(files::sidecar(&copied, "-wal"), [7; 900]).unwrap();
         let writer = template.make(dir.path(), &copied).unwrap();
         assert_eq!(writer.mark(), super::super::Mark::default());
         drop(writer);
         drop(Writer::open(&made, true).unwrap());
-        files::end_log(&made).unwrap();
-        files::end_log(&copied).unwrap();
+        files::remove_log(&made).unwrap();
+        files::remove_log(&copied).unwrap();
         assert_eq!(fs::read(&copied).unwrap(), fs::read(&made).unwrap());
         assert!(!layout::template(dir.path()).exists());
     }

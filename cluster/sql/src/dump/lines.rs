@@ -11,7 +11,7 @@ pub struct SqlStatement {
     pub sql: String,
 }
 
-/// A statement over the limit; what is left of it, up to its semicolon, is passed over.
+/// A statement over the limit. The rest of it is skipped, up to its semicolon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SqlTooLong {
     /// The line it begins in, from 1.
@@ -26,10 +26,10 @@ pub struct SqlLines {
     /// The longest statement, in bytes.
     limit: usize,
     /// Whether the open statement is over the limit.
-    passing_over: bool,
+    skipping: bool,
     /// The line `text` begins in.
     line: usize,
-    /// The line in which the string or comment begins that is open.
+    /// The line in which the unterminated string or comment begins.
     open_line: usize,
     /// The number of lines added so far.
     taken: usize,
@@ -42,7 +42,7 @@ impl SqlLines {
             text: String::new(),
             scan: Scan::default(),
             limit,
-            passing_over: false,
+            skipping: false,
             line: 1,
             open_line: 1,
             taken: 0,
@@ -50,16 +50,17 @@ impl SqlLines {
     }
 
     /// The number of lines added so far.
+    // RENAME taken line_count
     pub fn taken(&self) -> usize {
         self.taken
     }
 
-    /// Whether nothing is open: neither a statement nor a comment.
+    /// Whether no statement or comment is unfinished.
     pub fn is_blank(&self) -> bool {
         self.scan.start.is_none() && !self.scan.is_open()
     }
 
-    /// Adds a line, without its end, and takes out what is complete with it.
+    /// Adds a line without its line break, and returns the statements that it completes.
     pub fn push(&mut self, line: &str) -> Vec<Result<SqlStatement, SqlTooLong>> {
         let line = match self.taken {
             0 => line.strip_prefix('\u{feff}').unwrap_or(line),
@@ -74,7 +75,7 @@ impl SqlLines {
             self.line += lines(self.text.get(counted..range.start).unwrap_or_default());
             counted = range.start;
             let sql = self.text.get(range).unwrap_or_default().trim_end();
-            if std::mem::take(&mut self.passing_over) {
+            if std::mem::take(&mut self.skipping) {
                 continue;
             }
             found.push(if sql.len() > self.limit {
@@ -93,7 +94,7 @@ impl SqlLines {
         self.line += lines(self.text.get(counted..keep).unwrap_or_default());
         self.forget(keep);
         if self.scan.start.is_some() && self.text.len() > self.limit {
-            if !std::mem::replace(&mut self.passing_over, true) {
+            if !std::mem::replace(&mut self.skipping, true) {
                 found.push(Err(SqlTooLong { line: self.line }));
             }
             self.line += lines(&self.text);
@@ -111,23 +112,23 @@ impl SqlLines {
         }
     }
 
-    /// Gives up what is open. Answers whether something was.
+    /// Discards unfinished input, and returns whether there was any.
     pub fn clear(&mut self) -> bool {
         let open = !self.is_blank();
         self.text.clear();
         self.scan = Scan::default();
-        self.passing_over = false;
+        self.skipping = false;
         self.line = self.taken + 1;
         open
     }
 
-    /// What is open when there are no more lines: a statement that only lacks its semicolon, or,
-    /// as an error, the line in which begins what cannot end here.
+    /// Call this at the end of the input. Returns a final statement that lacks only its semicolon. The error is the
+    /// line in which the unterminated input begins.
     ///
     /// # Errors
     /// A string, a comment or a trigger body is unterminated.
     pub fn rest(&mut self) -> Result<Option<SqlStatement>, usize> {
-        let passing_over = self.passing_over;
+        let skipping = self.skipping;
         let line = match self.scan.start {
             Some(_) => self.line,
             // A comment between statements, of which nothing is kept.
@@ -135,10 +136,10 @@ impl SqlLines {
         };
         let may_end = self.scan.may_end();
         let sql = match self.scan.start {
-            Some(_) if !passing_over => Some(self.text.trim_end().to_owned()),
+            Some(_) if !skipping => Some(self.text.trim_end().to_owned()),
             _ => None,
         };
-        if !self.clear() || (passing_over && may_end) {
+        if !self.clear() || (skipping && may_end) {
             return Ok(None);
         }
         match sql {
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_alone_open_nothing() {
+    fn comments_do_not_start_a_statement() {
         let mut all = SqlLines::new(1000);
         assert!(all.push("-- only; words").is_empty() && all.is_blank());
         assert!(all.push("/* a;").is_empty() && !all.is_blank());
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_is_passed_over_as_a_whole() {
+    fn oversized_statement_is_skipped_entirely() {
         let mut all = SqlLines::new(110);
         assert!(all.push("").is_empty());
         assert!(all.push("INSERT INTO t VALUES('").is_empty());
@@ -210,11 +211,11 @@ mod tests {
         let found = all.push("'); SELECT 1;");
         assert_eq!(found[0].as_ref().unwrap().sql, "SELECT 1");
         assert_eq!(found[0].as_ref().unwrap().line, 105);
-        // In one line too, and what is after it is taken.
+        // This also works within one line, and the next statement is kept.
         let found = all.push(&format!("SELECT '{line}{line}'; SELECT 2"));
         assert_eq!(found, [Err(SqlTooLong { line: 106 })]);
         assert_eq!(all.rest().unwrap().unwrap().sql, "SELECT 2");
-        // A comment takes no room.
+        // Comments are not buffered.
         all.push("/*");
         for _ in 0..100 {
             assert!(all.push(&line).is_empty() && all.text.is_empty());
@@ -222,8 +223,8 @@ mod tests {
     }
 
     #[test]
-    fn a_long_statement_costs_its_length() {
-        // 64 MiB of work in all; read anew for every line it would be 16 GiB.
+    fn long_statement_is_scanned_in_linear_time() {
+        // This is 64 MiB of work. Rescanning for every line would be 16 GiB.
         let mut all = SqlLines::new(usize::MAX);
         all.push("SELECT '");
         let line = ";".repeat(63);
@@ -237,21 +238,21 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn lines_make_the_statements_of_the_whole(
+        fn line_by_line_splitting_matches_whole_text_splitting(
             text in "([a-z;'\"`\\[\\] \n/*é-]|create |trigger |end|;){0,60}"
         ) {
             let (found, rest) = pushed(&text);
             let whole: Vec<_> = sql_pieces(&text).collect();
             let complete: Vec<_> = whole.iter().filter(|p| p.complete).collect();
             proptest::prop_assert_eq!(found.len(), complete.len());
-            for ((line, sql), piece) in found.iter().zip(complete) {
-                proptest::prop_assert_eq!((*line, sql.as_str()), (piece.line, piece.sql));
+            for ((line, sql), statement) in found.iter().zip(complete) {
+                proptest::prop_assert_eq!((*line, sql.as_str()), (statement.line, statement.sql));
             }
             let open = whole.iter().find(|p| !p.complete).map(|p| (p.line, p.sql.trim_end()));
             match rest {
                 Ok(rest) => proptest::prop_assert_eq!(
                     rest.as_ref().map(|s| (s.line, s.sql.as_str())), open),
-                // Also a comment that never ends, which is no piece.
+                // An unterminated comment is an error too, but not a statement.
                 Err(line) => if let Some((at, _)) = open {
                     proptest::prop_assert_eq!(line, at);
                 }

@@ -1,5 +1,4 @@
-//! Turns long literals of an INSERT into arguments, because a statement's text has a limit that
-//! arguments do not count for.
+//! Turns long literals of an INSERT into arguments, which do not count against the statement size limit.
 
 use orama_proto::sql::SqlValue;
 
@@ -8,26 +7,25 @@ use super::split::{Token, Tokens, first_word};
 /// Shorter literals stay where they are.
 const LONG: usize = 64;
 
-/// An INSERT or REPLACE with its longest literals of text and BLOB taken out as arguments, as
-/// many as it needs to have at most `limit` bytes of text. A value means the same as literal and
-/// as argument. `None` for other statements, for ones that have parameters, and when it
-/// would take more than `most` arguments.
-pub fn with_arguments(sql: &str, limit: usize, most: usize) -> Option<(String, Vec<SqlValue>)> {
+/// Replaces the longest text and BLOB literals of an INSERT or REPLACE with equivalent arguments, until the text has at
+/// most `limit` bytes. Returns `None` for other statements, for statements with parameters, and if more than `max_args`
+/// arguments are needed.
+pub fn with_arguments(sql: &str, limit: usize, max_args: usize) -> Option<(String, Vec<SqlValue>)> {
     let verb = first_word(sql);
     if !verb.eq_ignore_ascii_case("insert") && !verb.eq_ignore_ascii_case("replace") {
         return None;
     }
     let mut found = literals(sql)?;
     found.sort_by_key(|literal| std::cmp::Reverse(literal.len));
-    let (mut left, mut taken) = (sql.len(), 0);
+    let (mut left, mut extracted) = (sql.len(), 0);
     while left > limit {
-        left -= found.get(taken)?.len - 1;
-        taken += 1;
+        left -= found.get(extracted)?.len - 1;
+        extracted += 1;
     }
-    if taken > most {
+    if extracted > max_args {
         return None;
     }
-    found.truncate(taken);
+    found.truncate(extracted);
     found.sort_by_key(|literal| literal.at);
     let (mut text, mut args, mut at) = (String::with_capacity(left), Vec::new(), 0);
     for literal in found {
@@ -73,9 +71,9 @@ impl Literal {
 
 /// The long literals of a statement; none when it has parameters.
 fn literals(sql: &str) -> Option<Vec<Literal>> {
-    let mut tokens = Tokens::of(sql);
+    let mut tokens = Tokens::new(sql);
     let mut found: Vec<Literal> = Vec::new();
-    // The literal that the token before this one was the end of, and its kind.
+    // The literal that ended with the previous token.
     let mut last: Option<Literal> = None;
     let mut before = "";
     loop {
@@ -111,7 +109,7 @@ fn literals(sql: &str) -> Option<Vec<Literal>> {
         before = text;
     }
     found.retain(|literal| {
-        // SQLite reads text up to a NUL; an odd BLOB is its error to tell.
+        // SQLite stops reading at a NUL, and must report a malformed BLOB itself.
         let text = sql.get(literal.at..literal.at + literal.len);
         literal.len >= LONG
             && text.is_some_and(|text| text.ends_with('\'') && !text.contains('\0'))
@@ -124,7 +122,7 @@ fn literals(sql: &str) -> Option<Vec<Literal>> {
 mod tests {
     use super::*;
 
-    fn taken(sql: &str, limit: usize) -> Option<(String, Vec<SqlValue>)> {
+    fn extracted(sql: &str, limit: usize) -> Option<(String, Vec<SqlValue>)> {
         with_arguments(sql, limit, 3)
     }
 
@@ -133,24 +131,24 @@ mod tests {
         let (long, longer) = ("it''s; ?".repeat(20), "00Ff".repeat(60));
         let sql =
             format!("/* x */ INSERT INTO \"t\"(\"a?\") VALUES('short', '{long}',\n x'{longer}')");
-        let (text, args) = taken(&sql, 250).unwrap();
+        let (text, args) = extracted(&sql, 250).unwrap();
         assert_eq!(
             text,
             format!("/* x */ INSERT INTO \"t\"(\"a?\") VALUES('short', '{long}',\n ?)")
         );
         assert_eq!(args, [SqlValue::Blob([0, 255].repeat(60))]);
-        let (text, args) = taken(&sql, 100).unwrap();
+        let (text, args) = extracted(&sql, 100).unwrap();
         assert_eq!(
             text,
             "/* x */ INSERT INTO \"t\"(\"a?\") VALUES('short', ?,\n ?)"
         );
         assert_eq!(args[0], SqlValue::Text("it's; ?".repeat(20)));
-        let whole = taken(&sql, 100_000).unwrap();
+        let whole = extracted(&sql, 100_000).unwrap();
         assert_eq!(whole, (sql, Vec::new()));
     }
 
     #[test]
-    fn what_cannot_be_taken_out_stays() {
+    fn unsupported_statements_are_not_rewritten() {
         let long = "a".repeat(200);
         for sql in [
             format!("UPDATE t SET a = '{long}'"),
@@ -165,12 +163,12 @@ mod tests {
             format!("INSERT INTO t VALUES({})", format!("'{long}',").repeat(4)),
             format!("CREATE TABLE t(a DEFAULT '{long}')"),
         ] {
-            assert_eq!(taken(&sql, 100), None, "{sql}");
+            assert_eq!(extracted(&sql, 100), None, "{sql}");
         }
     }
 
     #[test]
-    fn the_row_is_the_same() {
+    fn rewritten_insert_stores_the_same_row() {
         // Before SQLite is used for the first time, in whatever order tests run.
         crate::raw::register().unwrap();
         let conn = rusqlite::Connection::open_in_memory().unwrap();

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use orama_proto::sql::SqlValue;
+use orama_proto::sql::{SqlValue, quote_identifier};
 use rusqlite::Row;
 use rusqlite::types::ValueRef;
 
@@ -13,7 +13,7 @@ use super::{DumpError, DumpStatement};
 pub(super) enum Cell {
     /// An argument of the statement.
     Exact(SqlValue),
-    /// The bytes of a text that no literal and no argument of JSON has.
+    /// Text that neither a literal nor a JSON argument can represent.
     Bytes(Vec<u8>),
     /// SQL, without arguments and quotes.
     Written(String),
@@ -28,7 +28,7 @@ impl Cell {
         }
     }
 
-    /// Bytes of its text, about.
+    /// Its approximate length as SQL text.
     pub(super) fn written_bytes(&self) -> usize {
         match self {
             Self::Exact(SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_)) => 32,
@@ -54,7 +54,7 @@ impl Cell {
 
 /// The query for a table's rows, and the beginning of the statement that inserts one.
 pub(super) fn statements(table: &Table) -> (String, String) {
-    let columns = table.columns.iter().map(|name| quoted(name));
+    let columns = table.columns.iter().map(|name| quote_identifier(name));
     let columns: Vec<String> = table
         .rowid
         .map(str::to_owned)
@@ -62,7 +62,7 @@ pub(super) fn statements(table: &Table) -> (String, String) {
         .chain(columns)
         .collect();
     let columns = columns.join(", ");
-    let name = quoted(&table.name);
+    let name = quote_identifier(&table.name);
     (
         // NOT INDEXED: in the order of the table itself.
         format!("SELECT {columns} FROM {name} NOT INDEXED"),
@@ -75,7 +75,7 @@ pub(super) fn cells(row: &Row<'_>, columns: usize) -> Result<Vec<Cell>, DumpErro
         Ok(match row.get_ref(column)? {
             ValueRef::Null => Cell::Exact(SqlValue::Null),
             ValueRef::Integer(i) => Cell::Exact(SqlValue::Integer(i)),
-            // No argument has them.
+            // Arguments cannot be infinite.
             ValueRef::Real(r) if !r.is_finite() => {
                 let mut sql = String::new();
                 literal(&mut sql, &SqlValue::Real(r));
@@ -113,13 +113,8 @@ pub(super) fn insert(beginning: &str, cells: Vec<Cell>) -> DumpStatement {
     DumpStatement { sql, args }
 }
 
-/// A name as it can stand in any statement.
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 /// Replaces every `?` outside of quotes by its argument.
-pub(super) fn written_out(sql: &str, args: &[SqlValue]) -> String {
+pub(super) fn inline_arguments(sql: &str, args: &[SqlValue]) -> String {
     if args.is_empty() {
         return sql.to_owned();
     }

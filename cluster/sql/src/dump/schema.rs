@@ -11,9 +11,9 @@ use super::{DumpError, first_word, sql_pieces};
 use crate::connection::STATE_TABLE;
 
 /// Prefix of the names of this platform's tables.
-const OURS: &str = "_orama_";
+const PLATFORM_PREFIX: &str = "_orama_";
 /// Prefix of the names of SQLite's own tables.
-const SQLITES: &str = "sqlite_";
+const SQLITE_PREFIX: &str = "sqlite_";
 
 pub(super) struct Table {
     pub(super) name: String,
@@ -44,7 +44,7 @@ pub(super) struct Schema {
 
 impl Schema {
     pub(super) fn read(conn: &Connection, only: Option<&str>) -> Result<Self, DumpError> {
-        debug_assert!(STATE_TABLE.starts_with(OURS));
+        debug_assert!(STATE_TABLE.starts_with(PLATFORM_PREFIX));
         // As bytes: a file from elsewhere may have names that are not text.
         let mut statement = conn.prepare(
             "SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), \
@@ -62,7 +62,8 @@ impl Schema {
             let name = text(1)?.unwrap_or_default();
             let table = text(2)?.unwrap_or_default();
             names.insert(name.to_ascii_lowercase());
-            let left_out = |name: &str| starts(name, OURS) || starts(name, SQLITES);
+            let left_out =
+                |name: &str| starts(name, PLATFORM_PREFIX) || starts(name, SQLITE_PREFIX);
             let is_other = only.is_some_and(|only| !only.eq_ignore_ascii_case(&table));
             if left_out(&name) || left_out(&table) || is_other {
                 continue;
@@ -143,13 +144,12 @@ fn starts(name: &str, with: &str) -> bool {
         .is_some_and(|start| start.eq_ignore_ascii_case(with))
 }
 
-/// SQLite reads the first statement of the text and ignores what follows; whoever runs our dump
-/// would run that too.
+/// SQLite ignores any text after a definition's first statement, but an import of the dump would run it.
 fn one_statement(name: &str, sql: &str) -> Result<(), DumpError> {
-    let mut pieces = sql_pieces(sql);
-    let first = pieces.next().map(|piece| first_word(piece.sql));
+    let mut statements = sql_pieces(sql);
+    let first = statements.next().map(|statement| first_word(statement.sql));
     let create = first.is_some_and(|word| word.eq_ignore_ascii_case("create"));
-    if !create || pieces.next().is_some() {
+    if !create || statements.next().is_some() {
         return Err(DumpError::Unsupported(format!(
             "the schema's text of {name} is not one statement"
         )));
@@ -172,7 +172,7 @@ pub(super) fn columns(conn: &Connection, table: &str) -> Result<Vec<String>, Dum
     names.map(|name| utf8(name?)).collect()
 }
 
-/// Tables that others refer to go before those.
+/// Sorts referenced tables before the tables that refer to them.
 fn parents_first(conn: &Connection, tables: Vec<Table>) -> Result<Vec<Table>, DumpError> {
     let mut parents: HashMap<String, Vec<String>> = HashMap::new();
     let mut statement = conn.prepare(
@@ -185,14 +185,14 @@ fn parents_first(conn: &Connection, tables: Vec<Table>) -> Result<Vec<Table>, Du
             .collect();
         parents.insert(table.name.to_ascii_lowercase(), names?);
     }
-    let mut places = HashMap::new();
+    let mut positions = HashMap::new();
     let mut seen = HashSet::new();
     for table in &tables {
         let name = table.name.to_ascii_lowercase();
         if !seen.insert(name.clone()) {
             continue;
         }
-        // Not by recursion: a file may have a chain as long as it likes.
+        // Avoid recursion, because an untrusted file may have a chain of any length.
         let mut path = vec![(name, 0)];
         while let Some((name, next)) = path.last_mut() {
             let parent = parents.get(name).and_then(|parents| parents.get(*next));
@@ -204,18 +204,18 @@ fn parents_first(conn: &Connection, tables: Vec<Table>) -> Result<Vec<Table>, Du
                 Some(_) => {}
                 None => {
                     if let Some((name, _)) = path.pop() {
-                        places.insert(name, places.len());
+                        positions.insert(name, positions.len());
                     }
                 }
             }
         }
     }
     let mut tables = tables;
-    tables.sort_by_key(|table| places.get(&table.name.to_ascii_lowercase()).copied());
+    tables.sort_by_key(|table| positions.get(&table.name.to_ascii_lowercase()).copied());
     Ok(tables)
 }
 
-/// Reads where AUTOINCREMENT goes on. SQLite keeps numbers there; a tenant may write others.
+/// Reads the AUTOINCREMENT counters, ignoring non-numeric values that a tenant may have written.
 fn counters(conn: &Connection, tables: &mut [Table]) -> Result<(), DumpError> {
     let tables = tables.iter_mut().filter(|table| table.autoincrement);
     for table in tables {
@@ -234,8 +234,8 @@ fn counters(conn: &Connection, tables: &mut [Table]) -> Result<(), DumpError> {
     Ok(())
 }
 
-/// What the rowid can be called, where rows have one that no column shows: statements may keep such
-/// numbers, so that the rows get them again.
+/// An unused alias of the rowid, if the table has a rowid that no column exposes. The dump preserves rowids, because
+/// applications may store them.
 fn rowid(conn: &Connection, table: &str) -> Result<Option<&'static str>, DumpError> {
     let shown: bool = conn
         .prepare_cached(

@@ -1,4 +1,4 @@
-//! Dumps full-text tables as INSERTs, because nobody may write their shadow tables.
+//! Dumps full-text tables as INSERTs, because tenants may not write their shadow tables.
 //!
 //! A table whose text is not at hand, because it is contentless or its content is a view, is dumped from its index.
 //! Each value is then a token list, which our FTS5 indexes without tokenizing it again (`fts5_hooks.c`).
@@ -6,10 +6,10 @@
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
-use orama_proto::sql::SqlValue;
+use orama_proto::sql::{SqlValue, quote_identifier};
 
-use super::pieces::Pieces;
-use super::row::{self, Cell, quoted};
+use super::chunks::ChunkTable;
+use super::row::{self, Cell};
 use super::schema::{Table, columns};
 use super::{Dump, DumpError, DumpStatement, plain};
 use crate::authorizer::SEARCH_MODULES;
@@ -160,18 +160,18 @@ impl SearchTable {
     }
 
     fn shadow(&self, suffix: &str) -> String {
-        quoted(&format!("{}_{suffix}", self.table.name))
+        quote_identifier(&format!("{}_{suffix}", self.table.name))
     }
 
     /// Creates a temporary table of every token in the index, and returns its name.
     fn instances(&self, conn: &Connection) -> rusqlite::Result<String> {
         let name = &self.table.name;
-        let instances = format!("temp.{}", quoted(&format!("_orama_{name}")));
+        let instances = format!("temp.{}", quote_identifier(&format!("_orama_{name}")));
         conn.execute_batch(&format!(
             "PRAGMA query_only = OFF;
              CREATE VIRTUAL TABLE IF NOT EXISTS {instances} USING fts5vocab(main, {}, instance);
              PRAGMA query_only = ON",
-            quoted(name)
+            quote_identifier(name)
         ))?;
         Ok(instances)
     }
@@ -201,21 +201,22 @@ impl SearchTable {
 }
 
 impl Dump {
-    /// Hands over a table's definition, documents and options.
+    /// Emits a table's definition, documents and options.
     pub(super) fn search_table<E: From<DumpError>>(
         &self,
         search: &SearchTable,
-        pieces: &mut Pieces,
+        chunks: &mut ChunkTable,
         take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
         let file = |e: rusqlite::Error| DumpError::from(e);
-        let (table, name) = (&search.table, quoted(&search.table.name));
+        let (table, name) = (&search.table, quote_identifier(&search.table.name));
         take(plain(table.sql.clone()))?;
         // Fails for a view, which a dump does not run, and for a table that is gone. Text that an import would take
         // for a token list does not count either.
         let has_text = || {
             let starts = table.columns.iter();
-            let starts = starts.map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quoted(it)));
+            let starts =
+                starts.map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quote_identifier(it)));
             let starts = Vec::from_iter(starts).join(", ");
             let sql = format!("SELECT 1 FROM {name} WHERE ?1 IN ({starts})");
             let lookalikes = self.conn.prepare(&sql);
@@ -226,7 +227,7 @@ impl Dump {
         };
         match search.content {
             None => return Ok(()),
-            Some(Content::Own) => self.rows(table, "", pieces, take)?,
+            Some(Content::Own) => self.rows(table, "", chunks, take)?,
             // An application may index only some rows.
             Some(Content::External) if has_text() => {
                 let indexed = match search.has_sizes {
@@ -234,9 +235,9 @@ impl Dump {
                     false => format!("doc FROM {}", search.instances(&self.conn).map_err(file)?),
                 };
                 let filter = format!("WHERE +rowid IN (SELECT {indexed})");
-                self.rows(table, &filter, pieces, take)?;
+                self.rows(table, &filter, chunks, take)?;
             }
-            Some(_) => self.token_lists(search, pieces, take)?,
+            Some(_) => self.token_lists(search, chunks, take)?,
         }
         // With `main.`, `import --replace` does not take these statements for rows.
         let mut empty = search.empty_documents(&self.conn).map_err(file)?;
@@ -262,7 +263,7 @@ impl Dump {
     fn token_lists<E: From<DumpError>>(
         &self,
         search: &SearchTable,
-        pieces: &mut Pieces,
+        chunks: &mut ChunkTable,
         take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
         let file = |e: rusqlite::Error| DumpError::from(e);
@@ -301,7 +302,7 @@ impl Dump {
                     tokens.clear();
                 }
             }
-            pieces.insert(&table.name, &insert, cells, take)
+            chunks.insert(&table.name, &insert, cells, take)
         };
         let (mut current, mut columns) = (None, vec![Vec::new(); table.columns.len()]);
         while let Some(instance) = instances.next().map_err(file)? {

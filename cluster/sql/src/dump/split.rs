@@ -6,20 +6,20 @@ use crate::tokens::in_name;
 
 /// One statement of a longer text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME SqlPiece SqlSpan
 pub struct SqlPiece<'a> {
     /// The line it begins in, from 1.
     pub line: usize,
-    /// The statement without what stands around it: no semicolon, no comments before it.
+    /// The statement without its semicolon and leading comments.
     pub sql: &'a str,
-    /// Whether a semicolon ended it. Only the last piece of a text may be incomplete; a shell
-    /// goes on reading then, a file may just end so.
+    /// Whether a semicolon ended it. Only the last statement can be incomplete. A shell then reads on, while a file may
+    /// simply end.
     pub complete: bool,
 }
 
 impl SqlPiece<'_> {
-    /// Whether it is of the frame that `sqlite3 FILE .dump` puts around its statements:
-    /// transaction brackets, `PRAGMA foreign_keys` or `writable_schema`, and what ANALYZE found,
-    /// which a database takes from nowhere but its own ANALYZE.
+    /// Whether it is boilerplate of `sqlite3 FILE .dump`: transaction control, `PRAGMA foreign_keys` or
+    /// `writable_schema`, or statistics, which a database gets only from its own ANALYZE.
     pub fn is_dump_frame(&self) -> bool {
         let mut words = words(self.sql);
         let mut word = || words.next().unwrap_or_default().to_ascii_lowercase();
@@ -32,7 +32,7 @@ impl SqlPiece<'_> {
         }
     }
 
-    /// Its first words, as they are written: at most `count`, until something else comes.
+    /// Up to `count` leading words, as written.
     pub fn words(&self, count: usize) -> impl Iterator<Item = &str> {
         words(self.sql).take(count)
     }
@@ -44,7 +44,7 @@ pub fn turns_foreign_keys_off(sql: &str) -> bool {
     KeyPragma::of(sql) == Some(KeyPragma::Enforce(false))
 }
 
-/// A PRAGMA that says when foreign keys are looked at.
+/// A PRAGMA that controls when foreign keys are checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyPragma {
     /// `foreign_keys`
@@ -54,9 +54,10 @@ pub enum KeyPragma {
 }
 
 impl KeyPragma {
-    /// Reads a statement; `None` of all that is nothing but such a PRAGMA with a value.
+    /// Parses a statement. `None` unless it is exactly such a PRAGMA with a value.
+    // RENAME of parse
     pub fn of(sql: &str) -> Option<Self> {
-        let mut tokens = Tokens::of(sql);
+        let mut tokens = Tokens::new(sql);
         let mut all = std::iter::from_fn(|| tokens.next())
             .filter(|(token, _)| !matches!(token, Token::Space | Token::Semicolon))
             .map(|(_, text)| text.to_ascii_lowercase());
@@ -83,9 +84,9 @@ impl KeyPragma {
     }
 }
 
-/// The name of a PRAGMA and the value that it sets or asks for, as they are written; `None` of other statements.
+/// The name and value of a PRAGMA, as written. `None` for other statements.
 pub(crate) fn pragma_of(sql: &str) -> Option<(&str, Option<&str>)> {
-    let mut tokens = Tokens::of(sql);
+    let mut tokens = Tokens::new(sql);
     let mut all = std::iter::from_fn(|| tokens.next())
         .filter(|(token, _)| *token != Token::Space)
         .map(|(_, text)| text);
@@ -106,12 +107,12 @@ pub fn split_sql(text: &str) -> impl Iterator<Item = SqlPiece<'_>> {
     sql_pieces(text).filter(|piece| !piece.is_dump_frame())
 }
 
-/// Cuts a text into its statements, in order. Knows strings, quoted names, comments and the
-/// bodies of triggers; empty statements are left out. Never fails: what is not SQL becomes
-/// a piece that SQLite refuses.
+/// Splits a text into its non-empty statements. It handles strings, quoted names, comments and trigger bodies. It never
+/// fails: invalid SQL is returned for SQLite to reject.
+// RENAME sql_pieces sql_statements
 pub fn sql_pieces(text: &str) -> impl Iterator<Item = SqlPiece<'_>> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    Pieces {
+    Splitter {
         text,
         scan: Scan::default(),
         counted: 0,
@@ -119,14 +120,14 @@ pub fn sql_pieces(text: &str) -> impl Iterator<Item = SqlPiece<'_>> {
     }
 }
 
-/// The first word of a statement, without what stands before it. SQLite passes over a byte-order mark and vertical
-/// tabs there. [`Tokens`] does not: replicas judge PRAGMAs by it, and have to go on as they did.
+/// The first word of a statement. Like SQLite, this skips a byte-order mark and vertical tabs. [`Tokens`] does not, and
+/// must not change, because replicas interpret PRAGMAs with it.
 pub fn first_word(sql: &str) -> &str {
     let sql = sql.trim_start_matches([' ', '\t', '\n', '\x0b', '\x0c', '\r', '\u{feff}']);
     words(sql).next().unwrap_or_default()
 }
 
-/// Whether a statement builds an index over the rows that are there.
+/// Whether a statement builds an index over existing rows.
 pub fn builds_index(sql: &str) -> bool {
     let is =
         |word: Option<&str>, keyword: &str| word.is_some_and(|w| w.eq_ignore_ascii_case(keyword));
@@ -139,9 +140,9 @@ pub fn builds_index(sql: &str) -> bool {
     is(first, "reindex") || (is(first, "create") && is(second, "index"))
 }
 
-/// The words of a statement until something else comes.
+/// The leading words of a statement.
 pub(super) fn words(sql: &str) -> impl Iterator<Item = &str> {
-    let mut tokens = Tokens::of(sql);
+    let mut tokens = Tokens::new(sql);
     std::iter::from_fn(move || {
         loop {
             match tokens.next()? {
@@ -156,7 +157,7 @@ pub(super) fn words(sql: &str) -> impl Iterator<Item = &str> {
 /// A statement with a `?` for every value that is written into it, and without comments.
 pub(crate) fn without_literals(sql: &str) -> String {
     let mut out = String::with_capacity(sql.len());
-    let (mut tokens, mut last) = (Tokens::of(sql), "");
+    let (mut tokens, mut last) = (Tokens::new(sql), "");
     while let Some((token, text)) = tokens.next() {
         let string = text.starts_with('\'');
         let number = token == Token::Word && text.starts_with(|c: char| c.is_ascii_digit());
@@ -186,7 +187,7 @@ pub(crate) fn without_quoted_strings(sql: &str) -> String {
     const BEFORE_NAMES: &str =
         ". add as column exists from index into join references set table to trigger update view";
     let mut out = String::with_capacity(sql.len());
-    let (mut tokens, mut last, mut is_name) = (Tokens::of(sql), "", false);
+    let (mut tokens, mut last, mut is_name) = (Tokens::new(sql), "", false);
     while let Some((token, text)) = tokens.next() {
         if text.starts_with('"') {
             let after = sql.get(tokens.at..).unwrap_or_default();
@@ -213,14 +214,14 @@ pub(crate) fn without_quoted_strings(sql: &str) -> String {
 
 /// Whether a keyword is in a statement, outside of strings, quoted names and comments.
 pub(super) fn has_word(sql: &str, word: &str) -> bool {
-    let mut tokens = Tokens::of(sql);
+    let mut tokens = Tokens::new(sql);
     std::iter::from_fn(|| tokens.next())
         .any(|(token, text)| token == Token::Word && text.eq_ignore_ascii_case(word))
 }
 
-/// What has to follow a statement so that a semicolon after it is none of its last comment.
+/// The text that closes a trailing comment, so that a semicolon can be appended.
 pub(super) fn end_of_comment(sql: &str) -> &'static str {
-    let mut tokens = Tokens::of(sql);
+    let mut tokens = Tokens::new(sql);
     match std::iter::from_fn(|| tokens.next()).last() {
         Some((Token::Space, text)) if text.starts_with("--") && !text.ends_with('\n') => "\n",
         Some((Token::Space, text))
@@ -232,16 +233,16 @@ pub(super) fn end_of_comment(sql: &str) -> &'static str {
     }
 }
 
-struct Pieces<'a> {
+struct Splitter<'a> {
     text: &'a str,
     scan: Scan,
-    /// Up to here lines were counted.
+    /// The offset up to which lines were counted.
     counted: usize,
-    /// The line in which that place is.
+    /// The line at that offset.
     line: usize,
 }
 
-impl<'a> Iterator for Pieces<'a> {
+impl<'a> Iterator for Splitter<'a> {
     type Item = SqlPiece<'a>;
 
     fn next(&mut self) -> Option<SqlPiece<'a>> {
@@ -261,7 +262,7 @@ impl<'a> Iterator for Pieces<'a> {
     }
 }
 
-/// How far a text was read, so that reading can go on when there is more of it.
+/// The state of a scan, which can resume when more text arrives.
 #[derive(Default)]
 pub(super) struct Scan {
     /// How many bytes were read.
@@ -271,7 +272,7 @@ pub(super) struct Scan {
     shape: Shape,
     /// The characters that end the open string or comment.
     open: Option<&'static str>,
-    /// Whether that began in what was read last.
+    /// Whether that string or comment began in the latest input.
     pub(super) opened: bool,
 }
 
@@ -286,9 +287,9 @@ impl Scan {
         let mut found = None;
         loop {
             let before = tokens.at;
-            let goes_on = tokens.open.is_some();
+            let was_open = tokens.open.is_some();
             let token = tokens.next();
-            self.opened |= !goes_on && tokens.open.is_some();
+            self.opened |= !was_open && tokens.open.is_some();
             match token {
                 None => break,
                 Some((Token::Space, _)) => {}
@@ -391,7 +392,7 @@ pub(super) struct Tokens<'a> {
 }
 
 impl<'a> Tokens<'a> {
-    pub(super) fn of(text: &'a str) -> Self {
+    pub(super) fn new(text: &'a str) -> Self {
         Self {
             text,
             at: 0,
@@ -423,9 +424,8 @@ impl<'a> Tokens<'a> {
         Some((token, rest.get(..len)?))
     }
 
-    /// Length up to and with the next `end` at or after `from`, or of everything: then it is
-    /// open. A doubled quote inside a string makes two strings side by side, which comes to
-    /// the same.
+    /// The length through the next `end` at or after `from`. Without an `end`, the token takes the rest and stays open.
+    /// A doubled quote yields two adjacent strings, which splits the same way.
     fn until(&mut self, text: &str, from: usize, end: &'static str) -> usize {
         match text.get(from..).and_then(|rest| rest.find(end)) {
             Some(at) => from + at + end.len(),

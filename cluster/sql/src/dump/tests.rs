@@ -22,7 +22,7 @@ fn statements(path: &Path) -> Vec<DumpStatement> {
     all
 }
 
-/// Of tables in a circle now one comes first, now the other.
+/// Sorts the statements, because tables with circular references have no fixed order.
 fn in_any_order(mut all: Vec<DumpStatement>) -> Vec<String> {
     all.sort_by_key(|s| s.to_sql());
     all.iter().map(DumpStatement::to_sql).collect()
@@ -53,7 +53,7 @@ const EVERYTHING: &str = r#"
 "#;
 
 #[test]
-fn makes_the_same_database_again() {
+fn dump_recreates_the_database() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "a.db", EVERYTHING);
     let all = statements(&path);
@@ -110,7 +110,7 @@ fn an_empty_file_has_no_statements() {
 }
 
 #[test]
-fn refuses_what_it_cannot_dump() {
+fn unsupported_or_damaged_files_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let error = |path: &Path| Dump::open(path).err().unwrap().to_string();
 
@@ -139,7 +139,7 @@ fn refuses_what_it_cannot_dump() {
 }
 
 #[test]
-fn a_schema_that_hides_a_second_statement_goes_no_further() {
+fn definition_with_a_second_statement_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(
         &dir,
@@ -155,7 +155,7 @@ fn a_schema_that_hides_a_second_statement_goes_no_further() {
 }
 
 #[test]
-fn stops_when_told() {
+fn callback_error_stops_the_dump() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(
         &dir,

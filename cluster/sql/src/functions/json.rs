@@ -8,12 +8,12 @@ use rusqlite::types::ValueRef;
 
 use super::super::meter;
 use super::originals::Originals;
-use super::{FunctionResult, LENGTH_MAX, PURE, refused, too_big};
+use super::{FunctionResult, LENGTH_MAX, PURE, sql_error, too_big};
 
-/// Members of the patch times bytes of both documents: SQLite looks for each member among all. About a tenth
-/// of a second.
+/// The limit of patch members times the bytes of both documents, because SQLite searches linearly for each member. It
+/// takes about 0.1 s.
 const PATCH_WORK_MAX: usize = 256 << 20;
-/// Arrays and objects in each other, as in SQLite.
+/// SQLite's nesting limit for arrays and objects.
 const DEPTH_MAX: usize = 1000;
 /// How SQLite marks a text that is JSON.
 pub(super) const JSON_SUBTYPE: u32 = 74;
@@ -26,7 +26,7 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
     })?;
     let own = Arc::clone(originals);
     sqlite.create_scalar_function("jsonb_patch", 2, PURE, move |context| {
-        patch(&own, context, "jsonb_patch", "SELECT jsonb_patch(?1, ?2)").map(|(answer, _)| answer)
+        patch(&own, context, "jsonb_patch", "SELECT jsonb_patch(?1, ?2)").map(|(result, _)| result)
     })?;
     for arguments in [1, 2] {
         let own = Arc::clone(originals);
@@ -72,74 +72,74 @@ fn patch(
     };
     let work = (members + 1).saturating_mul(bytes(target) + bytes(patch));
     if work > PATCH_WORK_MAX {
-        return Err(refused(format!(
+        return Err(sql_error(format!(
             "{name}: a patch of {members} members is too long for documents of this size: members times bytes of both documents may be {PATCH_WORK_MAX}"
         )));
     }
     meter::work(work);
-    let answer = originals.call(sql, &[target, patch])?;
-    let mark = matches!(answer, FunctionResult::Text(_)).then_some(JSON_SUBTYPE);
-    Ok((answer, mark))
+    let result = originals.call(sql, &[target, patch])?;
+    let mark = matches!(result, FunctionResult::Text(_)).then_some(JSON_SUBTYPE);
+    Ok((result, mark))
 }
 
-/// Puts each member and element of a text without space on a line of its own.
+/// Indents minified JSON.
 fn pretty(json: &[u8], indent: &[u8]) -> rusqlite::Result<Vec<u8>> {
-    let mut answer = Vec::with_capacity(json.len());
+    let mut result = Vec::with_capacity(json.len());
     let mut depth = 0;
     let mut rest = json.iter().copied().peekable();
-    let line = |answer: &mut Vec<u8>, depth: usize| {
-        // Before the line is written: indents may be as long as a value.
-        if answer.len() + 1 + depth * indent.len() > LENGTH_MAX {
+    let line = |result: &mut Vec<u8>, depth: usize| {
+        // Check first, because an indent may be as long as a value.
+        if result.len() + 1 + depth * indent.len() > LENGTH_MAX {
             return Err(too_big());
         }
-        answer.push(b'\n');
+        result.push(b'\n');
         for _ in 0..depth {
-            answer.extend_from_slice(indent);
+            result.extend_from_slice(indent);
         }
         Ok(())
     };
     while let Some(byte) = rest.next() {
         match byte {
             b'"' => {
-                answer.push(byte);
+                result.push(byte);
                 while let Some(byte) = rest.next() {
-                    answer.push(byte);
+                    result.push(byte);
                     match byte {
-                        b'\\' => answer.extend(rest.next()),
+                        b'\\' => result.extend(rest.next()),
                         b'"' => break,
                         _ => (),
                     }
                 }
             }
             b'[' | b'{' => {
-                answer.push(byte);
+                result.push(byte);
                 if let Some(end @ (b']' | b'}')) = rest.peek().copied() {
                     rest.next();
-                    answer.push(end);
+                    result.push(end);
                     continue;
                 }
                 depth += 1;
                 if depth >= DEPTH_MAX {
-                    return Err(refused("JSON nested too deep"));
+                    return Err(sql_error("JSON nested too deep"));
                 }
-                line(&mut answer, depth)?;
+                line(&mut result, depth)?;
             }
             b']' | b'}' => {
                 depth = depth.saturating_sub(1);
-                line(&mut answer, depth)?;
-                answer.push(byte);
+                line(&mut result, depth)?;
+                result.push(byte);
             }
             b',' => {
-                answer.push(byte);
-                line(&mut answer, depth)?;
+                result.push(byte);
+                line(&mut result, depth)?;
             }
-            b':' => answer.extend_from_slice(b": "),
-            _ => answer.push(byte),
+            b':' => result.extend_from_slice(b": "),
+            _ => result.push(byte),
         }
     }
-    if answer.len() > LENGTH_MAX {
+    if result.len() > LENGTH_MAX {
         return Err(too_big());
     }
-    meter::work(answer.len());
-    Ok(answer)
+    meter::work(result.len());
+    Ok(result)
 }

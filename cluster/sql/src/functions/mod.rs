@@ -1,5 +1,5 @@
-//! Functions of ours that replace SQLite's: those whose answer would differ between replicas, and those whose time or
-//! memory would be out of all proportion to the one step that the budget counts.
+//! Replacements for SQLite functions that are not deterministic, or that use far more time or memory than the one step
+//! that they cost.
 //!
 //! | Functions | Why |
 //! |---|---|
@@ -8,8 +8,8 @@
 //! | `json_patch`, `jsonb_patch` | quadratic in the members of both ([`json`]) |
 //! | `json_pretty` | SQLite's builds gigabytes before it looks at the limit ([`json`]) |
 //!
-//! But for random numbers the answers are exactly SQLite's: tests compare them. All are as innocuous and
-//! deterministic as those they replace: indexes, CHECKs and generated columns may use them.
+//! Except for random numbers, the results equal SQLite's, which tests verify. The functions keep their innocuous and
+//! deterministic flags, so indexes, CHECKs and generated columns may use them.
 //!
 //! [`vector`] adds functions that SQLite does not have.
 
@@ -32,11 +32,10 @@ use rusqlite::{Connection, Error, ToSql, ffi};
 use self::originals::Originals;
 pub(super) use self::random::{Generator, entropy};
 
-/// Bytes of a value on every connection: a row's header and its other columns come on top of one value of
-/// the size that is promised.
+/// SQLite's length limit: the documented maximum value size, plus space for a row's header and other columns.
 pub(super) const LENGTH_MAX: usize = orama_proto::limits::SQL_VALUE_MAX_BYTES + 4096;
 
-/// Puts our functions in the place of SQLite's.
+/// Replaces SQLite's functions on a connection.
 pub(super) fn install(
     sqlite: &Connection,
     generator: &Arc<Mutex<Generator>>,
@@ -78,6 +77,6 @@ fn too_big() -> Error {
 }
 
 /// A statement's failure with a text for the tenant.
-fn refused(message: impl Into<String>) -> Error {
+fn sql_error(message: impl Into<String>) -> Error {
     Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_ERROR), Some(message.into()))
 }

@@ -11,7 +11,7 @@ use rusqlite::{Connection, OpenFlags, ToSql};
 use super::super::raw;
 use super::{FunctionResult, LENGTH_MAX};
 
-/// Lent to the functions of one connection, one call at a time.
+/// Shared by the functions of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Originals(Mutex<Option<Connection>>);
 
@@ -25,14 +25,14 @@ impl ToSql for Bound<'_> {
 }
 
 impl Originals {
-    /// Runs `sql`, a SELECT of one value. Numbers with a fraction are not expected.
+    /// Runs a SELECT of one value, which must not be a REAL.
     pub(super) fn call(
         &self,
         sql: &'static str,
         args: &[ValueRef<'_>],
     ) -> rusqlite::Result<FunctionResult> {
-        let mut place = self.0.lock();
-        let sqlite = match &mut *place {
+        let mut connection = self.0.lock();
+        let sqlite = match &mut *connection {
             Some(sqlite) => sqlite,
             none => none.insert(open()?),
         };

@@ -1,6 +1,6 @@
 //! `random()` and `randomblob()` from the entry's seed.
 //!
-//! They take the place of SQLite's own everywhere: in DEFAULTs, triggers, views, `ORDER BY`.
+//! They replace SQLite's functions everywhere: in DEFAULTs, triggers, views and `ORDER BY`.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ pub(in super::super) struct Generator {
 }
 
 impl Generator {
-    /// Begins again where `seed` says.
+    /// Restarts the sequence from a seed.
     pub(in super::super) fn seed(&mut self, seed: [u8; 16]) {
         let seed = u128::from_le_bytes(seed);
-        // The first number depends on the second word alone: that one has to know all of the seed.
+        // The first number depends only on the second word, so that word must mix in the whole seed.
         let mut low = seed as u64;
         let mut both = (seed >> 64) as u64 ^ splitmix(&mut low);
         self.state = [
@@ -29,7 +29,7 @@ impl Generator {
             splitmix(&mut low),
             splitmix(&mut both),
         ];
-        // The one state it would never leave.
+        // An all-zero state would produce only zeros.
         if self.state == [0; 4] {
             self.state[0] = 1;
         }
@@ -40,7 +40,7 @@ impl Generator {
     }
     pub(super) fn next(&mut self) -> u64 {
         let [s0, s1, s2, s3] = &mut self.state;
-        let answer = s1.wrapping_mul(5).rotate_left(7).wrapping_mul(9);
+        let result = s1.wrapping_mul(5).rotate_left(7).wrapping_mul(9);
         let t = *s1 << 17;
         *s2 ^= *s0;
         *s3 ^= *s1;
@@ -48,7 +48,7 @@ impl Generator {
         *s0 ^= *s3;
         *s2 ^= t;
         *s3 = s3.rotate_left(45);
-        answer
+        result
     }
     fn fill(&mut self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
@@ -66,7 +66,7 @@ fn splitmix(state: &mut u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Numbers that nobody can foresee; the clock when the system has none.
+/// An unpredictable number. Falls back to the clock if the system has no entropy.
 pub(in super::super) fn entropy() -> u128 {
     let mut bytes = [0; 16];
     if getrandom::fill(&mut bytes).is_err() {
@@ -76,7 +76,7 @@ pub(in super::super) fn entropy() -> u128 {
     u128::from_le_bytes(bytes)
 }
 
-/// Puts both in the place of SQLite's.
+/// Replaces both functions on a connection.
 pub(super) fn install(
     sqlite: &Connection,
     generator: &Arc<Mutex<Generator>>,
@@ -93,7 +93,7 @@ pub(super) fn install(
     )?;
     let blobs = Arc::clone(generator);
     sqlite.create_scalar_function("randomblob", 1, flags, move |context| {
-        // As SQLite's: whatever is not a positive number is 1.
+        // As in SQLite, anything but a positive number means 1.
         let bytes = match context.get_raw(0) {
             rusqlite::types::ValueRef::Integer(bytes) => bytes,
             rusqlite::types::ValueRef::Real(bytes) => bytes as i64,
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn xoshiro_is_the_published_one() {
+    fn xoshiro_matches_the_reference_vectors() {
         // The reference implementation from the state 1, 2, 3, 4.
         let mut generator = Generator {
             state: [1, 2, 3, 4],
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn splitmix_is_the_published_one() {
+    fn splitmix_matches_the_reference_vectors() {
         let mut state = 1_234_567;
         assert_eq!(splitmix(&mut state), 6_457_827_717_110_365_317);
         assert_eq!(splitmix(&mut state), 3_203_168_211_198_807_973);

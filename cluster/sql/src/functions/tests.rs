@@ -1,4 +1,4 @@
-//! Ours answer what SQLite's answer, and in time.
+//! The replacement functions return SQLite's results, in bounded time.
 
 use std::time::{Duration, Instant};
 
@@ -22,8 +22,8 @@ fn both() -> (Connection, Connection) {
     (plain, own)
 }
 
-/// A value as `quote` shows it, its type, or what it failed of.
-fn answer(sqlite: &Connection, sql: &str, args: &[Value]) -> Result<String, String> {
+/// The text that a query returns, or its error.
+fn result(sqlite: &Connection, sql: &str, args: &[Value]) -> Result<String, String> {
     sqlite
         .prepare_cached(sql)
         .and_then(|mut statement| {
@@ -32,7 +32,7 @@ fn answer(sqlite: &Connection, sql: &str, args: &[Value]) -> Result<String, Stri
         .map_err(|error| error.to_string())
 }
 
-/// `{}` are the arguments; those marked are made a TEXT of their bytes.
+/// Compares a call on both connections. Flagged arguments are cast to TEXT.
 fn compare(own: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
     let shown: Vec<String> = args
         .iter()
@@ -52,15 +52,15 @@ fn compare(own: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
     };
     let values: Vec<Value> = args.iter().map(|(value, _)| value.clone()).collect();
     assert_eq!(
-        answer(&own.1, &sql, &values),
-        answer(&own.0, &sql, &values),
+        result(&own.1, &sql, &values),
+        result(&own.0, &sql, &values),
         "{call} of {values:?}"
     );
 }
 
 /// Bytes of few kinds, so that patterns and characters meet: letters, spaces, NUL, parts of characters.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
-    let piece = prop_oneof![
+    let part = prop_oneof![
         4 => Just(b"a".to_vec()),
         3 => Just(b"b".to_vec()),
         2 => Just(b" ".to_vec()),
@@ -74,7 +74,7 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
         1 => Just(b"4".to_vec()),
         1 => any::<u8>().prop_map(|byte| vec![byte]),
     ];
-    proptest::collection::vec(piece, 0..12).prop_map(|pieces| pieces.concat())
+    proptest::collection::vec(part, 0..12).prop_map(|parts| parts.concat())
 }
 
 fn argument() -> impl Strategy<Value = (Value, bool)> {
@@ -125,7 +125,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn texts_are_answered_as_by_sqlite(
+    fn text_functions_match_sqlite(
         calls in proptest::collection::vec((argument(), argument(), argument()), 40)
     ) {
         let own = both();
@@ -141,7 +141,7 @@ proptest! {
     }
 
     #[test]
-    fn documents_are_answered_as_by_sqlite(
+    fn json_functions_match_sqlite(
         calls in proptest::collection::vec((document(), document(), argument()), 20)
     ) {
         let own = both();
@@ -155,7 +155,7 @@ proptest! {
 }
 
 #[test]
-fn hexadecimal_with_other_characters_between() {
+fn unhex_with_separators_matches_sqlite() {
     let own = both();
     for (hex, pass) in [
         ("4a-4B", "-"),
@@ -172,7 +172,7 @@ fn hexadecimal_with_other_characters_between() {
 }
 
 #[test]
-fn json_stays_json() {
+fn json_subtype_is_preserved() {
     let own = both();
     for sql in [
         "SELECT json_array(json_patch('{\"a\":1}', '{\"b\":2}'))",
@@ -181,15 +181,15 @@ fn json_stays_json() {
         "SELECT json(jsonb_patch(jsonb('{\"a\":1}'), jsonb('{\"a\":{\"c\":null}}')))",
         "SELECT json_pretty(jsonb('{\"a\":[1,{}]}'), 5)",
     ] {
-        assert_eq!(answer(&own.1, sql, &[]), answer(&own.0, sql, &[]), "{sql}");
+        assert_eq!(result(&own.1, sql, &[]), result(&own.0, sql, &[]), "{sql}");
     }
 }
 
 /// Each of these took SQLite minutes, or gigabytes.
 #[test]
-fn hostile_calls_end() {
+fn pathological_calls_finish_quickly() {
     let (_, own) = both();
-    let long = |piece: &str, bytes: usize| Value::Text(piece.repeat(bytes / piece.len()));
+    let long = |part: &str, bytes: usize| Value::Text(part.repeat(bytes / part.len()));
     let members = |name: &str| {
         let members: Vec<String> = (0..40_000).map(|n| format!("\"{name}{n}\":1")).collect();
         Value::Text(format!("{{{}}}", members.join(",")))
@@ -248,11 +248,11 @@ fn hostile_calls_end() {
         ),
     ] {
         meter::reset();
-        let answered = answer(&own, &format!("SELECT CAST({sql} AS TEXT)"), &args);
+        let actual = result(&own, &format!("SELECT CAST({sql} AS TEXT)"), &args);
         match expected {
-            Ok(text) => assert_eq!(answered.as_deref(), Ok(text), "{sql}"),
+            Ok(text) => assert_eq!(actual.as_deref(), Ok(text), "{sql}"),
             Err(part) => {
-                let error = answered.unwrap_err();
+                let error = actual.unwrap_err();
                 assert!(error.contains(part), "{sql}: {error}");
                 continue;
             }

@@ -31,16 +31,16 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
             return Ok(FunctionResult::Null);
         };
         meter::work(text.len() + pattern.len());
-        // A pattern that begins with NUL is an empty one for SQLite. It asks for the third only then.
+        // SQLite treats a pattern that begins with NUL as empty, and checks that before reading the third argument.
         if pattern.first().is_none_or(|first| *first == 0) {
             return Ok(FunctionResult::Text(text.into_owned()));
         }
         let Some(with) = own.text(context.get_raw(2))? else {
             return Ok(FunctionResult::Null);
         };
-        let answer = replace(&text, &pattern, &with).ok_or_else(too_big)?;
-        meter::work(answer.len());
-        Ok(FunctionResult::Text(answer))
+        let result = replace(&text, &pattern, &with).ok_or_else(too_big)?;
+        meter::work(result.len());
+        Ok(FunctionResult::Text(result))
     })?;
     let own = Arc::clone(originals);
     sqlite.create_scalar_function("unhex", 2, PURE, move |context| {
@@ -78,12 +78,12 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
     Ok(())
 }
 
-/// Whether a byte goes on with a character of UTF-8.
+/// Whether a byte is a UTF-8 continuation byte.
 pub(super) fn continues(byte: u8) -> bool {
     byte & 0xc0 == 0x80
 }
 
-/// The place of `needle`, from 1, in characters or bytes; 0: it is not there.
+/// The 1-based position of `needle` in characters or bytes, or 0 if it is absent.
 fn instr(hay: &[u8], needle: &[u8], characters: bool) -> i64 {
     let at = match needle.first() {
         None => Some(0),
@@ -102,20 +102,20 @@ fn instr(hay: &[u8], needle: &[u8], characters: bool) -> i64 {
     i64::try_from(before).map_or(i64::MAX, |before| before + 1)
 }
 
-/// `None`: the answer is longer than a value may be.
+/// Returns `None` if the result exceeds the length limit.
 fn replace(text: &[u8], pattern: &[u8], with: &[u8]) -> Option<Vec<u8>> {
-    let mut answer = Vec::with_capacity(text.len());
+    let mut result = Vec::with_capacity(text.len());
     let mut done = 0;
     for at in memmem::find_iter(text, pattern) {
-        answer.extend_from_slice(&text[done..at]);
-        answer.extend_from_slice(with);
+        result.extend_from_slice(&text[done..at]);
+        result.extend_from_slice(with);
         done = at + pattern.len();
-        if answer.len() > LENGTH_MAX {
+        if result.len() > LENGTH_MAX {
             return None;
         }
     }
-    answer.extend_from_slice(&text[done..]);
-    (answer.len() <= LENGTH_MAX).then_some(answer)
+    result.extend_from_slice(&text[done..]);
+    (result.len() <= LENGTH_MAX).then_some(result)
 }
 
 /// The bytes that pairs of digits stand for; characters of `pass` may lie between pairs. SQLite reads `hex` up to
@@ -128,13 +128,13 @@ fn unhex(hex: &[u8], pass: &[u8]) -> Option<Vec<u8>> {
         allowed.insert(character);
     }
     let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-    let mut answer = Vec::with_capacity(hex.len() / 2);
+    let mut result = Vec::with_capacity(hex.len() / 2);
     let mut rest = hex;
     while let Some((first, after)) = rest.split_first() {
         match digit(*first) {
             Some(high) => {
                 let (second, after) = after.split_first()?;
-                answer.push(high << 4 | digit(*second)?);
+                result.push(high << 4 | digit(*second)?);
                 rest = after;
             }
             None => {
@@ -144,7 +144,7 @@ fn unhex(hex: &[u8], pass: &[u8]) -> Option<Vec<u8>> {
             }
         }
     }
-    Some(answer)
+    Some(result)
 }
 
 /// Takes a character as SQLite's `sqlite3Utf8Read` does, whatever the bytes are.

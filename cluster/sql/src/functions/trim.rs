@@ -1,9 +1,8 @@
-//! What `trim` cuts off, in linear time also where neither text nor set is UTF-8.
+//! Linear-time `trim`, even for a text or character set that is not valid UTF-8.
 //!
-//! SQLite compares each character of the set, in their order, with the text's start or end; the first that fits
-//! is cut off. One of its characters is a byte, or a byte from 0xC0 on and all bytes 0x80 to 0xBF after it. So
-//! two kinds fit at one place: the single byte, and at a leading byte some pieces of the run that it begins. Every
-//! byte belongs to one run at most, and a run is walked once.
+//! SQLite compares the set's characters in order with the start or end of the text, and removes the first match. A
+//! character is one byte, or a byte from 0xC0 with all following bytes in 0x80..=0xBF (a run). So a match is either a
+//! single byte or a prefix of a run. Each byte is in at most one run, and each run is scanned once.
 
 use std::collections::HashMap;
 
@@ -29,15 +28,15 @@ pub(super) fn trim<'a>(text: &'a [u8], set: &[u8], side: Side) -> &'a [u8] {
     text
 }
 
-/// The place of a character in the set: the first that fits is taken.
-type Place = u32;
+/// A character's position in the set. The first match wins.
+type Position = u32;
 
 struct Set {
-    single: [Option<Place>; 256],
-    /// Children of the nodes of a tree of characters of two bytes and more; node 0 is its root.
+    single: [Option<Position>; 256],
+    /// The edges of a trie of multi-byte characters. Node 0 is the root.
     children: HashMap<(u32, u8), u32>,
     /// For each node, the character that ends there.
-    ends: Vec<Option<Place>>,
+    ends: Vec<Option<Position>>,
 }
 
 impl Set {
@@ -47,7 +46,7 @@ impl Set {
             children: HashMap::new(),
             ends: vec![None],
         };
-        let (mut rest, mut place) = (set, 0);
+        let (mut rest, mut position) = (set, 0);
         while let Some((first, after)) = rest.split_first() {
             let more = match first {
                 0xc0.. => after.iter().take_while(|byte| continues(**byte)).count(),
@@ -55,27 +54,27 @@ impl Set {
             };
             let (character, after) = rest.split_at(1 + more);
             if more == 0 {
-                this.single[usize::from(*first)].get_or_insert(place);
+                this.single[usize::from(*first)].get_or_insert(position);
             } else {
                 let node = character
                     .iter()
                     .fold(0, |node, byte| this.grow(node, *byte));
-                this.ends[node as usize].get_or_insert(place);
+                this.ends[node as usize].get_or_insert(position);
             }
             rest = after;
-            place += 1;
+            position += 1;
         }
         this
     }
     fn grow(&mut self, node: u32, byte: u8) -> u32 {
         *self.children.entry((node, byte)).or_insert_with(|| {
             self.ends.push(None);
-            // There are no more than bytes in a value.
+            // There are at most as many nodes as bytes in a value.
             (self.ends.len() - 1) as u32
         })
     }
-    /// The characters that a run of bytes begins with: of each, its length less one, and its place.
-    fn along<'a>(&'a self, run: &'a [u8]) -> impl Iterator<Item = (usize, Place)> + 'a {
+    /// The set's characters that are prefixes of a run, each with its length minus one and its position.
+    fn prefixes_of<'a>(&'a self, run: &'a [u8]) -> impl Iterator<Item = (usize, Position)> + 'a {
         let mut node = 0;
         run.iter()
             .enumerate()
@@ -89,11 +88,11 @@ impl Set {
 
     fn left<'a>(&self, mut text: &'a [u8]) -> &'a [u8] {
         while let Some(first) = text.first() {
-            let single = self.single[usize::from(*first)].map(|place| (place, 1));
+            let single = self.single[usize::from(*first)].map(|position| (position, 1));
             let longer = (*first >= 0xc0)
                 .then(|| {
-                    self.along(text)
-                        .map(|(more, place)| (place, more + 1))
+                    self.prefixes_of(text)
+                        .map(|(more, position)| (position, more + 1))
                         .min()
                 })
                 .flatten();
@@ -107,24 +106,24 @@ impl Set {
 
     fn right<'a>(&self, mut text: &'a [u8]) -> &'a [u8] {
         // The run that the text's last byte is in: where it begins, and the characters along it.
-        let mut run: Option<(usize, HashMap<usize, Place>)> = None;
+        let mut run: Option<(usize, HashMap<usize, Position>)> = None;
         while let Some(last) = text.last() {
             let at = text.len() - 1;
-            let single = self.single[usize::from(*last)].map(|place| (place, 1));
+            let single = self.single[usize::from(*last)].map(|position| (position, 1));
             let mut longer = None;
             if continues(*last) && self.ends.len() > 1 {
                 if run.as_ref().is_none_or(|(begin, _)| at < *begin) {
                     let begin = text.iter().rposition(|byte| !continues(*byte));
                     let begin = begin.unwrap_or(0);
                     let ends = match text[begin] {
-                        0xc0.. => self.along(&text[begin..]).collect(),
+                        0xc0.. => self.prefixes_of(&text[begin..]).collect(),
                         _ => HashMap::new(),
                     };
                     run = Some((begin, ends));
                 }
                 longer = run.as_ref().and_then(|(begin, ends)| {
-                    let place = *ends.get(&(at - begin))?;
-                    Some((place, at - begin + 1))
+                    let position = *ends.get(&(at - begin))?;
+                    Some((position, at - begin + 1))
                 });
             }
             let Some((_, bytes)) = single.into_iter().chain(longer).min() else {

@@ -12,7 +12,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, Result};
 
 use super::json::JSON_SUBTYPE;
-use super::{LENGTH_MAX, PURE, refused, too_big};
+use super::{LENGTH_MAX, PURE, sql_error, too_big};
 use crate::meter;
 
 const NAMES: [&str; 7] = [
@@ -36,7 +36,7 @@ const WORK_PER_JSON_BYTE: usize = 16;
 type Element = [u8; 4];
 
 /// Whether one of the functions has this name.
-pub(crate) fn is_one(name: &str) -> bool {
+pub(crate) fn is_vector_function(name: &str) -> bool {
     NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
@@ -73,7 +73,7 @@ fn define<const N: usize, T: SqlFnOutput + 'static>(
     sqlite.create_scalar_function(name, ANY_NUMBER, flags, move |context| {
         let result = call(context, function);
         result.map_err(|error| match error {
-            Error::SqliteFailure(_, Some(why)) => refused(format!("{name}(): {why}")),
+            Error::SqliteFailure(_, Some(why)) => sql_error(format!("{name}(): {why}")),
             other => other,
         })
     })
@@ -85,7 +85,7 @@ fn call<const N: usize, T>(
 ) -> Result<T> {
     if context.len() != N {
         let found = context.len();
-        return Err(refused(format!(
+        return Err(sql_error(format!(
             "wrong number of arguments: expected {N}, found {found}"
         )));
     }
@@ -95,7 +95,7 @@ fn call<const N: usize, T>(
     }
     let (first, last) = (vectors[0].len(), vectors[N - 1].len());
     if first != last {
-        return Err(refused(format!(
+        return Err(sql_error(format!(
             "the vectors have different lengths: {first} and {last}"
         )));
     }
@@ -108,7 +108,7 @@ fn read(value: ValueRef<'_>) -> Result<Cow<'_, [Element]>> {
         ValueRef::Blob(blob) => {
             meter::work(blob.len());
             let (elements, []) = blob.as_chunks::<4>() else {
-                return Err(refused(format!(
+                return Err(sql_error(format!(
                     "a vector has 4 bytes per element, but this BLOB has {} bytes",
                     blob.len()
                 )));
@@ -117,14 +117,14 @@ fn read(value: ValueRef<'_>) -> Result<Cow<'_, [Element]>> {
         }
         ValueRef::Text(text) => {
             meter::work(text.len() * WORK_PER_JSON_BYTE);
-            let invalid = || refused("the text is not a JSON array of numbers");
+            let invalid = || sql_error("the text is not a JSON array of numbers");
             Cow::Owned(parse(text).ok_or_else(invalid)?)
         }
-        ValueRef::Null => return Err(refused("expected a BLOB or JSON text, found NULL")),
-        _ => return Err(refused("expected a BLOB or JSON text, found a number")),
+        ValueRef::Null => return Err(sql_error("expected a BLOB or JSON text, found NULL")),
+        _ => return Err(sql_error("expected a BLOB or JSON text, found a number")),
     };
     if vector.is_empty() {
-        return Err(refused("the vector is empty"));
+        return Err(sql_error("the vector is empty"));
     }
     Ok(vector)
 }
@@ -150,7 +150,7 @@ fn floats(vector: &[Element]) -> impl Iterator<Item = f32> {
 fn require_finite(vector: &[Element]) -> Result<()> {
     match floats(vector).all(f32::is_finite) {
         true => Ok(()),
-        false => Err(refused("a vector contains NaN or infinity")),
+        false => Err(sql_error("a vector contains NaN or infinity")),
     }
 }
 
@@ -177,13 +177,13 @@ where
     }
     require_finite(a)?;
     require_finite(b)?;
-    Err(refused("the result is too large for a 32-bit float"))
+    Err(sql_error("the result is too large for a 32-bit float"))
 }
 
 fn magnitude(vector: &[Element]) -> Result<f64> {
     let squares = sum(vector, vector, |a, _| a * a)?;
     if squares == 0.0 {
-        return Err(refused("a zero vector has no direction"));
+        return Err(sql_error("a zero vector has no direction"));
     }
     Ok(f64::from(squares).sqrt())
 }

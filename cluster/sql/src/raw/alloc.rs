@@ -1,22 +1,20 @@
-//! SQLite's allocator with an account: how much a tenant's statement holds, and what filling it costs.
+//! Wraps SQLite's allocator to limit the memory of a tenant's statement and charge for filling it.
 //!
 //! A value has at most a megabyte, but a statement may have thousands of them at a time, and each
 //! may be made in one step. So while a tenant's statement is stepped, every allocation of at least
 //! [`LARGE`] bytes is counted: against what the statement may hold, and as work against its steps.
-//! What is beyond either is refused, which SQLite takes for "out of memory": the statement ends.
+//! An allocation beyond either limit is denied, and SQLite ends the statement with "out of memory".
 //!
-//! Writes have to be refused alike on every replica. SQLite's requests while it steps follow from the
-//! statement and the data alone, once what depends on a connection's past is out of the way:
+//! A write must fail identically on every replica. These measures make the counted allocations depend only on the
+//! statement and the data, and not on the connection's history:
 //!
-//! - lookaside (from which it gets more than it asked for, while there is some) is off;
-//! - pages of its cache are smaller than `LARGE`, and what else the cache and the rollback of a
-//!   transaction ask for is marked by SQLite as what it can do without (`sqlite3BeginBenignMalloc`):
-//!   these are neither counted nor refused;
-//! - the journals of statements are scratch files from their first byte (`STMTJRNL_SPILL`), no blocks
-//!   kept from one entry to the next;
-//! - schemas are loaded and texts compiled while no account is open; a schema change in a step parses
-//!   a text of the entry's own;
-//! - only blocks that were counted are ever subtracted, so it does not matter what else is freed.
+//! - Lookaside is off, because it returns oversized blocks while it has any left.
+//! - Cache pages are smaller than `LARGE`. Other allocations of the cache and of rollbacks are marked as optional
+//!   (`sqlite3BeginBenignMalloc`), and are neither counted nor denied.
+//! - Statement journals are scratch files from their first byte (`STMTJRNL_SPILL`), so no blocks outlive an entry.
+//! - Schemas are loaded and statements compiled while no account is open. A schema change parses only the entry's own
+//!   text.
+//! - Freeing a block is credited only if the block was counted.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -29,14 +27,14 @@ use rusqlite::ffi;
 use super::EngineFault;
 use crate::meter;
 
-/// Smaller allocations are not looked at. Larger than a page of the cache with its header; so small that
-/// as many as a statement's text has room for make no gigabyte.
+/// Smaller allocations are not counted. This exceeds a cache page with its header, but the uncounted values of the
+/// longest statement still total less than a gigabyte.
 const LARGE: usize = 8 << 10;
 
 /// Bytes that all reads of the process may hold together: large allocations and scratch files.
 pub(crate) const READS_MAX: u64 = 1 << 30;
 
-/// What a statement may hold.
+/// A statement's memory limit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Allowance {
     pub(crate) bytes: u64,
@@ -47,11 +45,11 @@ pub(crate) struct Allowance {
 /// Why a statement got no more memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Denied {
-    /// The statement holds as much as it may.
+    /// The statement has reached its limit.
     Statement,
-    /// All reads together hold as much as they may.
+    /// All reads together have reached their limit.
     Reads,
-    /// The disk has no room for what does not fit into memory, or queries have as much of it as they may.
+    /// The disk is too full to spill to, or queries have reached their disk limit.
     Disk,
     /// Filling the memory takes more steps than are left.
     Steps,
@@ -76,11 +74,11 @@ impl Pool {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
             .is_ok()
     }
-    /// Takes this many, whatever there is.
+    /// Adds bytes regardless of the limit.
     pub(super) fn add(&self, bytes: u64) {
         self.held.fetch_add(bytes, Ordering::Relaxed);
     }
-    pub(super) fn give_back(&self, bytes: u64) {
+    pub(super) fn credit(&self, bytes: u64) {
         self.held.fetch_sub(bytes, Ordering::Relaxed);
     }
     pub(super) fn held(&self) -> u64 {
@@ -118,7 +116,7 @@ struct Account {
 
 thread_local! {
     static OPEN: Cell<bool> = const { Cell::new(false) };
-    /// Whether the machine refused memory.
+    /// Whether a system allocation has failed.
     static FAILED: Cell<bool> = const { Cell::new(false) };
     /// How many nested sections are open in which SQLite can do without memory.
     static BENIGN: Cell<u32> = const { Cell::new(0) };
@@ -134,7 +132,7 @@ thread_local! {
     });
 }
 
-/// Blocks that the map keeps room for between two statements.
+/// The capacity that the map keeps between statements.
 const BLOCKS_KEPT: usize = 1024;
 
 impl Account {
@@ -153,48 +151,48 @@ impl Account {
         }
         Ok(())
     }
-    fn give_back(&mut self, bytes: u64) {
+    fn credit(&mut self, bytes: u64) {
         self.live -= bytes;
         if self.allowance.read {
-            READS.give_back(bytes);
+            READS.credit(bytes);
         }
     }
-    /// Whether a block may grow to `bytes`, `more` of them new. After the first refusal nothing is given
-    /// any more: the statement shall not get through by another way.
+    /// Whether a block may grow by `more` to `bytes`. After one denial all requests fail, so that the statement cannot
+    /// succeed through a fallback.
     fn admit(&mut self, bytes: usize, more: u64) -> bool {
         if self.denied.is_some() {
             return false;
         }
         meter::work(bytes);
-        let answer = if !self.allowance.read && meter::overdrawn() {
+        let result = if !self.allowance.read && meter::overdrawn() {
             Err(Denied::Steps)
         } else {
             self.take(more)
         };
-        self.denied = answer.err();
+        self.denied = result.err();
         self.denied.is_none()
     }
 }
 
 /// Closes the account of this thread.
-struct Open;
+struct AccountGuard;
 
-impl Drop for Open {
+impl Drop for AccountGuard {
     fn drop(&mut self) {
         OPEN.set(false);
         let _ = ACCOUNT.try_with(|account| {
             let mut account = account.borrow_mut();
-            // What became part of the connection (a schema) is nobody's from here on.
+            // Memory that now belongs to the connection, such as a schema, is no longer counted.
             let live = account.live;
-            account.give_back(live);
+            account.credit(live);
             account.blocks.clear();
             account.blocks.shrink_to(BLOCKS_KEPT);
         });
     }
 }
 
-/// Steps a tenant's statement (`run`) within its allowance. Answers also whether it was denied memory:
-/// then it failed, whatever SQLite made of it. Not to be nested.
+/// Runs a tenant's statement within its allowance. Also returns any denial, which fails the statement regardless of
+/// SQLite's result. Calls must not be nested.
 pub(crate) fn watch<T>(allowance: Allowance, run: impl FnOnce() -> T) -> (T, Option<Denied>) {
     ACCOUNT.with_borrow_mut(|account| {
         account.allowance = allowance;
@@ -207,12 +205,12 @@ pub(crate) fn watch<T>(allowance: Allowance, run: impl FnOnce() -> T) -> (T, Opt
     });
     BENIGN.set(0);
     OPEN.set(true);
-    let open = Open;
-    let answer = run();
+    let open = AccountGuard;
+    let result = run();
     #[cfg(test)]
     LAST.set(ACCOUNT.with_borrow(|account| (account.peak, account.live)));
     drop(open);
-    (answer, ACCOUNT.with_borrow(|account| account.denied))
+    (result, ACCOUNT.with_borrow(|account| account.denied))
 }
 
 #[cfg(test)]
@@ -220,33 +218,32 @@ thread_local! {
     static LAST: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
 }
 
-/// The most that this thread's last statement held, and what it held in the end.
+/// The peak and final memory use of this thread's last statement.
 #[cfg(test)]
 pub(crate) fn last_watched() -> (u64, u64) {
     LAST.get()
 }
 
-/// Whether the machine refused memory to SQLite on this thread since this was last asked. SQLite says
-/// `SQLITE_NOMEM` also of what grew beyond a fixed bound of its own (a program's instructions, two
-/// gigabytes for one buffer), which is the statement's doing and the same on every replica.
+/// Whether a system allocation failed on this thread since the last call. SQLite also returns `SQLITE_NOMEM` for its
+/// fixed limits (program length, 2 GB per buffer), which a statement hits on every replica.
 pub(crate) fn take_failed_allocation() -> bool {
     FAILED.take()
 }
 
-/// The machine refused memory that SQLite is about to miss.
+/// Records that a system allocation for SQLite has failed.
 pub(crate) fn note_failed_allocation() {
     FAILED.set(true);
 }
 
-/// Notes whether the machine refused the memory, and answers the block.
-fn noting(block: *mut c_void) -> *mut c_void {
+/// Records a failure if the block is null, and returns the block.
+fn record_if_null(block: *mut c_void) -> *mut c_void {
     if block.is_null() {
         FAILED.set(true);
     }
     block
 }
 
-/// Does something that must not fail for want of memory: what it allocates is not counted.
+/// Runs code that must not be denied memory. Its allocations are not counted.
 pub(crate) fn uncounted<T>(run: impl FnOnce() -> T) -> T {
     struct End;
     impl Drop for End {
@@ -269,7 +266,7 @@ pub(super) fn indispensable<T>(call: impl FnOnce() -> T) -> (T, bool) {
     (result, is_denied)
 }
 
-/// Puts the account into SQLite's allocator.
+/// Installs the accounting allocator.
 ///
 /// # Safety
 /// Called once, and nothing in the process uses SQLite meanwhile.
@@ -287,7 +284,7 @@ pub(super) unsafe fn install() -> Result<(), EngineFault> {
     // `sqlite3_config`): an int; two ints; an int or unsigned; a place for the methods, which are plain
     // data; methods, which SQLite copies.
     unsafe {
-        // Its statistics, which nobody asks for, take a mutex of the process for every allocation.
+        // SQLite's memory statistics are unused, and lock a global mutex for every allocation.
         done(ffi::sqlite3_config(
             ffi::SQLITE_CONFIG_MEMSTATUS,
             0 as c_int,
@@ -359,20 +356,20 @@ unsafe extern "C" fn allocate(bytes: c_int) -> *mut c_void {
     };
     let Some(large) = counted(bytes) else {
         // SAFETY: the original of this method, called as SQLite called us.
-        return noting(unsafe { (original.malloc)(bytes) });
+        return record_if_null(unsafe { (original.malloc)(bytes) });
     };
     ACCOUNT.with_borrow_mut(|account| {
         if !account.admit(large, large as u64) {
             return match INDISPENSABLE.get() {
                 // SAFETY: as above.
-                true => noting(unsafe { (original.malloc)(bytes) }),
+                true => record_if_null(unsafe { (original.malloc)(bytes) }),
                 false => std::ptr::null_mut(),
             };
         }
         // SAFETY: as above. It does not come back to us.
-        let block = noting(unsafe { (original.malloc)(bytes) });
+        let block = record_if_null(unsafe { (original.malloc)(bytes) });
         if block.is_null() {
-            account.give_back(large as u64);
+            account.credit(large as u64);
         } else {
             account.blocks.insert(block.addr(), large as u64);
         }
@@ -391,7 +388,7 @@ unsafe extern "C" fn release(block: *mut c_void) {
         if OPEN.get() && is_large(original, block) {
             ACCOUNT.with_borrow_mut(|account| {
                 if let Some(bytes) = account.blocks.remove(&block.addr()) {
-                    account.give_back(bytes);
+                    account.credit(bytes);
                 }
             });
         }
@@ -409,7 +406,7 @@ unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
     // SAFETY: a live block of the original's, as SQLite gave it to us.
     if !OPEN.get() || (large.is_none() && !unsafe { is_large(original, block) }) {
         // SAFETY: the original of this method, called as SQLite called us.
-        return noting(unsafe { (original.realloc)(block, bytes) });
+        return record_if_null(unsafe { (original.realloc)(block, bytes) });
     }
     ACCOUNT.with_borrow_mut(|account| {
         let old = account.blocks.get(&block.addr()).copied().unwrap_or(0);
@@ -422,16 +419,16 @@ unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
             (new, more) = (0, 0);
         }
         // SAFETY: as above. It does not come back to us.
-        let moved = noting(unsafe { (original.realloc)(block, bytes) });
+        let moved = record_if_null(unsafe { (original.realloc)(block, bytes) });
         if moved.is_null() {
-            account.give_back(more);
+            account.credit(more);
             return moved;
         }
         account.blocks.remove(&block.addr());
         if new > 0 {
             account.blocks.insert(moved.addr(), new as u64);
         }
-        account.give_back(old.saturating_sub(new as u64));
+        account.credit(old.saturating_sub(new as u64));
         moved
     })
 }

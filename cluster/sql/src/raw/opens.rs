@@ -19,13 +19,12 @@ thread_local! {
     static NO_HANDLES: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether opening a file failed on this thread, since this was last asked, because the process
-/// or the machine has as many open as it may.
+/// Whether an open on this thread ran out of file descriptors since the last call.
 pub(crate) fn take_no_handles() -> bool {
     NO_HANDLES.replace(false)
 }
 
-/// Whether this is the error of a process or a machine that has as many files open as it may.
+/// Whether an errno means that file descriptors have run out.
 pub(crate) fn is_no_handles(errno: Option<i32>) -> bool {
     [Errno::MFILE, Errno::NFILE]
         .map(|known| Some(known.raw_os_error()))
@@ -68,12 +67,12 @@ unsafe extern "C" fn open(path: *const c_char, flags: c_int, mode: c_int) -> c_i
         return -1;
     };
     // SAFETY: the function this one stands in for, with the same arguments.
-    let answer = unsafe { original(path, flags, mode) };
+    let result = unsafe { original(path, flags, mode) };
     // Reads `errno` and leaves it as it is: SQLite reads it too.
-    if answer < 0 && is_no_handles(std::io::Error::last_os_error().raw_os_error()) {
+    if result < 0 && is_no_handles(std::io::Error::last_os_error().raw_os_error()) {
         NO_HANDLES.set(true);
     }
-    answer
+    result
 }
 
 #[cfg(test)]
@@ -88,11 +87,10 @@ mod failing {
 
     static PLANS: Mutex<Vec<(String, u32)>> = Mutex::new(Vec::new());
 
-    /// Test hook: the next so many times that this process's SQLite opens a file whose path contains
-    /// `path`, it has no handles left.
+    /// Test hook: the next `times` opens of a file whose path contains `path` fail with EMFILE.
     pub(crate) fn fail_opens(path: &str, times: u32) {
         let mut plans = PLANS.lock();
-        plans.retain(|(of, _)| of != path);
+        plans.retain(|(pattern, _)| pattern != path);
         plans.push((path.to_owned(), times));
     }
 
@@ -108,7 +106,8 @@ mod failing {
         // SAFETY: SQLite opens files by C strings.
         let path = unsafe { CStr::from_ptr(path) }.to_string_lossy();
         let planned = plans.iter_mut();
-        let Some((_, times)) = { planned }.find(|(of, times)| *times > 0 && path.contains(of))
+        let Some((_, times)) =
+            { planned }.find(|(pattern, times)| *times > 0 && path.contains(pattern))
         else {
             return false;
         };

@@ -1,9 +1,8 @@
-//! LIKE and GLOB that count what they do: a pattern of 256 bytes may be compared with a megabyte 256
-//! times over, in one step, and a budget of steps is not asked within a step.
+//! Metered LIKE and GLOB. A 256-byte pattern may scan a megabyte 256 times in one step, and the budget is not checked
+//! within a step.
 //!
-//! The matchers are SQLite's own, so the answers are (`tests` compares them), but for an ESCAPE that
-//! is not UTF-8 or is `%` or `_`: an error. They are put in place for writes only: SQLite does not use
-//! an index for a LIKE that is not its own, and a query has a deadline.
+//! They use SQLite's matchers and return the same results, except that an ESCAPE of `%`, `_` or invalid UTF-8 is an
+//! error. Only writers install them: SQLite uses no index for a custom LIKE, and reads have a deadline.
 
 use std::ffi::{CStr, c_char, c_int};
 
@@ -17,13 +16,13 @@ type Function = unsafe extern "C" fn(*mut Context, c_int, *mut *mut Value);
 const FUNCTIONS: [(&CStr, c_int, Function); 3] =
     [(c"like", 2, like), (c"like", 3, like), (c"glob", 2, glob)];
 
-/// Puts the functions in place; false without memory for it.
+/// Installs the functions. Returns false if memory runs out.
 pub(crate) fn install(conn: &rusqlite::Connection) -> bool {
     let flags = ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC | ffi::SQLITE_INNOCUOUS;
     FUNCTIONS.iter().all(|(name, arguments, function)| {
         // SAFETY: the handle is open for as long as `conn` is borrowed; the name lives for ever, and the
         // function asks for no more arguments than it is registered with.
-        let answer = unsafe {
+        let result = unsafe {
             ffi::sqlite3_create_function_v2(
                 conn.handle(),
                 name.as_ptr(),
@@ -36,14 +35,14 @@ pub(crate) fn install(conn: &rusqlite::Connection) -> bool {
                 None,
             )
         };
-        answer == ffi::SQLITE_OK
+        result == ffi::SQLITE_OK
     })
 }
 
 /// The arguments of a call.
 ///
 /// # Safety
-/// They are those that SQLite gave to the function that runs.
+/// `count` and `values` are the arguments that SQLite passed to the running function.
 unsafe fn arguments<'a>(count: c_int, values: *mut *mut Value) -> &'a [*mut Value] {
     let count = usize::try_from(count).unwrap_or(0);
     // SAFETY: by the caller's promise; no function here is registered without arguments.
@@ -51,25 +50,25 @@ unsafe fn arguments<'a>(count: c_int, values: *mut *mut Value) -> &'a [*mut Valu
 }
 
 /// # Safety
-/// `context` is that of the function that runs.
-unsafe fn refuse(context: *mut Context, why: &CStr) {
+/// `context` belongs to the running function.
+unsafe fn set_error(context: *mut Context, why: &CStr) {
     // SAFETY: by the caller's promise; SQLite copies the text.
     unsafe { ffi::sqlite3_result_error(context, why.as_ptr(), -1) }
 }
 
-/// What SQLite's matchers do for each byte of the text and of the pattern, in bytes of work.
-const MATCHING: usize = 16;
+/// Every this many bytes of a pattern are charged as one scan of the text.
+const PATTERN_BYTES_PER_SCAN: usize = 16;
 
-fn matching(pattern: &CStr, text: &CStr) {
+fn charge_match(pattern: &CStr, text: &CStr) {
     let (pattern, text) = (pattern.count_bytes(), text.count_bytes());
-    meter::work(pattern + text + (pattern / MATCHING).saturating_mul(text));
+    meter::work(pattern + text + (pattern / PATTERN_BYTES_PER_SCAN).saturating_mul(text));
 }
 
 /// An argument as a text that ends with a NUL.
 ///
 /// # Safety
-/// `value` is an argument of the function that runs, and is not converted while the answer is used.
-unsafe fn ended<'a>(value: *mut Value) -> Option<&'a CStr> {
+/// `value` is an argument of the running function, and is not converted while the result is used.
+unsafe fn as_c_str<'a>(value: *mut Value) -> Option<&'a CStr> {
     // SAFETY: by the caller's promise; SQLite ends texts with a NUL.
     unsafe {
         let text = ffi::sqlite3_value_text(value);
@@ -88,17 +87,17 @@ unsafe fn operands<'a>(
 ) -> Option<(&'a CStr, &'a CStr)> {
     // SAFETY: by the caller's promise.
     unsafe {
-        let most = ffi::sqlite3_limit(
+        let limit = ffi::sqlite3_limit(
             ffi::sqlite3_context_db_handle(context),
             ffi::SQLITE_LIMIT_LIKE_PATTERN_LENGTH,
             -1,
         );
-        if ffi::sqlite3_value_bytes(pattern) > most {
-            refuse(context, c"LIKE or GLOB pattern too complex");
+        if ffi::sqlite3_value_bytes(pattern) > limit {
+            set_error(context, c"LIKE or GLOB pattern too complex");
             return None;
         }
-        let (pattern, string) = (ended(pattern)?, ended(string)?);
-        matching(pattern, string);
+        let (pattern, string) = (as_c_str(pattern)?, as_c_str(string)?);
+        charge_match(pattern, string);
         Some((pattern, string))
     }
 }
@@ -109,12 +108,12 @@ unsafe extern "C" fn like(context: *mut Context, count: c_int, values: *mut *mut
         let (pattern, string, escape) = match *arguments(count, values) {
             [pattern, string] => (pattern, string, 0),
             [pattern, string, escape] => {
-                let Some(escape) = ended(escape) else {
+                let Some(escape) = as_c_str(escape) else {
                     return;
                 };
                 match escape_of(escape.to_bytes()) {
                     Ok(escape) => (pattern, string, escape),
-                    Err(why) => return refuse(context, why),
+                    Err(why) => return set_error(context, why),
                 }
             }
             _ => return,

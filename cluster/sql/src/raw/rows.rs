@@ -10,11 +10,11 @@ use rusqlite::{Connection, ffi};
 
 use super::alloc;
 
-/// A change of one row as it happens, values included; called while a statement runs.
+/// Receives each row change with its values while a statement runs.
 pub(crate) trait RowObserver: Send + 'static {
-    /// A row is inserted, changed or deleted. `old` and `new` answer the values.
+    /// A row is inserted, updated or deleted.
     fn row(&mut self, change: &RowChange<'_>);
-    /// A change could not be read (no memory, a damaged page): what was seen is not all.
+    /// A change could not be read (out of memory, or a damaged page), so the observed changes are incomplete.
     fn lost(&mut self);
 }
 
@@ -72,7 +72,7 @@ unsafe extern "C" fn changed(
 ) {
     // SAFETY: the box that was registered with this function; it is alive (see `observe_rows`).
     let hook = unsafe { &*hook.cast::<Hook>() };
-    // A panic must not unwind into C; there is nobody to tell but the observer.
+    // A panic must not unwind into C, so it is reported to the observer.
     let seen = catch_unwind(AssertUnwindSafe(|| {
         // SAFETY: we are inside the callback, the only place where these may be called.
         let columns = unsafe { ffi::sqlite3_preupdate_count(db) };
@@ -132,7 +132,7 @@ unsafe extern "C" fn new_value(
 }
 
 /// # Safety
-/// Called inside the preupdate callback of `db`; the answer is used inside it only.
+/// Must be called inside the preupdate callback of `db`, and the result must not outlive it.
 unsafe fn values<'a>(
     db: *mut ffi::sqlite3,
     columns: c_int,
@@ -156,10 +156,10 @@ unsafe fn values<'a>(
 /// `None` without memory.
 ///
 /// # Safety
-/// `value` is a live protected value, and nobody changes it as long as the answer is used.
+/// `value` is a live protected value, and is not changed while the result is used.
 unsafe fn read<'a>(value: *mut ffi::sqlite3_value) -> Option<ValueRef<'a>> {
-    // SAFETY: by the caller's promise. Text and blob pointers are asked for before their lengths,
-    // as the interface wants it, and are valid until the value is asked for something else.
+    // SAFETY: by the caller's promise. Pointers are read before lengths, as the API requires, and stay valid until the
+    // value is converted.
     unsafe {
         Some(match ffi::sqlite3_value_type(value) {
             ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_value_int64(value)),

@@ -10,7 +10,7 @@ use rusqlite::{Connection, ffi};
 use crate::meter;
 
 /// Steps of FTS5's work between two calls of the progress handler, each of which costs a tick.
-const STEPS_A_CHECK: u64 = 16_384;
+const STEPS_PER_CHECK: u64 = 16_384;
 
 unsafe extern "C" {
     fn orama_fts5_set_meter(meter: extern "C" fn(i64) -> c_int);
@@ -25,7 +25,7 @@ pub(crate) enum TokenLists {
     Nowhere = 2,
 }
 
-/// Sets what the next statement sees besides the database.
+/// Sets the session state that the next statement sees.
 pub(crate) fn begin_statement(conn: &Connection, session: SessionState, lists: TokenLists) {
     let changes = session.changes.map_or(-1, u64::cast_signed);
     // SAFETY: the handle is open for as long as `conn` is borrowed; the call only stores numbers.
@@ -41,8 +41,8 @@ pub(super) unsafe fn install() {
 
 extern "C" fn note_steps(steps: i64) -> c_int {
     let steps = usize::try_from(steps).unwrap_or(0);
-    meter::work(steps.saturating_mul(meter::BYTES_A_STEP as usize));
-    c_int::from(meter::noted_steps() >= STEPS_A_CHECK)
+    meter::work(steps.saturating_mul(meter::BYTES_PER_STEP as usize));
+    c_int::from(meter::noted_steps() >= STEPS_PER_CHECK)
 }
 
 /// Sets `flag` whenever the connection connects an `fts5` or `fts5vocab` table. Returns false without memory.

@@ -1,8 +1,7 @@
 use super::*;
 
-/// What decides how SQLite plans, computes and refuses, on the nodes of every release. One that is built
-/// otherwise may do something else with an entry than the others.
-const EVERYWHERE: &str = "ATOMIC_INTRINSICS=1 DEFAULT_AUTOVACUUM DEFAULT_CACHE_SIZE=-64 DEFAULT_FILE_FORMAT=4 \
+/// The compile options of every release. A node with other options might apply an entry differently.
+const RELEASE_OPTIONS: &str = "ATOMIC_INTRINSICS=1 DEFAULT_AUTOVACUUM DEFAULT_CACHE_SIZE=-64 DEFAULT_FILE_FORMAT=4 \
     DEFAULT_FOREIGN_KEYS DEFAULT_JOURNAL_SIZE_LIMIT=-1 DEFAULT_MMAP_SIZE=0 DEFAULT_PAGE_SIZE=4096 \
     DEFAULT_PCACHE_INITSZ=0 DEFAULT_RECURSIVE_TRIGGERS DEFAULT_SECTOR_SIZE=4096 DEFAULT_SYNCHRONOUS=2 \
     DEFAULT_WAL_AUTOCHECKPOINT=1000 DEFAULT_WAL_SYNCHRONOUS=2 DEFAULT_WORKER_THREADS=0 DIRECT_OVERFLOW_READ \
@@ -18,17 +17,19 @@ const EVERYWHERE: &str = "ATOMIC_INTRINSICS=1 DEFAULT_AUTOVACUUM DEFAULT_CACHE_S
 fn sqlite_is_built_as_in_every_release() {
     register().unwrap();
     let conn = Connection::open_in_memory().unwrap();
-    let mut asked = conn.prepare("PRAGMA compile_options").unwrap();
-    let options = asked.query_map([], |row| row.get::<_, String>(0)).unwrap();
+    let mut statement = conn.prepare("PRAGMA compile_options").unwrap();
+    let options = statement
+        .query_map([], |row| row.get::<_, String>(0))
+        .unwrap();
     let options = options.map(Result::unwrap);
     let options: Vec<_> = options.filter(|o| !o.starts_with("COMPILER=")).collect();
-    assert_eq!(options.join(" "), EVERYWHERE);
+    assert_eq!(options.join(" "), RELEASE_OPTIONS);
 }
 
 #[test]
-fn every_option_that_is_set_is_asked_for() {
+fn every_build_option_is_in_the_release_list() {
     for option in OPTIONS {
         let name = option.strip_prefix("SQLITE_").unwrap_or(option);
-        assert!(EVERYWHERE.split(' ').any(|o| o == name), "{option}");
+        assert!(RELEASE_OPTIONS.split(' ').any(|o| o == name), "{option}");
     }
 }

@@ -31,8 +31,7 @@ struct Original {
 
 static ORIGINAL: OnceLock<Original> = OnceLock::new();
 
-/// Sets what `now` is to statements that run on this thread; `None` is the machine's clock.
-/// Milliseconds since the epoch.
+/// Sets `now`, in Unix milliseconds, for statements on this thread. `None` selects the system clock.
 pub(crate) fn set_clock(millis: Option<i64>) {
     CLOCK.set(millis);
 }
@@ -74,7 +73,7 @@ unsafe extern "C" fn current_time_int64(
     out: *mut ffi::sqlite3_int64,
 ) -> c_int {
     if let Some(millis) = CLOCK.get() {
-        // SAFETY: SQLite gives a place for the answer.
+        // SAFETY: SQLite passes a valid output pointer.
         unsafe { *out = millis.saturating_add(EPOCH_MILLIS) };
         return ffi::SQLITE_OK;
     }
@@ -89,7 +88,7 @@ unsafe extern "C" fn current_time(vfs: *mut ffi::sqlite3_vfs, out: *mut f64) -> 
     let mut millis = 0;
     // SAFETY: the variable outlives the call.
     let code = unsafe { current_time_int64(vfs, &raw mut millis) };
-    // SAFETY: SQLite gives a place for the answer.
+    // SAFETY: SQLite passes a valid output pointer.
     unsafe { *out = millis as f64 / DAY_MILLIS };
     code
 }
@@ -123,7 +122,7 @@ unsafe extern "C" fn open_file(
 }
 
 unsafe extern "C" {
-    // libc's; takes and answers C structures that we only pass on.
+    // From libc. Its C structures are only passed through.
     fn gmtime_r(time: *const c_void, out: *mut c_void) -> *mut c_void;
 }
 

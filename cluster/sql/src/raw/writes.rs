@@ -18,13 +18,13 @@ thread_local! {
     static DISK_FULL: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether a write failed on this thread for lack of room since this was last asked.
-/// Tells a full disk (the replica stops) from a full database (the statement failed).
+/// Whether a write on this thread hit a full disk since the last call. A full disk stops the replica, whereas a full
+/// database only fails the statement.
 pub(crate) fn take_disk_full() -> bool {
     DISK_FULL.replace(false)
 }
 
-/// A write failed on this thread for lack of room.
+/// Records that a write on this thread hit a full disk.
 pub(super) fn note_disk_full() {
     DISK_FULL.set(true);
 }
@@ -57,29 +57,29 @@ pub(super) unsafe fn replace(vfs: *mut ffi::sqlite3_vfs) -> Result<(), EngineFau
 
 unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, bytes: usize, at: i64) -> isize {
     #[cfg(test)]
-    if let Some(answer) = failing::fail(fd) {
-        note(answer);
-        return answer;
+    if let Some(result) = failing::fail(fd) {
+        note(result);
+        return result;
     }
     let Some(original) = ORIGINAL.get() else {
         return -1;
     };
     // SAFETY: the function this one stands in for, with the same arguments.
-    let answer = unsafe { original(fd, from, bytes, at) };
-    note(answer);
-    answer
+    let result = unsafe { original(fd, from, bytes, at) };
+    note(result);
+    result
 }
 
 /// Reads `errno` and leaves it as it is: SQLite reads it too.
-fn note(answer: isize) {
-    if answer < 0 {
+fn note(result: isize) {
+    if result < 0 {
         let no_room = [Errno::NOSPC, Errno::DQUOT]
             .map(|errno| Some(errno.raw_os_error()))
             .contains(&std::io::Error::last_os_error().raw_os_error());
         if no_room {
             note_disk_full();
         }
-    } else if answer == 0 {
+    } else if result == 0 {
         // Neither an error nor progress: SQLite takes it for a full disk, and so do we.
         note_disk_full();
     }
@@ -104,9 +104,8 @@ mod failing {
 
     static PLANS: Mutex<Vec<Plan>> = Mutex::new(Vec::new());
 
-    /// Test hook: the next `after`-th write (0: the very next) of this process's SQLite to a file
-    /// whose path contains `path` fails with this errno, and all later ones, until it is cleared
-    /// by the thread that asked for it.
+    /// Test hook: after `after` successful writes to a file whose path contains `path`, all writes to it fail with this
+    /// errno, until this thread calls [`stop_failing`].
     pub(crate) fn fail_writes(path: &str, after: u32, errno: i32) {
         PLANS.lock().push(Plan {
             by: std::thread::current().id(),
@@ -116,7 +115,7 @@ mod failing {
         });
     }
 
-    /// Takes back what this thread asked for.
+    /// Removes this thread's injected failures.
     pub(crate) fn stop_failing() {
         let by = std::thread::current().id();
         PLANS.lock().retain(|plan| plan.by != by);

@@ -39,18 +39,18 @@ impl Fixture {
             own: false,
         };
         let cancelled = Arc::default();
-        let answers = self
+        let results = self
             .reader
             .run(&[query], 10_000, 1 << 20, later(), &cancelled);
-        answers.unwrap().remove(0).unwrap()
+        results.unwrap().remove(0).unwrap()
     }
 
     fn inline_until(&mut self, sql: &str, arg: i64, deadline: Instant) -> Option<Rows> {
         let args = [SqlValue::Integer(arg)];
         let queries = [(sql, args.as_slice())];
-        let answers = self.reader.run_inline(queries.into_iter(), deadline);
-        assert!(self.reader.conn.transaction_gone());
-        answers.map(|mut answers| answers.remove(0))
+        let results = self.reader.run_inline(queries.into_iter(), deadline);
+        assert!(self.reader.conn.is_autocommit());
+        results.map(|mut results| results.remove(0))
     }
 
     fn inline(&mut self, sql: &str, arg: i64) -> Option<Rows> {

@@ -12,7 +12,7 @@ fn file(sql: &str) -> (tempfile::TempDir, std::path::PathBuf) {
     (dir, path)
 }
 
-fn ask(reader: &mut Reader, sqls: &[&str]) -> Vec<Result<Rows, SqlError>> {
+fn run_read(reader: &mut Reader, sqls: &[&str]) -> Vec<Result<Rows, SqlError>> {
     let queries: Vec<Query> = sqls
         .iter()
         .map(|sql| Query {
@@ -28,15 +28,15 @@ fn ask(reader: &mut Reader, sqls: &[&str]) -> Vec<Result<Rows, SqlError>> {
         .unwrap()
 }
 
-fn json(answer: &Result<Rows, SqlError>) -> &str {
-    std::str::from_utf8(&answer.as_ref().unwrap().json).unwrap()
+fn json(result: &Result<Rows, SqlError>) -> &str {
+    std::str::from_utf8(&result.as_ref().unwrap().json).unwrap()
 }
 
 #[test]
-fn each_query_is_answered_for_itself() {
+fn each_query_has_its_own_result() {
     let (_dir, path) = file("CREATE TABLE t(a); INSERT INTO t VALUES(1), (2)");
     let mut reader = Reader::open(&path).unwrap();
-    let answers = ask(
+    let results = run_read(
         &mut reader,
         &[
             "SELECT a FROM t",
@@ -44,17 +44,17 @@ fn each_query_is_answered_for_itself() {
             "SELECT sum(a) AS s FROM t",
         ],
     );
-    assert_eq!(json(&answers[0]), r#"[{"a":1},{"a":2}]"#);
+    assert_eq!(json(&results[0]), r#"[{"a":1},{"a":2}]"#);
     assert_eq!(
-        answers[1].as_ref().unwrap_err().code,
+        results[1].as_ref().unwrap_err().code,
         SqlCode::InvalidArgument
     );
-    assert_eq!(json(&answers[2]), r#"[{"s":3}]"#);
-    assert!(ask(&mut reader, &[]).is_empty());
+    assert_eq!(json(&results[2]), r#"[{"s":3}]"#);
+    assert!(run_read(&mut reader, &[]).is_empty());
 }
 
 #[test]
-fn writes_are_refused_with_the_way_to_do_them() {
+fn writes_are_rejected_with_a_hint() {
     let (_dir, path) = file("CREATE TABLE t(a); CREATE INDEX i ON t(a)");
     let mut reader = Reader::open(&path).unwrap();
     for sql in [
@@ -69,8 +69,8 @@ fn writes_are_refused_with_the_way_to_do_them() {
         "ANALYZE",
         "REINDEX",
     ] {
-        let answers = ask(&mut reader, &[sql]);
-        let Err(error) = &answers[0] else {
+        let results = run_read(&mut reader, &[sql]);
+        let Err(error) = &results[0] else {
             panic!("{sql}");
         };
         assert_eq!(error.code, SqlCode::InvalidArgument, "{sql}");
@@ -82,15 +82,15 @@ fn writes_are_refused_with_the_way_to_do_them() {
         "BEGIN",
         "COMMIT",
     ] {
-        let answers = ask(&mut reader, &[sql]);
-        let error = answers[0].as_ref().unwrap_err();
+        let results = run_read(&mut reader, &[sql]);
+        let error = results[0].as_ref().unwrap_err();
         assert_eq!(error.code, SqlCode::InvalidArgument, "{sql}: {error}");
     }
-    assert_eq!(json(&ask(&mut reader, &["SELECT * FROM t"])[0]), "[]");
+    assert_eq!(json(&run_read(&mut reader, &["SELECT * FROM t"])[0]), "[]");
 }
 
 #[test]
-fn all_see_the_same_moment() {
+fn queries_of_one_read_share_a_snapshot() {
     let (_dir, path) = file("CREATE TABLE t(a)");
     let mut reader = Reader::open(&path).unwrap();
     let stop = Arc::new(AtomicBool::new(false));
@@ -104,14 +104,14 @@ fn all_see_the_same_moment() {
         }
     });
     for _ in 0..200 {
-        let answers = ask(&mut reader, &["SELECT count(*) AS n FROM t"; 3]);
-        assert_eq!(answers[0], answers[1]);
-        assert_eq!(answers[0], answers[2]);
+        let results = run_read(&mut reader, &["SELECT count(*) AS n FROM t"; 3]);
+        assert_eq!(results[0], results[1]);
+        assert_eq!(results[0], results[2]);
     }
     stop.store(true, Ordering::Relaxed);
     writer.join().unwrap();
-    // And none of them holds that moment on.
-    let n = json(&ask(&mut reader, &["SELECT count(*) AS n FROM t"])[0]).to_owned();
+    // The reader does not keep its snapshot afterwards.
+    let n = json(&run_read(&mut reader, &["SELECT count(*) AS n FROM t"])[0]).to_owned();
     let conn = rusqlite::Connection::open(path).unwrap();
     let now: i64 = conn
         .query_row("SELECT count(*) FROM t", [], |r| r.get(0))
@@ -130,7 +130,7 @@ fn endless(deadline: Duration, cancelled: &Arc<AtomicBool>) -> Vec<Result<Rows, 
         own: false,
     };
     let deadline = Instant::now() + deadline;
-    let answers = reader
+    let results = reader
         .run(
             &[query("SELECT 1 AS a"), query(ENDLESS), query("SELECT 2")],
             10,
@@ -140,18 +140,18 @@ fn endless(deadline: Duration, cancelled: &Arc<AtomicBool>) -> Vec<Result<Rows, 
         )
         .unwrap();
     assert_eq!(
-        json(&ask(&mut reader, &["SELECT 3 AS a"])[0]),
+        json(&run_read(&mut reader, &["SELECT 3 AS a"])[0]),
         r#"[{"a":3}]"#
     );
-    answers
+    results
 }
 
 #[test]
-fn what_never_ends_is_ended() {
+fn endless_query_stops_at_deadline_or_cancellation() {
     let cancelled = Arc::new(AtomicBool::new(false));
-    let answers = endless(Duration::from_millis(200), &cancelled);
-    assert_eq!(json(&answers[0]), r#"[{"a":1}]"#);
-    for late in &answers[1..] {
+    let results = endless(Duration::from_millis(200), &cancelled);
+    assert_eq!(json(&results[0]), r#"[{"a":1}]"#);
+    for late in &results[1..] {
         assert_eq!(late.as_ref().unwrap_err().code, SqlCode::DeadlineExceeded);
     }
     let canceller = std::thread::spawn({
@@ -161,9 +161,9 @@ fn what_never_ends_is_ended() {
             cancelled.store(true, Ordering::Relaxed);
         }
     });
-    let answers = endless(Duration::from_secs(60), &cancelled);
+    let results = endless(Duration::from_secs(60), &cancelled);
     canceller.join().unwrap();
-    assert!(answers[1].is_err() && answers[2].is_err());
+    assert!(results[1].is_err() && results[2].is_err());
 }
 
 #[test]
@@ -181,17 +181,17 @@ fn caps_are_shared_by_all_queries() {
     ];
     let deadline = Instant::now() + Duration::from_secs(60);
     let cancelled = Arc::new(AtomicBool::new(false));
-    let answers = reader
+    let results = reader
         .run(&queries, 100, 1500, deadline, &cancelled)
         .unwrap();
     let of = |at: usize| {
-        let rows: &Rows = answers[at].as_ref().unwrap();
+        let rows: &Rows = results[at].as_ref().unwrap();
         (rows.count, rows.cut)
     };
     assert_eq!(of(0), (100, true));
     assert!(of(1).0 < 80 && of(1).1);
     assert!(of(2).0 < 3 && of(2).1);
-    let bytes: usize = answers.iter().flatten().map(|r| r.json.len()).sum();
+    let bytes: usize = results.iter().flatten().map(|r| r.json.len()).sum();
     assert!(bytes <= 1502, "{bytes}");
 }
 
@@ -219,9 +219,9 @@ fn a_damaged_page_is_a_fault() {
     assert!(matches!(fault, EngineFault::Damaged(_)), "{fault:?}");
 }
 
-/// SQLite ends a read transaction for lack of memory: what follows may not answer from another moment.
+/// Running out of memory ends the read transaction, and later queries must not see a different snapshot.
 #[test]
-fn nothing_is_read_after_memory_ended_the_read() {
+fn queries_after_an_out_of_memory_error_are_not_run() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     drop(crate::Writer::open(&path, false).unwrap());
@@ -240,12 +240,12 @@ fn nothing_is_read_after_memory_ended_the_read() {
     for _ in 0..2 {
         let deadline = Instant::now() + std::time::Duration::from_secs(60);
         let cancelled = Arc::new(AtomicBool::new(false));
-        let answers = reader
+        let results = reader
             .run(&queries, 10, 1 << 20, deadline, &cancelled)
             .unwrap();
-        let codes: Vec<_> = answers
+        let codes: Vec<_> = results
             .iter()
-            .map(|answer| answer.as_ref().err().map(|error| error.code))
+            .map(|result| result.as_ref().err().map(|error| error.code))
             .collect();
         assert_eq!(
             codes,
@@ -258,9 +258,9 @@ fn nothing_is_read_after_memory_ended_the_read() {
     }
 }
 
-/// What a reader remembers of a statement is not of another schema.
+/// A schema change invalidates a reader's cached estimates.
 #[test]
-fn a_redefined_view_is_weighed_and_bounded_again() {
+fn redefined_view_is_checked_again() {
     let (_dir, path) = file("CREATE TABLE t(a); CREATE VIEW v AS SELECT a FROM t");
     let mut reader = Reader::open(&path).unwrap();
     let long = format!(
@@ -269,7 +269,7 @@ fn a_redefined_view_is_weighed_and_bounded_again() {
     );
     let sql = long.as_str();
     for _ in 0..3 {
-        assert!(ask(&mut reader, &[sql])[0].is_ok());
+        assert!(run_read(&mut reader, &[sql])[0].is_ok());
     }
     let writer = rusqlite::Connection::open(&path).unwrap();
     let columns = vec!["a"; 30_000].join("+");
@@ -280,12 +280,12 @@ fn a_redefined_view_is_weighed_and_bounded_again() {
             columns.replace('+', ",")
         ))
         .unwrap();
-    let error = ask(&mut reader, &[sql]).remove(0).unwrap_err();
+    let error = run_read(&mut reader, &[sql]).remove(0).unwrap_err();
     assert!(error.message.contains("50000 columns"), "{error}");
     writer
         .execute_batch("DROP VIEW v; CREATE VIEW v AS SELECT a FROM t")
         .unwrap();
-    assert!(ask(&mut reader, &[sql])[0].is_ok());
+    assert!(run_read(&mut reader, &[sql])[0].is_ok());
     let mut views = "CREATE VIEW v0 AS SELECT a FROM t;".to_owned();
     for n in 1..20 {
         views += &format!(
@@ -299,7 +299,7 @@ fn a_redefined_view_is_weighed_and_bounded_again() {
             "DROP VIEW v; {views} CREATE VIEW v AS SELECT a FROM v19"
         ))
         .unwrap();
-    let error = ask(&mut reader, &[sql]).remove(0).unwrap_err();
+    let error = run_read(&mut reader, &[sql]).remove(0).unwrap_err();
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
 }
 
@@ -320,10 +320,10 @@ fn introspection_skips_the_tables_of_the_platform() {
         let joined = format!("SELECT m.name FROM sqlite_master m, pragma_{pragma}(m.name)");
         let direct = format!("PRAGMA {pragma}('_orama_state')");
         // The second run of a statement comes from the cache.
-        let answers = ask(&mut reader, &[&joined, &direct, &direct]);
+        let results = run_read(&mut reader, &[&joined, &direct, &direct]);
         let expected = format!(r#"[{{"name":"{found}"}}]"#);
-        assert_eq!(json(&answers[0]), expected, "{pragma}");
-        assert_eq!([json(&answers[1]), json(&answers[2])], ["[]"; 2]);
+        assert_eq!(json(&results[0]), expected, "{pragma}");
+        assert_eq!([json(&results[1]), json(&results[2])], ["[]"; 2]);
     }
 }
 
@@ -331,11 +331,11 @@ fn introspection_skips_the_tables_of_the_platform() {
 fn array_rows_keep_types_and_equal_column_names() {
     let mut reader = Reader::empty().unwrap();
     let sql = "\0SELECT 'AP8=' a, x'00ff' a, -1e999 b, 9007199254740993 c, NULL d";
-    let answers = ask(&mut reader, &[sql, "\0SELECT 1 a, 2 a WHERE 0"]);
+    let results = run_read(&mut reader, &[sql, "\0SELECT 1 a, 2 a WHERE 0"]);
     assert_eq!(
-        json(&answers[0]),
+        json(&results[0]),
         r#"[["AP8=",{"blob":"AP8="},-1e999,9007199254740993,null]]"#
     );
-    assert_eq!(json(&answers[1]), "[]");
-    assert_eq!(answers[1].as_ref().unwrap().columns, ["a", "a"]);
+    assert_eq!(json(&results[1]), "[]");
+    assert_eq!(results[1].as_ref().unwrap().columns, ["a", "a"]);
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use orama_proto::sql::SqlError;
+use orama_proto::sql::{SqlError, quote_identifier};
 use rusqlite::Connection as Sqlite;
 
 use super::RestoreError;
-use super::merge::{Names, definitions, quoted, stays_current, table_names, texts};
+use super::merge::{Names, definitions, stays_current, table_names, texts};
 use crate::connection::{Connection, Failure};
 use crate::dump::external_content;
 use crate::tokens::Tokens;
@@ -170,11 +170,14 @@ fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>,
         if stays_current(&name) {
             continue;
         }
-        let table = quoted(&name);
+        let table = quote_identifier(&name);
         let columns = "SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid";
         // It fails for a broken view, and so does the first statement.
         let columns = texts(sqlite, columns, [&name]).unwrap_or_default();
-        let sets: Vec<_> = columns.iter().map(|c| quoted(c) + " = NULL").collect();
+        let sets: Vec<_> = columns
+            .iter()
+            .map(|c| quote_identifier(c) + " = NULL")
+            .collect();
         for (verb, statement) in [
             ("SELECT", format!("SELECT * FROM {table}")),
             ("INSERT", format!("INSERT INTO {table} DEFAULT VALUES")),

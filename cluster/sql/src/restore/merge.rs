@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use orama_proto::sql::{SqlCode, SqlError, SqlRules};
+use orama_proto::sql::{SqlCode, SqlError, SqlRules, quote_identifier};
 use rusqlite::config::DbConfig;
 use rusqlite::types::ToSqlOutput;
 use rusqlite::{Connection as Sqlite, OpenFlags, OptionalExtension};
@@ -129,10 +129,6 @@ pub(super) fn definitions(
     texts(sqlite, sql, [kind, table])
 }
 
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 /// Gives `merged` the donor's version of each table, with its indexes and triggers. A table that the donor lacks is
 /// dropped.
 fn replace_tables(merged: &Sqlite, donor: &Sqlite, names: &Names) -> rusqlite::Result<()> {
@@ -140,7 +136,10 @@ fn replace_tables(merged: &Sqlite, donor: &Sqlite, names: &Names) -> rusqlite::R
     let mut counters = Vec::new();
     for name in names {
         counters.push(counter(merged, name)?.max(counter(donor, name)?));
-        merged.execute(&format!("DROP TABLE IF EXISTS {}", quoted(name)), [])?;
+        merged.execute(
+            &format!("DROP TABLE IF EXISTS {}", quote_identifier(name)),
+            [],
+        )?;
     }
     for (name, counter) in names.iter().zip(counters) {
         let Some(create) = definitions(donor, "table", name)?.pop() else {
@@ -174,7 +173,7 @@ fn copy_rows(merged: &Sqlite, donor: &Sqlite, table: &str) -> rusqlite::Result<(
     // Generated columns are hidden, and are computed again.
     let stored = "SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid";
     let stored = texts(donor, stored, [table])?;
-    let mut columns: Vec<String> = stored.iter().map(|name| quoted(name)).collect();
+    let mut columns: Vec<String> = stored.iter().map(|name| quote_identifier(name)).collect();
     let all = "SELECT lower(name) FROM pragma_table_xinfo(?1)";
     let taken = texts(donor, all, [table])?;
     let with_rowid = "SELECT NOT wr FROM pragma_table_list(?1)";
@@ -182,7 +181,7 @@ fn copy_rows(merged: &Sqlite, donor: &Sqlite, table: &str) -> rusqlite::Result<(
         let aliases = ["rowid", "_rowid_", "oid"].map(String::from);
         columns.extend(aliases.into_iter().find(|alias| !taken.contains(alias)));
     }
-    let (table, list) = (quoted(table), columns.join(","));
+    let (table, list) = (quote_identifier(table), columns.join(","));
     let marks = vec!["?"; columns.len()].join(",");
     merged.execute_batch(&format!("BEGIN; DELETE FROM {table}"))?;
     let mut select = donor.prepare(&format!("SELECT {list} FROM {table} NOT INDEXED"))?;

@@ -128,7 +128,8 @@ impl Replica {
             version,
         };
         self.databases
-            .keep_restore_file(&id(), file, &path)
+            .restore_files()
+            .keep(&id(), file, &path)
             .unwrap();
         file
     }
@@ -146,7 +147,8 @@ impl Replica {
 
     fn unneeded(&self, snapshot: u64, now: Timestamp) -> Vec<PathBuf> {
         self.databases
-            .unneeded_restore_files(snapshot, now)
+            .restore_files()
+            .unneeded(snapshot, now)
             .unwrap()
     }
 }
@@ -351,7 +353,7 @@ fn a_scrub_invalidates_the_copies_from_before_it() {
 }
 
 #[test]
-fn replicas_end_alike_with_any_batching_and_in_a_rebuild() {
+fn restore_is_deterministic_across_batching_and_rebuilds() {
     let (mut db, past) = shop();
     db.write(&["DELETE FROM orders"]);
     db.restore(&past, &["orders"]).unwrap();
@@ -406,7 +408,7 @@ fn a_copy_is_kept_until_no_entry_can_need_it() {
     db.receive(&past, EXPIRES);
     assert!(db.unneeded(0, EXPIRES).is_empty());
     assert_eq!(db.unneeded(0, much_later).len(), 1);
-    assert_eq!(db.databases.restore_files().unwrap(), [id(), id()]);
+    assert_eq!(db.databases.restore_files().owners().unwrap(), [id(), id()]);
     db.databases.remove(&id(), index + 1).unwrap();
     assert_eq!(db.unneeded(0, Timestamp(0)).len(), 2);
 }

@@ -1,4 +1,4 @@
-//! Rows of SQLite as JSON text, written once and without a tree in between.
+//! Encodes rows directly as JSON text.
 
 use std::io::Write;
 
@@ -31,8 +31,7 @@ impl Encoder {
         }
     }
 
-    /// Appends a row. Answers false as soon as `out` is longer than `max`,
-    /// whatever has been appended until then.
+    /// Appends a row. Returns false as soon as `out` exceeds `max`, leaving a partial row.
     pub(super) fn row(
         &self,
         row: &Row<'_>,
@@ -86,7 +85,7 @@ pub(super) fn value(out: &mut Vec<u8>, value: ValueRef<'_>) {
     match value {
         ValueRef::Null => out.extend_from_slice(b"null"),
         ValueRef::Integer(i) => text(out, format_args!("{i}")),
-        // As Go and JavaScript write them: programs read what is whole into integers.
+        // Omit the fraction as Go and JavaScript do, so that clients can parse whole numbers as integers.
         ValueRef::Real(r) if r.fract() == 0.0 && r.abs() < 1e21 => text(out, format_args!("{r}")),
         // The shortest form that reads back the same.
         ValueRef::Real(r) if r.is_finite() => text(out, format_args!("{r:?}")),
@@ -117,7 +116,7 @@ fn text(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
     let _ = out.write_fmt(text);
 }
 
-/// Appends text as a JSON string; what is not UTF-8 becomes U+FFFD.
+/// Appends text as a JSON string. Invalid UTF-8 becomes U+FFFD.
 fn string(out: &mut Vec<u8>, bytes: &[u8]) {
     out.push(b'"');
     if std::str::from_utf8(bytes).is_ok() {

@@ -21,26 +21,26 @@ fn json(rows: &Rows) -> &str {
 
 #[test]
 fn writes_rows_as_objects() {
-    let answer = rows(
+    let result = rows(
         "SELECT 1 AS a, 'x' AS \"b\"\"c\", NULL AS d, x'00ff' AS e, 0.5 AS f
          UNION ALL SELECT 9223372036854775807, '', -9223372036854775808, x'', -1e999",
         ALL,
     );
     assert_eq!(
-        json(&answer),
+        json(&result),
         "[{\"a\":1,\"b\\\"c\":\"x\",\"d\":null,\"e\":\"AP8=\",\"f\":0.5},\
          {\"a\":9223372036854775807,\"b\\\"c\":\"\",\"d\":-9223372036854775808,\"e\":\"\",\
          \"f\":\"-Infinity\"}]"
     );
-    assert_eq!(answer.columns, ["a", "b\"c", "d", "e", "f"]);
-    assert!(!answer.cut);
+    assert_eq!(result.columns, ["a", "b\"c", "d", "e", "f"]);
+    assert!(!result.cut);
     let none = rows("SELECT 1 AS a, 2 AS a WHERE 0", ALL);
     assert_eq!(json(&none), "[]");
     assert_eq!(none.columns, ["a", "a:1"]);
 }
 
 #[test]
-fn equal_names_get_numbers() {
+fn duplicate_column_names_are_numbered() {
     let names = |sql| rows(sql, ALL).columns;
     assert_eq!(names("SELECT 1 a, 2 a, 3 a"), ["a", "a:1", "a:2"]);
     assert_eq!(
@@ -53,23 +53,23 @@ fn equal_names_get_numbers() {
 }
 
 #[test]
-fn cuts_at_its_caps_and_stops() {
+fn results_are_truncated_at_the_limits() {
     // Without an end: it returns only because it is not stepped further.
     let endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT x FROM c";
     let caps = |rows, bytes| Caps { rows, bytes };
-    let answer = rows(endless, caps(3, 1 << 20));
-    assert_eq!(json(&answer), r#"[{"x":1},{"x":2},{"x":3}]"#);
-    assert!(answer.cut);
+    let result = rows(endless, caps(3, 1 << 20));
+    assert_eq!(json(&result), r#"[{"x":1},{"x":2},{"x":3}]"#);
+    assert!(result.cut);
     for bytes in 0..64 {
-        let answer = rows(endless, caps(1000, bytes));
-        json(&answer);
-        assert!(answer.cut);
-        assert!(answer.json.len() <= bytes.max(2), "{bytes}");
+        let result = rows(endless, caps(1000, bytes));
+        json(&result);
+        assert!(result.cut);
+        assert!(result.json.len() <= bytes.max(2), "{bytes}");
         // As many as fit beside the name.
         let left = bytes.saturating_sub(NAME_BYTES + 1);
-        let count = answer.count as usize;
+        let count = result.count as usize;
         assert_eq!(count, left.saturating_sub(1) / 8, "{bytes}");
-        assert_eq!(answer.columns.is_empty(), bytes <= NAME_BYTES, "{bytes}");
+        assert_eq!(result.columns.is_empty(), bytes <= NAME_BYTES, "{bytes}");
     }
     let exact = rows(
         "SELECT 1 AS x UNION ALL SELECT 2",
@@ -80,33 +80,33 @@ fn cuts_at_its_caps_and_stops() {
 }
 
 #[test]
-fn names_of_columns_count_also_without_a_row() {
+fn column_names_count_against_the_size_limit() {
     let names: Vec<String> = (0..2000)
         .map(|n| format!("{n} AS {}{n}", "x".repeat(100)))
         .collect();
     let caps = |bytes| Caps { rows: 10, bytes };
     for end in ["", " WHERE 0"] {
         let sql = format!("SELECT {}{end}", names.join(","));
-        let answer = rows(&sql, caps(200_000));
-        assert_eq!(json(&answer), "[]");
-        assert!(answer.cut && answer.columns.is_empty(), "{end}");
-        let answer = rows(&sql, caps(1 << 20));
-        assert!(!answer.cut && answer.columns.len() == 2000);
-        assert!(bytes_of(&answer) > 200_000);
+        let result = rows(&sql, caps(200_000));
+        assert_eq!(json(&result), "[]");
+        assert!(result.cut && result.columns.is_empty(), "{end}");
+        let result = rows(&sql, caps(1 << 20));
+        assert!(!result.cut && result.columns.len() == 2000);
+        assert!(bytes_of(&result) > 200_000);
     }
 }
 
 #[test]
 fn one_row_cannot_be_larger_than_the_cap() {
     let big = "SELECT printf('%.*c', 900000, 'x') AS a, printf('%.*c', 900000, 'x') AS b";
-    let answer = rows(
+    let result = rows(
         big,
         Caps {
             rows: 10,
             bytes: 1_000_000,
         },
     );
-    assert_eq!(json(&answer), "[]");
-    assert!(answer.cut);
-    assert!(answer.json.capacity() < 4_000_000);
+    assert_eq!(json(&result), "[]");
+    assert!(result.cut);
+    assert!(result.json.capacity() < 4_000_000);
 }

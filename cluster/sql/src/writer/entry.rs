@@ -16,25 +16,25 @@ use crate::raw::{self, TokenLists};
 use crate::rows::{self, Caps};
 
 /// The result of an entry inside the transaction.
-pub(super) enum Ran {
-    /// The entry is in the transaction as a whole or not at all, and the transaction goes on.
-    Settled {
+pub(super) enum EntryResult {
+    /// The entry was applied or rolled back as a whole, and the transaction continues.
+    Completed {
         outcome: SqlOutcome,
         effects: u128,
         /// Whether it failed for want of scratch memory. Pages that entries before it changed are written to the
         /// same journal when they must leave the cache, so alone it may succeed.
-        crowded: bool,
+        scratch_exhausted: bool,
     },
     /// The whole transaction was rolled back, with all entries before this one.
-    Ended(SqlOutcome),
+    Aborted(SqlOutcome),
 }
 
 /// Runs an entry. The transaction is open.
-pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<Ran, EngineFault> {
-    // Every replica runs it, and one of them has whoever asked for it.
-    conn.note_statements(item.asked);
+pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<EntryResult, EngineFault> {
+    // Record timings only on the replica where the caller waits.
+    conn.record_timings(item.asked);
     // The platform's transactions have older rules in any cluster, and must not cause a reload each time.
-    if is_of_tenant(&item.transaction.ops) {
+    if has_tenant_ops(&item.transaction.ops) {
         conn.offer_vectors(item.stamp.rules >= SqlRules::Search)?;
     }
     let ran = conn
@@ -46,14 +46,14 @@ pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<Ran, EngineFault
     ran
 }
 
-fn is_of_tenant(ops: &[SqlOp]) -> bool {
+fn has_tenant_ops(ops: &[SqlOp]) -> bool {
     ops.iter().any(|op| op.kind != OpKind::Own)
 }
 
 /// The rules whose platform tables an entry creates, which should be few because the database may be nearly full. The
 /// leader lowers an entry's rules for that, but since [`SqlRules::Search`] not those of a tenant's statements.
 fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
-    if rules < SqlRules::Search || !is_of_tenant(ops) {
+    if rules < SqlRules::Search || !has_tenant_ops(ops) {
         return rules;
     }
     let own = ops.iter().filter(|op| op.kind == OpKind::Own);
@@ -61,8 +61,8 @@ fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
     needed.max().unwrap_or(rules)
 }
 
-/// Notes that the entry is applied, whatever becomes of its statements. Comes before them: it
-/// loads the schema, which counts against no entry's budget, and settles what `changes()` says.
+/// Records the entry as applied, regardless of its outcome. It runs first, so that loading the schema costs no steps
+/// and `changes()` starts from a fixed value.
 pub(super) fn record(conn: &Connection, index: u64) -> Result<(), EngineFault> {
     internal(
         conn,
@@ -71,7 +71,7 @@ pub(super) fn record(conn: &Connection, index: u64) -> Result<(), EngineFault> {
     )
 }
 
-/// Runs a statement of this engine that answers nothing.
+/// Runs an internal statement that returns no rows.
 pub(super) fn internal(
     conn: &Connection,
     sql: &'static str,
@@ -103,7 +103,7 @@ fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
 
 /// The position of `PRAGMA foreign_keys=OFF` under the rules before [`SqlRules::Sessions`]. They accept it only if just
 /// other foreign key PRAGMAs precede it, and another op follows.
-fn unchecked(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
+fn keys_off_position(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
     let off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
     let at = ops
         .iter()
@@ -112,9 +112,9 @@ fn unchecked(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
     (at + 1 < ops.len() && off(&ops[at])).then_some(at)
 }
 
-/// Answers what needs no SQLite: the PRAGMAs about foreign keys. `None`: the op is to be run. `is_off` says whether
-/// the keys are turned off.
-fn without_sqlite(
+/// Handles a foreign key PRAGMA without running it. Returns `None` for any other op. `is_off` tracks whether foreign
+/// keys are off.
+fn handle_key_pragma(
     conn: &Connection,
     (ops, at): (&[SqlOp], usize),
     is_off: &mut bool,
@@ -124,7 +124,7 @@ fn without_sqlite(
     match key_pragma(op, rules) {
         Some(KeyPragma::Enforce(false)) if rules >= SqlRules::Sessions => {
             // Code that sends it alone expects it to last, and would cascade a table's rebuild into child rows.
-            if !is_of_tenant(&ops[at + 1..]) {
+            if !has_tenant_ops(&ops[at + 1..]) {
                 return Err(Failure::Statement(SqlError::invalid(
                     "PRAGMA foreign_keys = OFF ends with its transaction: send it in one batch with the statements that need it",
                 )));
@@ -132,16 +132,17 @@ fn without_sqlite(
             conn.enforce_foreign_keys(false)?;
             *is_off = true;
         }
-        // It was heeded before the first op.
-        Some(KeyPragma::Enforce(false)) if unchecked(ops, rules) == Some(at) => *is_off = true,
-        // They are enforced in every transaction, until one says that they are not: from here on they are again.
+        // It took effect before the first op.
+        Some(KeyPragma::Enforce(false)) if keys_off_position(ops, rules) == Some(at) => {
+            *is_off = true
+        }
+        // Foreign keys are on by default, so this only undoes an earlier OFF.
         Some(KeyPragma::Enforce(true)) => {
             if std::mem::take(is_off) {
                 conn.enforce_foreign_keys(true)?;
             }
         }
-        // What was deferred stays so until the transaction ends, which asks for all of it. SQLite would
-        // forget it.
+        // Checks stay deferred until the transaction ends, because SQLite would discard pending violations.
         Some(KeyPragma::Defer(false)) => {}
         _ => return Ok(None),
     }
@@ -153,16 +154,16 @@ fn without_sqlite(
     }))
 }
 
-fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineFault> {
-    if rules < SqlRules::Sessions && unchecked(ops, rules).is_some() {
+fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult, EngineFault> {
+    if rules < SqlRules::Sessions && keys_off_position(ops, rules).is_some() {
         conn.enforce_foreign_keys(false)?;
     }
     internal(conn, "SAVEPOINT entry", &[])?;
     let mut done = Vec::with_capacity(ops.len());
-    let mut room = SQL_TRANSACTION_RESULT_MAX_BYTES;
+    let mut bytes_left = SQL_TRANSACTION_RESULT_MAX_BYTES;
     let (mut error, mut is_off) = (None, false);
     if ops.iter().any(|op| op.kind == OpKind::Own) {
-        match conn.make_own_tables(rules_of_own_tables(ops, rules)) {
+        match conn.create_platform_tables(rules_of_own_tables(ops, rules)) {
             Ok(()) => {}
             Err(Failure::Statement(e)) => error = Some(e),
             Err(Failure::Fault(fault)) => return Err(fault),
@@ -172,12 +173,12 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
         if error.is_some() {
             break;
         }
-        let ran = match without_sqlite(conn, (ops, at), &mut is_off, rules).transpose() {
-            Some(answer) => answer,
-            None => run_op(conn, op, rules, is_off, &mut room),
+        let ran = match handle_key_pragma(conn, (ops, at), &mut is_off, rules).transpose() {
+            Some(result) => result,
+            None => run_op(conn, op, rules, is_off, &mut bytes_left),
         };
         match ran {
-            Ok(answer) => done.push(answer),
+            Ok(result) => done.push(result),
             Err(Failure::Statement(e)) => {
                 error = Some(e);
                 break;
@@ -187,7 +188,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
     }
     let mut failed = done.len() as u32;
     if error.is_none() {
-        // Not left to COMMIT, which would answer for all entries of the batch.
+        // Check now, because a failing COMMIT would fail every entry of the batch.
         match conn.verify_entry() {
             Ok(()) => {}
             Err(Failure::Statement(e)) => {
@@ -198,7 +199,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
-    let gone = conn.transaction_gone();
+    let gone = conn.is_autocommit();
     let Some(error) = error else {
         if gone {
             return Err(EngineFault::Io(
@@ -206,13 +207,13 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
             ));
         }
         internal(conn, "RELEASE entry", &[])?;
-        return Ok(Ran::Settled {
+        return Ok(EntryResult::Completed {
             outcome: SqlOutcome::Committed(done),
             effects: conn.take_effects(),
-            crowded: false,
+            scratch_exhausted: false,
         });
     };
-    let crowded = conn.scratch_exhausted();
+    let scratch_exhausted = conn.scratch_exhausted();
     let outcome = SqlOutcome::RolledBack {
         failed,
         error,
@@ -224,25 +225,25 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
             internal(conn, "ROLLBACK", &[])?;
         }
         conn.take_effects();
-        return Ok(Ran::Ended(outcome));
+        return Ok(EntryResult::Aborted(outcome));
     }
     internal(conn, "ROLLBACK TO entry", &[])?;
     internal(conn, "RELEASE entry", &[])?;
     conn.take_effects();
-    Ok(Ran::Settled {
+    Ok(EntryResult::Completed {
         outcome,
         effects: 0,
-        crowded,
+        scratch_exhausted,
     })
 }
 
-/// Runs one statement; `room` is how many bytes of rows the transaction may still answer.
+/// Runs one statement. `bytes_left` is the remaining size limit of the transaction's rows.
 fn run_op(
     conn: &Connection,
     op: &SqlOp,
     rules: SqlRules,
     has_keys_off: bool,
-    room: &mut usize,
+    bytes_left: &mut usize,
 ) -> Result<OpDone, Failure> {
     let (format, session, sql) = statement_of(op, rules);
     // An import turns foreign keys off. If a function does, its statements carry a session.
@@ -259,7 +260,7 @@ fn run_op(
         None => conn.prepare(sql)?,
     };
     if statement.is_explain() != 0 {
-        // Its answer shows what is in this process's memory.
+        // Its output depends on this process's memory.
         return Err(Failure::Statement(Connection::no_explain()));
     }
     if op.kind == OpKind::Query && !statement.readonly() {
@@ -267,7 +268,7 @@ fn run_op(
             "a query changes data: use kind exec",
         )));
     }
-    if statement.column_names().any(is_made_up) {
+    if statement.column_names().any(is_generated_name) {
         return Err(Failure::Statement(SqlError::invalid(
             "SQLite makes up a name for one of several equal columns: give each a name of its own (AS)",
         )));
@@ -289,15 +290,15 @@ fn run_op(
     } else {
         let caps = Caps {
             rows: SQL_ROWS_MAX,
-            bytes: *room,
+            bytes: *bytes_left,
         };
         let rows = conn.run_tenant(|| rows::collect(&mut statement, format, caps));
         note(&statement);
         let rows = rows.map_err(|e| conn.failure(e))?;
         if rows.cut {
-            return Err(Failure::Statement(too_much(&rows)));
+            return Err(Failure::Statement(result_too_large(&rows)));
         }
-        *room = room.saturating_sub(rows::bytes_of(&rows));
+        *bytes_left = bytes_left.saturating_sub(rows::bytes_of(&rows));
         Some(rows)
     };
     drop(statement);
@@ -315,15 +316,14 @@ fn run_op(
     })
 }
 
-/// Whether SQLite may have drawn a column's name: of more than five equal ones in a subquery the
-/// others get a random number, which would be another on each replica.
-fn is_made_up(name: &str) -> bool {
+/// Whether SQLite may have generated a column name at random, as it does from the sixth duplicate in a subquery.
+fn is_generated_name(name: &str) -> bool {
     let number = name.rsplit_once(':').map_or("", |(_, number)| number);
     number.len() > 1 && number.bytes().all(|b| b.is_ascii_digit())
 }
 
-/// In a transaction nothing is cut: what the caller does not get to see must not happen.
-fn too_much(rows: &Rows) -> SqlError {
+/// A transaction fails instead of truncating rows, so that it has no effects that the caller cannot see.
+fn result_too_large(rows: &Rows) -> SqlError {
     let message = if rows.count as usize >= SQL_ROWS_MAX {
         format!("the statement returns more than {SQL_ROWS_MAX} rows")
     } else {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use orama_proto::sql::{OpDone, OpKind, SqlCode, SqlError, SqlLimits, SqlOutcome};
 use rusqlite::backup::StepResult;
 
-use super::{Applied, Item, Writer, entry, settled};
+use super::{Applied, Item, Writer, advance_mark, entry};
 use crate::databases::{claim_restore_file, scrub_version, sqlite_fault};
 use crate::restore::{Restore, RestoreError, merge};
 use crate::{EngineFault, compaction};
@@ -35,7 +35,7 @@ impl Writer {
 
     fn restore_through(&mut self, item: &Item<'_>, merged: &Path) -> Result<Applied, RestoreError> {
         let transaction = item.transaction;
-        let restore = transaction.ops.first().and_then(Restore::of);
+        let restore = transaction.ops.first().and_then(Restore::from_op);
         let restore = restore.ok_or_else(|| SqlError::invalid("the restore entry is malformed"))?;
         if item.stamp.clock > restore.file.expires {
             let message = "the restore took too long, or the nodes' clocks differ; nothing changed";
@@ -62,7 +62,7 @@ impl Writer {
             rows: None,
         }]);
         let mut mark = self.mark;
-        let applied = settled(&mut mark, item, restore.file.sum, outcome, Duration::ZERO);
+        let applied = advance_mark(&mut mark, item, restore.file.sum, outcome, Duration::ZERO);
         // The connection still has the quota of whichever entry it ran last.
         let limits = SqlLimits {
             pages: u32::MAX,
@@ -94,7 +94,7 @@ impl Writer {
             before: Vec::new(),
         };
         let mut mark = self.mark;
-        let applied = settled(&mut mark, item, 0, outcome, Duration::ZERO);
+        let applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
         self.internal("BEGIN IMMEDIATE", &[])?;
         entry::record(&self.conn, item.index)?;
         self.commit(mark)?;

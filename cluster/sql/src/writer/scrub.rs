@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use orama_proto::sql::{SqlLimits, SqlOutcome};
 use rusqlite::backup::StepResult;
 
-use super::{Applied, Item, Writer, settled};
+use super::{Applied, Item, Writer, advance_mark};
 use crate::databases::sqlite_fault;
 use crate::scrub::write_scrubbed;
 use crate::{EngineFault, compaction};
@@ -48,7 +48,7 @@ impl Writer {
             },
         };
         let mut mark = self.mark;
-        let applied = settled(&mut mark, item, 0, outcome, Duration::ZERO);
+        let applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
         // The connection still has the quota of whichever entry it ran last, and a merged index can be larger.
         let limits = SqlLimits {
             pages: u32::MAX,

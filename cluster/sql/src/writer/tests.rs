@@ -1,4 +1,4 @@
-//! What a batch may never show: which entries shared it, a fault in it, a crash after it.
+//! The writer's results must not depend on batching, faults or crashes.
 
 mod batches;
 mod compaction;
@@ -131,7 +131,7 @@ impl Db {
         }
     }
 
-    /// The answer of a query as JSON text.
+    /// The rows of a query as JSON text.
     fn json(&mut self, sql: &str) -> String {
         let done = self.done(vec![query(sql)]);
         String::from_utf8(done[0].rows.clone().unwrap().json).unwrap()

@@ -18,16 +18,16 @@ use orama_raft::AdmissionPermit;
 pub(super) struct Waiter {
     pub(super) to: oneshot::Sender<AdmissionPermit>,
     pub(super) shape: Shape,
-    pub(super) place: Reservation,
+    pub(super) reservation: Reservation,
 }
 
 /// The account of one database.
 pub(super) struct Account {
     pub(super) costs: Costs,
-    pub(super) under_way: usize,
-    /// Their size.
+    pub(super) in_flight: usize,
+    /// The size of the in-flight writes.
     bytes: usize,
-    /// The time that they are expected to take together.
+    /// Their total expected duration.
     expected: Duration,
     /// Writes that wait for their turn, in the order of their arrival.
     pub(super) waiting: VecDeque<Waiter>,
@@ -35,29 +35,29 @@ pub(super) struct Account {
     /// Whether the database is counted among those with waiting writes.
     pub(super) is_limited: bool,
     pub(super) seen: Instant,
-    /// When the log last said that the database is limited.
-    pub(super) said: Option<Instant>,
+    /// When throttling was last logged.
+    pub(super) logged_at: Option<Instant>,
 }
 
 impl Account {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             costs: Costs::new(),
-            under_way: 0,
+            in_flight: 0,
             bytes: 0,
             expected: Duration::ZERO,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             is_limited: false,
             seen: now,
-            said: None,
+            logged_at: None,
         }
     }
 
     /// Whether one more write fits into the window while this many databases have writes in flight.
     pub(super) fn fits(&self, expected: Duration, bytes: usize, active: u32) -> bool {
-        self.under_way == 0
-            || (self.under_way < WINDOW_MAX
+        self.in_flight == 0
+            || (self.in_flight < WINDOW_MAX
                 && self.bytes + bytes <= WINDOW_BYTES_MAX
                 && self.expected + expected <= BACKLOG / active.max(1))
     }
@@ -69,7 +69,7 @@ impl Account {
         expected: Duration,
         bytes: usize,
     ) -> Ticket {
-        self.under_way += 1;
+        self.in_flight += 1;
         self.expected += expected;
         self.bytes += bytes;
         Ticket {
@@ -81,50 +81,50 @@ impl Account {
     }
 
     pub(super) fn end(&mut self, ticket: &Ticket, now: Instant) {
-        self.under_way = self.under_way.saturating_sub(1);
+        self.in_flight = self.in_flight.saturating_sub(1);
         self.expected = self.expected.saturating_sub(ticket.expected);
         self.bytes = self.bytes.saturating_sub(ticket.bytes);
         self.seen = now;
     }
 
-    /// Whether nothing is lost when it is forgotten.
+    /// Whether the account can be removed.
     pub(super) fn is_idle(&self, now: Instant) -> bool {
-        self.under_way == 0 && now >= self.seen + FORGET_DELAY
+        self.in_flight == 0 && now >= self.seen + FORGET_DELAY
     }
 
     fn is_full(&self, bytes: usize) -> bool {
-        let some = !self.waiting.is_empty();
+        let has_waiters = !self.waiting.is_empty();
         self.waiting.len() >= WAITING_MAX
-            || (some && self.waiting_bytes + bytes > WAITING_BYTES_MAX)
+            || (has_waiters && self.waiting_bytes + bytes > WAITING_BYTES_MAX)
     }
 
-    /// Whether one more may wait. Who waits no longer makes room.
+    /// Whether another write may queue. A full queue first drops its abandoned writes.
     pub(super) fn has_room(&mut self, bytes: usize) -> bool {
         if self.is_full(bytes) {
             self.waiting.retain(|w| !w.to.is_closed());
-            self.waiting_bytes = self.waiting.iter().map(|w| w.place.bytes).sum();
+            self.waiting_bytes = self.waiting.iter().map(|w| w.reservation.bytes).sum();
         }
         !self.is_full(bytes)
     }
 
     pub(super) fn enqueue(&mut self, waiter: Waiter) {
-        self.waiting_bytes += waiter.place.bytes;
+        self.waiting_bytes += waiter.reservation.bytes;
         self.waiting.push_back(waiter);
     }
 
     pub(super) fn dequeue(&mut self) -> Option<Waiter> {
         let waiter = self.waiting.pop_front()?;
-        self.waiting_bytes = self.waiting_bytes.saturating_sub(waiter.place.bytes);
+        self.waiting_bytes = self.waiting_bytes.saturating_sub(waiter.reservation.bytes);
         Some(waiter)
     }
 
-    /// Drops waiters at the front for which nobody waits any more; how many.
-    pub(super) fn drop_gone(&mut self) -> u64 {
-        let mut gone = 0;
+    /// Drops abandoned writes from the front of the queue, and returns their number.
+    pub(super) fn drop_abandoned(&mut self) -> u64 {
+        let mut dropped = 0;
         while self.waiting.front().is_some_and(|w| w.to.is_closed()) {
             self.dequeue();
-            gone += 1;
+            dropped += 1;
         }
-        gone
+        dropped
     }
 }

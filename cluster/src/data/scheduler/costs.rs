@@ -5,22 +5,20 @@ use std::time::Duration;
 
 use super::super::shape::Shape;
 
-/// A shape that was never seen is expected to take this long at first: a new database begins with
-/// as many writes under way as fit, and gets more as they prove cheap.
-const NOVEL: Duration = Duration::from_millis(50);
-/// Shapes that are remembered; the cheapest are left out.
+/// The initial estimate for an unknown shape. A new database starts with few writes in flight, and gets more as they
+/// prove cheap.
+const INITIAL_ESTIMATE: Duration = Duration::from_millis(50);
+/// How many shapes are tracked. The cheapest are evicted.
 const KNOWN_MAX: usize = 64;
 
 /// The expected costs of one database's writes.
 pub(super) struct Costs {
-    /// What a write of an unknown shape is expected to take. Programs that write arguments into
-    /// their texts have no others.
-    novel: Duration,
+    /// The estimate for an unknown shape. Applications that put values into their SQL text have only unknown shapes.
+    unknown: Duration,
     known: HashMap<Shape, Duration>,
 }
 
-/// What is expected after an entry `took` this long. It rises faster than it falls, because admitted
-/// writes cannot be withdrawn.
+/// Updates an estimate with a measurement. It rises faster than it falls, because admitted writes cannot be withdrawn.
 fn next(expected: Duration, took: Duration) -> Duration {
     match took > expected {
         true => (expected + took) / 2,
@@ -31,14 +29,14 @@ fn next(expected: Duration, took: Duration) -> Duration {
 impl Costs {
     pub(super) fn new() -> Self {
         Self {
-            novel: NOVEL,
+            unknown: INITIAL_ESTIMATE,
             known: HashMap::new(),
         }
     }
 
-    /// What the next one of this shape is expected to take.
-    pub(super) fn of(&self, shape: Shape) -> Duration {
-        self.known.get(&shape).copied().unwrap_or(self.novel)
+    /// The expected duration of the next write of this shape.
+    pub(super) fn estimate(&self, shape: Shape) -> Duration {
+        self.known.get(&shape).copied().unwrap_or(self.unknown)
     }
 
     /// Learns from a write of this shape that took this long.
@@ -47,15 +45,15 @@ impl Costs {
             *expected = next(*expected, took);
             return;
         }
-        self.novel = next(self.novel, took);
+        self.unknown = next(self.unknown, took);
         if self.known.len() >= KNOWN_MAX {
             let cheapest = self.known.iter().min_by_key(|(_, cost)| **cost);
             match cheapest.map(|(shape, cost)| (*shape, *cost)) {
-                Some((shape, cost)) if cost < self.novel => self.known.remove(&shape),
+                Some((shape, cost)) if cost < self.unknown => self.known.remove(&shape),
                 _ => return,
             };
         }
-        self.known.insert(shape, self.novel);
+        self.known.insert(shape, self.unknown);
     }
 }
 
@@ -64,42 +62,48 @@ mod tests {
     use super::*;
 
     const CHEAP: Duration = Duration::from_micros(100);
-    const DEAR: Duration = Duration::from_secs(1);
+    const EXPENSIVE: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_shape_is_expected_to_go_on_as_it_did() {
+    fn estimate_rises_quickly_and_falls_slowly() {
         let mut costs = Costs::new();
-        let (cheap, dear) = (Shape(1), Shape(2));
-        assert_eq!(costs.of(cheap), NOVEL);
+        let (cheap, expensive) = (Shape(1), Shape(2));
+        assert_eq!(costs.estimate(cheap), INITIAL_ESTIMATE);
         costs.learn(cheap, CHEAP);
         assert!(
-            costs.of(cheap) < NOVEL && costs.of(cheap) > 100 * CHEAP,
-            "by and by"
+            costs.estimate(cheap) < INITIAL_ESTIMATE && costs.estimate(cheap) > 100 * CHEAP,
+            "it falls gradually"
         );
         for _ in 0..30 {
             costs.learn(cheap, CHEAP);
         }
-        assert!(costs.of(cheap) < 2 * CHEAP);
-        costs.learn(dear, DEAR);
-        assert!(costs.of(dear) >= DEAR / 2, "at once");
-        assert!(costs.of(cheap) < 2 * CHEAP, "the other's is its own");
-        assert!(costs.of(Shape(3)) >= DEAR / 2, "nor is a new one trusted");
-        costs.learn(cheap, DEAR);
-        assert!(costs.of(cheap) >= DEAR / 2);
+        assert!(costs.estimate(cheap) < 2 * CHEAP);
+        costs.learn(expensive, EXPENSIVE);
+        assert!(
+            costs.estimate(expensive) >= EXPENSIVE / 2,
+            "it rises immediately"
+        );
+        assert!(costs.estimate(cheap) < 2 * CHEAP, "shapes are independent");
+        assert!(
+            costs.estimate(Shape(3)) >= EXPENSIVE / 2,
+            "the default estimate rises too"
+        );
+        costs.learn(cheap, EXPENSIVE);
+        assert!(costs.estimate(cheap) >= EXPENSIVE / 2);
     }
 
     #[test]
-    fn texts_that_are_all_different_are_trusted_when_they_were_cheap() {
+    fn cheap_unique_statements_lower_the_default_estimate() {
         let mut costs = Costs::new();
-        costs.learn(Shape(0), DEAR);
+        costs.learn(Shape(0), EXPENSIVE);
         for n in 1..10_000 {
             costs.learn(Shape(n), CHEAP);
         }
-        assert!(costs.of(Shape(u64::MAX)) < 2 * CHEAP);
+        assert!(costs.estimate(Shape(u64::MAX)) < 2 * CHEAP);
         assert!(costs.known.len() <= KNOWN_MAX);
         assert!(
-            costs.of(Shape(0)) >= DEAR / 2,
-            "the dear one is not forgotten"
+            costs.estimate(Shape(0)) >= EXPENSIVE / 2,
+            "the expensive shape is kept"
         );
     }
 }

@@ -12,44 +12,46 @@ const WAITER_BYTES: usize = 1 << 10;
 
 /// Counts the waiting writes and their bytes.
 pub(in crate::data) struct QueueBudget {
-    most: usize,
-    taken: AtomicUsize,
-    shown: IntGauge,
+    limit: usize,
+    used: AtomicUsize,
+    gauge: IntGauge,
 }
 
 /// A queued write's share of the budget, which is released when this is dropped.
 pub(super) struct Reservation {
-    room: Arc<QueueBudget>,
+    budget: Arc<QueueBudget>,
     /// Bytes of the write itself.
     pub(super) bytes: usize,
 }
 
 impl QueueBudget {
-    pub(in crate::data) fn new(most: usize, metrics: &Metrics) -> Arc<Self> {
+    pub(in crate::data) fn new(limit: usize, metrics: &Metrics) -> Arc<Self> {
         Arc::new(Self {
-            most,
-            taken: AtomicUsize::new(0),
-            shown: metrics.waiting_bytes.clone(),
+            limit,
+            used: AtomicUsize::new(0),
+            gauge: metrics.waiting_bytes.clone(),
         })
     }
 
-    /// Takes room for a write of this many bytes; `None` when there is none.
+    /// Reserves memory for a write of this many bytes; `None` if the budget is exhausted.
     pub(super) fn enter(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         let more = bytes.saturating_add(WAITER_BYTES);
-        let fits = |taken: usize| taken.checked_add(more).filter(|sum| *sum <= self.most);
-        self.taken
+        let fits = |used: usize| used.checked_add(more).filter(|sum| *sum <= self.limit);
+        self.used
             .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits)
             .ok()?;
-        self.shown.add(i64::try_from(more).unwrap_or(i64::MAX));
-        let room = Arc::clone(self);
-        Some(Reservation { room, bytes })
+        self.gauge.add(i64::try_from(more).unwrap_or(i64::MAX));
+        let budget = Arc::clone(self);
+        Some(Reservation { budget, bytes })
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
         let less = self.bytes.saturating_add(WAITER_BYTES);
-        self.room.taken.fetch_sub(less, Ordering::AcqRel);
-        self.room.shown.sub(i64::try_from(less).unwrap_or(i64::MAX));
+        self.budget.used.fetch_sub(less, Ordering::AcqRel);
+        self.budget
+            .gauge
+            .sub(i64::try_from(less).unwrap_or(i64::MAX));
     }
 }

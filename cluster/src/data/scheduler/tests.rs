@@ -1,10 +1,10 @@
-//! The rules on a clock of our own, and the handle with its passes.
+//! The scheduler's decisions on a simulated clock, and its permits.
 
 use super::*;
 use orama_proto::{Namespace, Timestamp};
 
 const CHEAP: Duration = Duration::from_micros(100);
-const DEAR: Duration = Duration::from_secs(1);
+const EXPENSIVE: Duration = Duration::from_secs(1);
 const QUICK: Shape = Shape(1);
 const SLOW: Shape = Shape(2);
 
@@ -15,27 +15,27 @@ fn id(name: &str) -> DatabaseId {
     }
 }
 
-/// A state, its time, and who waits.
-struct Bench {
+/// A scheduler state with a simulated clock and its callers.
+struct Fixture {
     state: State,
     now: Instant,
     waiting: Vec<(String, oneshot::Receiver<AdmissionPermit>)>,
-    under_way: Vec<Ticket>,
-    room: Arc<QueueBudget>,
+    in_flight: Vec<Ticket>,
+    budget: Arc<QueueBudget>,
 }
 
 fn metrics() -> Metrics {
     Metrics::register(&prometheus::Registry::new()).unwrap()
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         Self {
             state: State::default(),
             now: Instant::now(),
             waiting: Vec::new(),
-            under_way: Vec::new(),
-            room: QueueBudget::new(WAITING_NODE_BYTES_MAX, &metrics()),
+            in_flight: Vec::new(),
+            budget: QueueBudget::new(WAITING_NODE_BYTES_MAX, &metrics()),
         }
     }
 
@@ -43,16 +43,19 @@ impl Bench {
         self.now += time;
     }
 
-    /// Whether it is in at once; `None` when it is refused.
-    fn ask(&mut self, name: &str, shape: Shape) -> Option<bool> {
-        match self.state.ask(&id(name), shape, 100, self.now, &self.room) {
-            Decision::In(ticket) => self.under_way.push(ticket),
+    /// Whether a write is admitted immediately; `None` if it is rejected.
+    fn decide(&mut self, name: &str, shape: Shape) -> Option<bool> {
+        match self
+            .state
+            .decide(&id(name), shape, 100, self.now, &self.budget)
+        {
+            Decision::Admitted(ticket) => self.in_flight.push(ticket),
             Decision::Wait(pass, _) => {
                 self.waiting.push((name.into(), pass));
                 return Some(false);
             }
-            Decision::Refused(_) => return None,
-            Decision::Unknown | Decision::Crowded => panic!("there is room"),
+            Decision::Rejected(_) => return None,
+            Decision::Unknown | Decision::QueueFull => panic!("there is room"),
         }
         Some(true)
     }
@@ -61,15 +64,15 @@ impl Bench {
         let tickets: Vec<Ticket> = granted.into_iter().map(|g| g.ticket).collect();
         let names = tickets.iter().map(|t| t.id.namespace.to_string());
         let names = names.collect();
-        self.under_way.extend(tickets);
+        self.in_flight.extend(tickets);
         names
     }
 
-    /// Applies all that is under way of a database, each in so long; who is let in then.
+    /// Completes a database's in-flight writes, each in `took`. Returns the databases of the writes admitted next.
     fn apply(&mut self, name: &str, shape: Shape, took: Duration) -> Vec<String> {
-        let all = std::mem::take(&mut self.under_way);
+        let all = std::mem::take(&mut self.in_flight);
         let (done, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|t| t.id == id(name));
-        self.under_way = rest;
+        self.in_flight = rest;
         self.pass(took * u32::try_from(done.len()).unwrap());
         let costs = vec![(shape, took); done.len()];
         self.state.applied(&id(name), &costs);
@@ -83,153 +86,162 @@ impl Bench {
 
     fn count(&self, name: &str) -> usize {
         let of = |t: &&Ticket| t.id == id(name);
-        self.under_way.iter().filter(of).count()
+        self.in_flight.iter().filter(of).count()
     }
 }
 
 #[test]
 fn a_new_database_begins_small_and_cheap_writes_open_its_whole_window() {
-    let mut bench = Bench::new();
-    let first = (0..WINDOW_MAX + 88).filter(|_| bench.ask("busy", QUICK) == Some(true));
-    assert_eq!(first.count(), 4, "the window of what nobody knows");
+    let mut fixture = Fixture::new();
+    let first = (0..WINDOW_MAX + 88).filter(|_| fixture.decide("busy", QUICK) == Some(true));
+    assert_eq!(first.count(), 4, "the initial window");
     let mut applied = 0;
-    while bench.count("busy") < WINDOW_MAX {
-        applied += bench.count("busy");
+    while fixture.count("busy") < WINDOW_MAX {
+        applied += fixture.count("busy");
         assert!(applied < WINDOW_MAX, "{applied} writes did not open it");
-        bench.apply("busy", QUICK, CHEAP);
+        fixture.apply("busy", QUICK, CHEAP);
         // As many clients come again.
-        while bench.state.accounts[&id("busy")].waiting.len() < WINDOW_MAX {
-            assert_eq!(bench.ask("busy", QUICK), Some(false));
+        while fixture.state.accounts[&id("busy")].waiting.len() < WINDOW_MAX {
+            assert_eq!(fixture.decide("busy", QUICK), Some(false));
         }
     }
-    // Alone, for as long as it likes: never less, never refused.
+    // A database that is alone keeps its full window.
     for _ in 0..1000 {
-        bench.apply("busy", QUICK, CHEAP);
-        while bench.ask("busy", QUICK) == Some(true) {}
-        assert_eq!(bench.count("busy"), WINDOW_MAX);
-        bench.waiting.clear();
+        fixture.apply("busy", QUICK, CHEAP);
+        while fixture.decide("busy", QUICK) == Some(true) {}
+        assert_eq!(fixture.count("busy"), WINDOW_MAX);
+        fixture.waiting.clear();
     }
 }
 
 #[test]
 fn each_database_has_one_long_write_in_flight_whatever_the_others_do() {
-    let mut bench = Bench::new();
+    let mut fixture = Fixture::new();
     for name in ["first", "second"] {
-        assert_eq!(bench.ask(name, SLOW), Some(true));
-        bench.apply(name, SLOW, DEAR);
+        assert_eq!(fixture.decide(name, SLOW), Some(true));
+        fixture.apply(name, SLOW, EXPENSIVE);
     }
     for name in ["first", "second"] {
-        assert_eq!(bench.ask(name, SLOW), Some(true));
-        assert_eq!(bench.ask(name, SLOW), Some(false));
-        assert_eq!(bench.ask(name, SLOW), Some(false));
+        assert_eq!(fixture.decide(name, SLOW), Some(true));
+        assert_eq!(fixture.decide(name, SLOW), Some(false));
+        assert_eq!(fixture.decide(name, SLOW), Some(false));
     }
-    assert_eq!(bench.ask("quick", QUICK), Some(true));
+    assert_eq!(fixture.decide("quick", QUICK), Some(true));
     for name in ["first", "first", "second", "second"] {
-        assert_eq!(bench.apply(name, SLOW, DEAR), [name]);
+        assert_eq!(fixture.apply(name, SLOW, EXPENSIVE), [name]);
     }
-    assert_eq!(bench.state.limited, 0);
+    assert_eq!(fixture.state.limited, 0);
 }
 
 #[test]
 fn the_window_is_bounded_in_bytes() {
-    let mut bench = Bench::new();
+    let mut fixture = Fixture::new();
     for _ in 0..40 {
-        bench.ask("busy", QUICK);
-        bench.apply("busy", QUICK, CHEAP);
+        fixture.decide("busy", QUICK);
+        fixture.apply("busy", QUICK, CHEAP);
     }
     let admitted = (0..WINDOW_MAX).take_while(|_| {
-        let asked = bench
-            .state
-            .ask(&id("busy"), QUICK, 1 << 20, bench.now, &bench.room);
-        matches!(asked, Decision::In(_))
+        let decision =
+            fixture
+                .state
+                .decide(&id("busy"), QUICK, 1 << 20, fixture.now, &fixture.budget);
+        matches!(decision, Decision::Admitted(_))
     });
     assert_eq!(admitted.count(), WINDOW_BYTES_MAX >> 20);
 }
 
 #[test]
 fn databases_divide_the_backlog() {
-    let mut bench = Bench::new();
+    let mut fixture = Fixture::new();
     let took = Duration::from_millis(10);
     let names: Vec<String> = (0..4).map(|n| format!("db{n}")).collect();
     for name in &names {
         for _ in 0..60 {
-            bench.ask(name, QUICK);
-            bench.apply(name, QUICK, took);
+            fixture.decide(name, QUICK);
+            fixture.apply(name, QUICK, took);
         }
     }
     for _ in 0..30 {
         for name in &names {
-            bench.ask(name, QUICK);
+            fixture.decide(name, QUICK);
         }
     }
-    let all: Duration = bench.under_way.iter().map(|t| t.expected).sum();
+    let all: Duration = fixture.in_flight.iter().map(|t| t.expected).sum();
     assert!(all <= BACKLOG + took, "{all:?}");
     for name in &names {
-        assert!(bench.count(name) >= 4, "{name}: {}", bench.count(name));
+        assert!(fixture.count(name) >= 4, "{name}: {}", fixture.count(name));
     }
 }
 
 #[test]
-fn entries_that_this_node_did_not_let_in_count_for_nothing() {
-    let mut bench = Bench::new();
-    bench.state.applied(&id("other"), &[(SLOW, DEAR)]);
-    assert!(bench.state.accounts.is_empty());
-    bench.ask("mine", QUICK);
-    bench.apply("mine", QUICK, CHEAP);
-    bench.state.applied(&id("mine"), &[(QUICK, DEAR)]);
-    assert!(bench.state.accounts[&id("mine")].costs.of(QUICK) < Duration::from_millis(50));
+fn entries_admitted_elsewhere_do_not_affect_estimates() {
+    let mut fixture = Fixture::new();
+    fixture.state.applied(&id("other"), &[(SLOW, EXPENSIVE)]);
+    assert!(fixture.state.accounts.is_empty());
+    fixture.decide("mine", QUICK);
+    fixture.apply("mine", QUICK, CHEAP);
+    fixture.state.applied(&id("mine"), &[(QUICK, EXPENSIVE)]);
+    assert!(fixture.state.accounts[&id("mine")].costs.estimate(QUICK) < Duration::from_millis(50));
 }
 
 #[test]
-fn accounts_are_forgotten_and_never_too_many() {
-    let mut bench = Bench::new();
+fn accounts_are_bounded_and_expire() {
+    let mut fixture = Fixture::new();
     for n in 0..ACCOUNTS_MAX {
-        assert_eq!(bench.ask(&format!("db{n}"), QUICK), Some(true));
+        assert_eq!(fixture.decide(&format!("db{n}"), QUICK), Some(true));
     }
-    let ask = |bench: &mut Bench| {
-        let room = Arc::clone(&bench.room);
-        bench.state.ask(&id("more"), QUICK, 1, bench.now, &room)
+    let decide = |fixture: &mut Fixture| {
+        let budget = Arc::clone(&fixture.budget);
+        fixture
+            .state
+            .decide(&id("more"), QUICK, 1, fixture.now, &budget)
     };
-    assert!(matches!(ask(&mut bench), Decision::Unknown), "let through");
-    assert_eq!(bench.state.accounts.len(), ACCOUNTS_MAX);
-    for ticket in std::mem::take(&mut bench.under_way) {
-        bench.state.ended(&ticket, bench.now);
+    assert!(
+        matches!(decide(&mut fixture), Decision::Unknown),
+        "let through"
+    );
+    assert_eq!(fixture.state.accounts.len(), ACCOUNTS_MAX);
+    for ticket in std::mem::take(&mut fixture.in_flight) {
+        fixture.state.ended(&ticket, fixture.now);
     }
-    assert_eq!(bench.state.active, 0);
-    bench.pass(FORGET_DELAY);
-    assert!(matches!(ask(&mut bench), Decision::In(_)));
-    assert_eq!(bench.state.accounts.len(), 1);
+    assert_eq!(fixture.state.active, 0);
+    fixture.pass(FORGET_DELAY);
+    assert!(matches!(decide(&mut fixture), Decision::Admitted(_)));
+    assert_eq!(fixture.state.accounts.len(), 1);
 }
 
 #[test]
-fn so_many_wait_and_no_more() {
-    let mut bench = Bench::new();
-    while bench.ask("busy", QUICK) == Some(true) {}
+fn queue_is_bounded_in_count_and_bytes() {
+    let mut fixture = Fixture::new();
+    while fixture.decide("busy", QUICK) == Some(true) {}
     for _ in 1..WAITING_MAX {
-        assert_eq!(bench.ask("busy", QUICK), Some(false));
+        assert_eq!(fixture.decide("busy", QUICK), Some(false));
     }
-    assert_eq!(bench.ask("busy", QUICK), None);
-    // Who gave up makes room.
-    bench.waiting.truncate(10);
-    assert_eq!(bench.ask("busy", QUICK), Some(false));
-    let large = |bench: &mut Bench| {
+    assert_eq!(fixture.decide("busy", QUICK), None);
+    // Abandoned writes free their slots.
+    fixture.waiting.truncate(10);
+    assert_eq!(fixture.decide("busy", QUICK), Some(false));
+    let large = |fixture: &mut Fixture| {
         let bytes = WAITING_BYTES_MAX / 2 + 1;
-        let room = Arc::clone(&bench.room);
-        match bench.state.ask(&id("busy"), QUICK, bytes, bench.now, &room) {
-            Decision::Wait(pass, _) => bench.waiting.push(("busy".into(), pass)),
+        let budget = Arc::clone(&fixture.budget);
+        match fixture
+            .state
+            .decide(&id("busy"), QUICK, bytes, fixture.now, &budget)
+        {
+            Decision::Wait(pass, _) => fixture.waiting.push(("busy".into(), pass)),
             _ => return false,
         }
         true
     };
-    assert!(large(&mut bench));
-    assert!(!large(&mut bench), "nor so many bytes");
+    assert!(large(&mut fixture));
+    assert!(!large(&mut fixture), "the byte limit applies");
 }
 
-fn shares() -> (Arc<WriteScheduler>, Metrics) {
+fn scheduler() -> (Arc<WriteScheduler>, Metrics) {
     let metrics = metrics();
-    let room = QueueBudget::new(WAITING_NODE_BYTES_MAX, &metrics);
+    let budget = QueueBudget::new(WAITING_NODE_BYTES_MAX, &metrics);
     (
-        WriteScheduler::new(GroupId(1), metrics.clone(), room),
+        WriteScheduler::new(GroupId(1), metrics.clone(), budget),
         metrics,
     )
 }
@@ -249,84 +261,84 @@ fn later(admission: Admission) -> oneshot::Receiver<AdmissionPermit> {
 }
 
 #[tokio::test]
-async fn a_pass_that_is_dropped_lets_the_next_one_in_and_who_is_gone_is_passed_over() {
-    let (shares, metrics) = shares();
-    let ask = || shares.admit(id("acme"), QUICK, 10, 1);
-    let mut passes: Vec<AdmissionPermit> = (0..4).map(|_| now(ask())).collect();
-    let (gone, next, last) = (later(ask()), later(ask()), later(ask()));
+async fn dropped_permit_admits_the_next_live_waiter() {
+    let (scheduler, metrics) = scheduler();
+    let decide = || scheduler.admit(id("acme"), QUICK, 10, 1);
+    let mut permits: Vec<AdmissionPermit> = (0..4).map(|_| now(decide())).collect();
+    let (gone, next, last) = (later(decide()), later(decide()), later(decide()));
     assert_eq!(metrics.databases_limited.get(), 1);
     drop(gone);
-    drop(passes.pop());
+    drop(permits.pop());
     let next = next.await.unwrap();
-    drop((next, passes));
+    drop((next, permits));
     drop(last.await.unwrap());
     assert_eq!(metrics.share_waits.with_label_values(&["waited"]).get(), 3);
     assert_eq!(metrics.share_waits.with_label_values(&["late"]).get(), 1);
     assert_eq!(metrics.databases_limited.get(), 0);
-    assert_eq!(shares.state.lock().active, 0);
+    assert_eq!(scheduler.state.lock().active, 0);
 }
 
 #[tokio::test]
-async fn a_new_term_begins_anew_and_those_who_wait_ask_again() {
-    let (shares, metrics) = shares();
-    let ask = |term| shares.admit(id("acme"), QUICK, 10, term);
-    let before: Vec<AdmissionPermit> = (0..4).map(|_| now(ask(1))).collect();
-    let waits = later(ask(1));
-    let after = now(ask(2));
+async fn new_term_resets_accounts_and_wakes_waiters() {
+    let (scheduler, metrics) = scheduler();
+    let decide = |term| scheduler.admit(id("acme"), QUICK, 10, term);
+    let before: Vec<AdmissionPermit> = (0..4).map(|_| now(decide(1))).collect();
+    let waits = later(decide(1));
+    let after = now(decide(2));
     assert!(waits.await.is_err());
     drop(before);
-    drop(now(ask(1)));
+    drop(now(decide(1)));
     assert_eq!(
-        shares.state.lock().active,
+        scheduler.state.lock().active,
         1,
         "the old ones are not counted"
     );
     drop(after);
-    assert_eq!(shares.state.lock().active, 0);
-    let held = now(ask(2));
-    drop(shares);
+    assert_eq!(scheduler.state.lock().active, 0);
+    let held = now(decide(2));
+    drop(scheduler);
     drop(held);
     assert_eq!(metrics.databases_limited.get(), 0);
 }
 
 #[tokio::test]
-async fn what_waits_on_a_node_is_bounded_over_all_groups() {
+async fn queue_budget_is_shared_by_all_groups() {
     const LARGE: usize = 1 << 20;
     let metrics = metrics();
-    let room = QueueBudget::new(4 * LARGE, &metrics);
-    let group = |n| WriteScheduler::new(GroupId(n), metrics.clone(), Arc::clone(&room));
+    let budget = QueueBudget::new(4 * LARGE, &metrics);
+    let group = |n| WriteScheduler::new(GroupId(n), metrics.clone(), Arc::clone(&budget));
     let groups = [group(1), group(2)];
-    let ask = |n: usize, name| groups[n].admit(id(name), QUICK, LARGE, 1);
-    let passes: Vec<AdmissionPermit> = [(0, "da"), (1, "db")]
+    let decide = |n: usize, name| groups[n].admit(id(name), QUICK, LARGE, 1);
+    let permits: Vec<AdmissionPermit> = [(0, "da"), (1, "db")]
         .iter()
-        .flat_map(|(n, name)| (0..4).map(|_| now(ask(*n, name))))
+        .flat_map(|(n, name)| (0..4).map(|_| now(decide(*n, name))))
         .collect();
     let mut waits: Vec<_> = [(0, "da"), (1, "db"), (0, "da")]
         .iter()
-        .map(|(n, name)| later(ask(*n, name)))
+        .map(|(n, name)| later(decide(*n, name)))
         .collect();
     assert!(metrics.waiting_bytes.get() >= 3 * LARGE as i64);
-    // Neither of one that waits already nor the first of another; but who need not wait goes in.
+    // No database may queue another write, but a write that need not wait is admitted.
     let crowded =
         |admission| matches!(admission, Admission::Busy(again) if again >= RETRY_DELAY[0]);
-    assert!(crowded(ask(0, "da")) && crowded(ask(1, "db")));
+    assert!(crowded(decide(0, "da")) && crowded(decide(1, "db")));
     assert_eq!(metrics.share_waits.with_label_values(&["crowded"]).get(), 2);
-    drop(now(ask(0, "dc")));
-    // Who gave up, and who is let in, makes room in every group.
+    drop(now(decide(0, "dc")));
+    // Abandoned and admitted writes free the budget for every group.
     drop(waits.pop());
-    drop(passes);
+    drop(permits);
     for pass in waits {
         drop(pass.await.unwrap());
     }
     while metrics.waiting_bytes.get() > 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    drop(now(ask(1, "db")));
-    let passes: Vec<AdmissionPermit> = (0..4).map(|_| now(ask(0, "dd"))).collect();
-    // What is left waiting in another term gives its room back too.
-    let left = later(ask(0, "dd"));
+    drop(now(decide(1, "db")));
+    let permits: Vec<AdmissionPermit> = (0..4).map(|_| now(decide(0, "dd"))).collect();
+    // A new term frees the budget of the old term's queue.
+    let left = later(decide(0, "dd"));
     drop(now(groups[0].admit(id("dd"), QUICK, LARGE, 2)));
     assert!(left.await.is_err());
     assert_eq!(metrics.waiting_bytes.get(), 0);
-    drop(passes);
+    drop(permits);
 }

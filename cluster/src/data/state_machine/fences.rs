@@ -11,9 +11,9 @@ use super::DataStateMachine;
 use orama_sql::Databases;
 
 impl DataStateMachine {
-    /// Fences a database for good: until somebody rebuilds it.
+    /// Fences a database until it is rebuilt.
     pub(in crate::data) fn fence(&self, id: &DatabaseId, why: &str) -> io::Result<()> {
-        self.given_up.lock().insert(id.clone());
+        self.awaiting_repair.lock().insert(id.clone());
         let done = self
             .opened()?
             .fence(id, why)
@@ -22,30 +22,30 @@ impl DataStateMachine {
         done
     }
 
-    /// A database proved damaged to somebody who read it, and is fenced: it is rebuilt from now on.
-    pub(in crate::data) fn noticed(&self, id: &DatabaseId) {
-        let mut given_up = self.given_up.lock();
-        // Looked at under the lock that whoever mends it takes afterwards: one that is sound
-        // again must not be noted, for nobody would take it out.
+    /// Queues a database for repair if it is fenced, such as after a read found damage.
+    pub(in crate::data) fn queue_repair(&self, id: &DatabaseId) {
+        let mut awaiting_repair = self.awaiting_repair.lock();
+        // Check under the lock that a finished repair takes. Otherwise a repaired database could be added, and would
+        // never be removed.
         let fenced = self.databases().is_some_and(|d| d.is_fenced(id));
-        if fenced && given_up.insert(id.clone()) {
+        if fenced && awaiting_repair.insert(id.clone()) {
             self.fenced.notify_one();
         }
     }
 
-    /// A fenced database is sound again.
+    /// Records that a fenced database was rebuilt.
     pub(in crate::data) fn mark_repaired(&self, id: &DatabaseId) {
-        self.given_up.lock().remove(id);
+        self.awaiting_repair.lock().remove(id);
     }
 
     /// Whether a database waits to be rebuilt.
     pub(in crate::data) fn is_fenced(&self, id: &DatabaseId) -> bool {
-        self.given_up.lock().contains(id)
+        self.awaiting_repair.lock().contains(id)
     }
 
     /// How many databases wait to be rebuilt.
     pub(in crate::data) fn fenced_count(&self) -> usize {
-        self.given_up.lock().len()
+        self.awaiting_repair.lock().len()
     }
 
     /// The databases that wait to be rebuilt, and why. Blocks.
@@ -54,21 +54,20 @@ impl DataStateMachine {
             return Vec::new();
         };
         let listed = databases.list();
-        let mut given_up = self.given_up.lock();
-        // One that is deleted needs nobody any more. One that is being fenced at this moment
-        // stays: only who mends it takes it out.
-        let there: BTreeSet<&DatabaseId> = listed.iter().map(|d| &d.id).collect();
-        given_up.retain(|id| there.contains(id));
+        let mut awaiting_repair = self.awaiting_repair.lock();
+        // Forget deleted databases. Keep a database that is just being fenced: only its repair removes it.
+        let existing: BTreeSet<&DatabaseId> = listed.iter().map(|d| &d.id).collect();
+        awaiting_repair.retain(|id| existing.contains(id));
         let fenced: Vec<_> = listed
             .iter()
             .filter_map(|d| Some((d.id.clone(), d.fenced.clone()?)))
             .collect();
-        given_up.extend(fenced.iter().map(|(id, _)| id.clone()));
+        awaiting_repair.extend(fenced.iter().map(|(id, _)| id.clone()));
         fenced
     }
 
-    /// A database proved damaged while the entry `index` was to be applied: rebuilds it from
-    /// what this node has, when that is enough. Called with the database locked.
+    /// Tries to rebuild, from local data, a database that proved damaged while the entry `index` was applied. Called
+    /// with the database locked.
     pub(super) fn try_repair(
         &self,
         databases: &Databases,
@@ -76,11 +75,11 @@ impl DataStateMachine {
         why: &str,
         index: u64,
     ) -> bool {
-        if self.given_up.lock().contains(id) {
+        if self.awaiting_repair.lock().contains(id) {
             return false;
         }
         tracing::error!(group = %self.group, database = %id, why, "a database is damaged; rebuilding it");
-        match rebuild::on_the_spot(self, databases, id, index.saturating_sub(1)) {
+        match rebuild::immediately(self, databases, id, index.saturating_sub(1)) {
             Ok(from) => {
                 self.metrics.rebuilt("local");
                 tracing::warn!(group = %self.group, database = %id, from, "a damaged database was rebuilt from its last copy and the log");
@@ -88,7 +87,7 @@ impl DataStateMachine {
             }
             Err(error) => {
                 tracing::warn!(group = %self.group, database = %id, %error, "a damaged database cannot be rebuilt immediately; it stays fenced until it is rebuilt");
-                self.noticed(id);
+                self.queue_repair(id);
                 false
             }
         }

@@ -9,7 +9,7 @@ use super::{DataStateMachine, save_fault};
 use orama_raft::{MembershipRecord, Position, Resumed};
 use orama_sql::{Databases, Floor};
 
-/// Version of what a floor says of the group.
+/// The version of the group's record in a floor.
 const FLOOR_VERSION: u8 = 1;
 /// The floor is raised after this many entries.
 const FLOOR_ENTRIES: u64 = 10_000;
@@ -28,7 +28,7 @@ impl Progress {
     pub(in crate::data) fn index(&self) -> u64 {
         self.at.map_or(0, |at| at.index)
     }
-    pub(super) fn of(resumed: &Resumed) -> Self {
+    pub(super) fn from_resumed(resumed: &Resumed) -> Self {
         Self {
             at: resumed.at,
             membership: resumed.membership.clone(),
@@ -54,7 +54,7 @@ pub(super) fn resumed(floor: &Floor) -> Result<Resumed, String> {
 
 impl DataStateMachine {
     /// Keeps write-ahead logs short and raises the floor when it is due. Blocks.
-    pub(in crate::data) fn tend(&self) -> io::Result<()> {
+    pub(in crate::data) fn maintain(&self) -> io::Result<()> {
         let databases = self.opened()?;
         databases.checkpoint().map_err(save_fault)?;
         let progress = self.progress.lock().clone();

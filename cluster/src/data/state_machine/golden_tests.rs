@@ -1,4 +1,4 @@
-//! What a floor says of its group stays what it is.
+//! The encoding of a group's floor must not change.
 
 use super::*;
 use crate::golden::Golden;
@@ -18,7 +18,7 @@ fn golden_floors() {
                 index: 0,
                 opaque: bytes.to_vec(),
             };
-            let read = Progress::of(&resumed(&floor).unwrap());
+            let read = Progress::from_resumed(&resumed(&floor).unwrap());
             read.floor().unwrap().opaque
         });
     }

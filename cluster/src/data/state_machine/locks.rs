@@ -9,12 +9,12 @@ use parking_lot::{Condvar, Mutex};
 #[derive(Default)]
 pub(in crate::data) struct DatabaseLocks {
     /// Databases that are locked, or ahead of the group's applied index.
-    known: Mutex<HashMap<DatabaseId, Known>>,
+    known: Mutex<HashMap<DatabaseId, LockState>>,
     released: Condvar,
 }
 
 #[derive(Default)]
-struct Known {
+struct LockState {
     is_locked: bool,
     /// The last entry that the database has applied, or skipped while it was fenced.
     last: u64,

@@ -1,4 +1,4 @@
-//! Replicas that differ or are damaged, leaders among them, and outcomes nobody knows.
+//! Diverged or damaged replicas, including leaders, and unknown outcomes.
 
 use super::*;
 
@@ -47,7 +47,7 @@ async fn a_replica_that_differs_is_found_fenced_and_rebuilt() {
     .await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (1, 10), (2, 20)").await;
     equal(&nodes[0], group, 3).await;
-    // The leader itself: it must give its place away, and be set right like any other.
+    // A diverged leader must transfer leadership and be repaired like any replica.
     lead(&nodes, group, 1).await;
     let path = files_of(&sites[1], group).remove(0);
     tamper(&path, "UPDATE t SET n = 11 WHERE k = 1");
@@ -70,7 +70,7 @@ async fn a_replica_that_differs_is_found_fenced_and_rebuilt() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_is_written_to_all_the_time_is_compared_too() {
+async fn divergence_is_detected_under_constant_writes() {
     let (sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -84,7 +84,7 @@ async fn one_that_is_written_to_all_the_time_is_compared_too() {
     .await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (1, 10)").await;
     equal(&nodes[0], group, 3).await;
-    // A leader whose copy is fenced cannot say what became of the writes under way.
+    // A fenced leader could not report the outcomes of in-flight writes.
     lead(&nodes, group, 0).await;
     let path = files_of(&sites[1], group).remove(0);
     tamper(&path, "UPDATE t SET n = 11 WHERE k = 1");
@@ -102,7 +102,7 @@ async fn one_that_is_written_to_all_the_time_is_compared_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_a_copy_is_fenced_others_answer() {
+async fn other_replicas_serve_a_fenced_database() {
     let (_sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -113,20 +113,20 @@ async fn while_a_copy_is_fenced_others_answer() {
     // A read without freshness may go to any sound replica.
     equal(&nodes[0], group, 3).await;
     lead(&nodes, group, 2).await;
-    let keeper = nodes[2].data().replica(group).unwrap().keeper;
-    keeper.fence(&id, "for a test").unwrap();
+    let machine = nodes[2].data().replica(group).unwrap().machine;
+    machine.fence(&id, "for a test").unwrap();
     for level in [ReadLevel::None, ReadLevel::Linearizable] {
         let rows = read(&nodes[2], &id, "SELECT n FROM t", at(level)).await;
         assert_eq!(rows, r#"[{"n":7}]"#);
     }
     write(&nodes[2], &id, "INSERT INTO t VALUES (8)").await;
     equal(&nodes[2], group, 3).await;
-    assert!(!keeper.is_fenced(&id));
+    assert!(!machine.is_fenced(&id));
     stop(nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn where_no_copy_is_sound_each_replica_begins_with_its_own() {
+async fn replicas_rebuild_locally_when_all_are_fenced() {
     let (_sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -135,17 +135,17 @@ async fn where_no_copy_is_sound_each_replica_begins_with_its_own() {
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (7)").await;
     equal(&nodes[0], group, 3).await;
-    let keepers: Vec<_> = nodes
+    let machines: Vec<_> = nodes
         .iter()
-        .map(|node| node.data().replica(group).unwrap().keeper)
+        .map(|node| node.data().replica(group).unwrap().machine)
         .collect();
     std::thread::scope(|scope| {
-        for keeper in &keepers {
-            scope.spawn(|| keeper.fence(&id, "for a test").unwrap());
+        for machine in &machines {
+            scope.spawn(|| machine.fence(&id, "for a test").unwrap());
         }
     });
     until("all are sound again", || {
-        keepers.iter().all(|keeper| !keeper.is_fenced(&id))
+        machines.iter().all(|machine| !machine.is_fenced(&id))
     })
     .await;
     equal(&nodes[0], group, 3).await;
@@ -159,7 +159,7 @@ async fn where_no_copy_is_sound_each_replica_begins_with_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_for_itself_rebuilds_from_its_copy_and_log() {
+async fn single_node_rebuilds_from_its_backup_and_log() {
     let site = Site::new("solo");
     let options = crate::ClusterOptions {
         links: None,
@@ -172,14 +172,14 @@ async fn a_node_for_itself_rebuilds_from_its_copy_and_log() {
     for n in 0..10 {
         write(&node, &id, &format!("INSERT INTO t VALUES ({n})")).await;
     }
-    let keeper = node.data().replica(group).unwrap().keeper;
-    keeper.fence(&id, "for a test").unwrap();
-    let refused = try_write(&node, &id, "INSERT INTO t VALUES (99)").await;
+    let machine = node.data().replica(group).unwrap().machine;
+    machine.fence(&id, "for a test").unwrap();
+    let rejected = try_write(&node, &id, "INSERT INTO t VALUES (99)").await;
     assert!(
-        matches!(refused, Err(DataError::Fenced(_)) | Ok(_)),
-        "{refused:?}"
+        matches!(rejected, Err(DataError::Fenced(_)) | Ok(_)),
+        "{rejected:?}"
     );
-    let extra = usize::from(refused.is_ok());
+    let extra = usize::from(rejected.is_ok());
     equal(&node, group, 1).await;
     let count = read(
         &node,

@@ -129,13 +129,13 @@ async fn try_read(
     sql: &str,
     read: ReadOptions,
 ) -> Result<String, DataError> {
-    let answer = node.data().query(id, query(sql), read, soon(10)).await?;
-    let rows = answer.results.into_iter().next().unwrap();
+    let response = node.data().query(id, query(sql), read, soon(10)).await?;
+    let rows = response.results.into_iter().next().unwrap();
     let rows = rows.unwrap_or_else(|error| panic!("{sql}: {error}"));
     Ok(String::from_utf8(rows.json).unwrap())
 }
 
-/// Reads; tries again while no leader answers.
+/// Reads, and retries while no leader responds.
 async fn read(node: &Cluster, id: &DatabaseId, sql: &str, read: ReadOptions) -> String {
     let deadline = soon(30);
     loop {
@@ -194,7 +194,7 @@ async fn equal(node: &Cluster, group: GroupId, replicas: usize) {
     }
 }
 
-/// Changes a row in a database's file behind everybody's back.
+/// Changes a row directly in a database's file, bypassing replication.
 fn tamper(path: &Path, sql: &str) {
     let conn = rusqlite::Connection::open(path).unwrap();
     conn.busy_timeout(Duration::from_secs(5)).unwrap();

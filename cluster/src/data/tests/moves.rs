@@ -49,7 +49,7 @@ async fn a_replica_that_moves_takes_the_databases_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_is_there_after_a_restart_of_all() {
+async fn data_survives_a_full_cluster_restart() {
     let (sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -84,7 +84,7 @@ async fn everything_is_there_after_a_restart_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_database_of_a_deleted_namespace_goes_everywhere() {
+async fn deleting_a_namespace_drops_its_database_on_every_replica() {
     let (sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -113,13 +113,13 @@ async fn the_database_of_a_deleted_namespace_goes_everywhere() {
         sites.iter().all(|s| files_of(s, group).is_empty())
     })
     .await;
-    // Of a node that did not hear of it yet.
+    // Write to the old database, as a node with stale metadata would.
     for node in &nodes {
         let deadline = soon(30);
         loop {
             match try_write(node, &id, "CREATE TABLE late (n INTEGER)").await {
                 Err(DataError::Stale(why)) if why.contains("recreated") => break,
-                // The leader did not answer in time, or is being elected: it says it next time.
+                // Retry after a timeout or an election.
                 Err(DataError::Unavailable(_) | DataError::Unknown(_))
                     if Instant::now() < deadline => {}
                 late => panic!("{}: {late:?}", node.name()),

@@ -24,12 +24,12 @@ async fn a_neighbour_writes_and_reads_on_every_replica_while_an_entry_is_held() 
     }
     let replicas = nodes.iter().map(|node| node.data().replica(group).unwrap());
     let replicas: Vec<_> = replicas.collect();
-    let locks = replicas.iter().map(|r| r.keeper.locks.lock(&slow));
+    let locks = replicas.iter().map(|r| r.machine.locks.lock(&slow));
     let locks: Vec<_> = locks.collect();
     let data = nodes[0].data().clone();
     let insert = transaction(&slow, vec![op("INSERT INTO t VALUES (1)", Vec::new())]);
     tokio::spawn(async move { data.execute(insert, soon(10)).await });
-    let queue = replicas[0].keeper.queue_of(&slow);
+    let queue = replicas[0].machine.queue_of(&slow);
     let deadline = soon(30);
     let mut rows = 0;
     // Until the held entry is in the log, and once more.
@@ -83,8 +83,8 @@ async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_th
     let group = group_of(&node, &slow);
     write(&node, &slow, "CREATE TABLE t (n INTEGER)").await;
     let replica = node.data().replica(group).unwrap();
-    let queue = replica.keeper.queue_of(&slow);
-    let lock = replica.keeper.locks.lock(&slow);
+    let queue = replica.machine.queue_of(&slow);
+    let lock = replica.machine.locks.lock(&slow);
     let data = node.data().clone();
     let insert = transaction(&slow, vec![op("INSERT INTO t VALUES (1)", Vec::new())]);
     tokio::spawn(async move { data.execute(insert, soon(10)).await });

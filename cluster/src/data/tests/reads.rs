@@ -3,10 +3,10 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_one_node_writes_all_nodes_read() {
+async fn writes_are_visible_on_every_node() {
     let (sites, mut nodes) = three().await;
     settled(&nodes[0], 3).await;
-    // One that holds no replica.
+    // A node without a replica.
     let spare = Site::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -93,7 +93,7 @@ async fn what_one_node_writes_all_nodes_read() {
     stop(nodes).await;
 }
 
-/// A read that may be refused for a moment, while entries are on their way.
+/// Retries a read until the replica has caught up.
 async fn until_read(node: &Cluster, id: &DatabaseId, read: ReadOptions) {
     let deadline = soon(20);
     while let Err(error) = try_read(node, id, "SELECT 1", read).await {
@@ -103,7 +103,7 @@ async fn until_read(node: &Cluster, id: &DatabaseId, read: ReadOptions) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_answers_and_whole_copies_cross_the_mesh() {
+async fn large_results_and_exports_transfer_between_nodes() {
     let (sites, mut nodes) = three().await;
     settled(&nodes[0], 3).await;
     let spare = Site::new("d");
@@ -128,9 +128,9 @@ async fn long_answers_and_whole_copies_cross_the_mesh() {
         let mut export = node.data().export(&id, soon(20)).await.unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut bytes = Vec::new();
-        while let Some(piece) = export.next().await.unwrap() {
-            assert!(piece.len() <= super::super::wire::PIECE_BYTES);
-            bytes.extend_from_slice(&piece);
+        while let Some(chunk) = export.next().await.unwrap() {
+            assert!(chunk.len() <= super::super::wire::CHUNK_BYTES);
+            bytes.extend_from_slice(&chunk);
         }
         assert_eq!(bytes.len() as u64, export.bytes);
         std::fs::write(file.path(), &bytes).unwrap();
@@ -140,21 +140,21 @@ async fn long_answers_and_whole_copies_cross_the_mesh() {
         assert!(sum.starts_with("6000:6000000:"), "{sum}");
         let names = "SELECT group_concat(name) FROM sqlite_master";
         let names: String = copy.query_row(names, [], |row| row.get(0)).unwrap();
-        assert_eq!(names, "t", "nothing of ours is in it");
+        assert_eq!(names, "t", "it has no platform tables");
     }
-    // Clients that take nothing: others of the namespace wait for a place, replicas do not.
+    // Stalled exports use up the namespace's slots, but do not block copies for replicas.
     let group = group_of(&nodes[0], &id);
     // On a busy machine the replicas may have moved since the beginning.
     let holds = |node: &&Cluster| node.data().replica(group).is_some();
     let holder = nodes.iter().find(holds).expect("a replica");
     let groups = holder.data();
     let mut idle = Vec::new();
-    let places = super::super::copies::CLIENT_COPIES;
-    let taken = || places.at_once - groups.0.copies.free_for_clients();
-    // A copy that was read gives its place back when its file is deleted.
-    until("nobody has a place any more", || taken() == 0).await;
+    let copy_limits = super::super::copies::CLIENT_COPIES;
+    let taken = || copy_limits.per_node - groups.0.copies.free_for_clients();
+    // A finished export frees its slot when its file is deleted.
+    until("all slots are free", || taken() == 0).await;
     let deadline = soon(120);
-    while idle.len() < places.of_one {
+    while idle.len() < copy_limits.per_namespace {
         assert!(Instant::now() < deadline, "no copy is made here");
         let mut export = groups.export(&id, soon(20)).await.unwrap();
         assert!(export.next().await.unwrap().is_some());
@@ -176,18 +176,18 @@ async fn long_answers_and_whole_copies_cross_the_mesh() {
         let lost = export.next().await;
         assert!(matches!(lost, Err(DataError::Unavailable(_))), "{lost:?}");
     }
-    until("their places are free while they still wait", || {
-        groups.0.copies.free_for_clients() == places.at_once
+    until("expired exports free their slots", || {
+        groups.0.copies.free_for_clients() == copy_limits.per_node
     })
     .await;
     drop(idle);
-    let nobody = DatabaseId {
+    let unwritten = DatabaseId {
         born: orama_proto::Timestamp(1),
         ..id.clone()
     };
-    let mut empty = nodes[3].data().export(&nobody, soon(20)).await.unwrap();
-    let piece = empty.next().await.unwrap().unwrap();
-    assert!(piece.starts_with(b"SQLite format 3\0") && piece.len() as u64 == empty.bytes);
+    let mut empty = nodes[3].data().export(&unwritten, soon(20)).await.unwrap();
+    let chunk = empty.next().await.unwrap().unwrap();
+    assert!(chunk.starts_with(b"SQLite format 3\0") && chunk.len() as u64 == empty.bytes);
     assert!(empty.next().await.unwrap().is_none());
     let copies = |site: &Site| {
         let dir = site.dir.path().join("databases").join("copies");
@@ -201,7 +201,7 @@ async fn long_answers_and_whole_copies_cross_the_mesh() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_that_nobody_waits_for_ends_and_one_at_its_deadline_says_so() {
+async fn reads_stop_on_cancellation_and_at_the_deadline() {
     let (_sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -209,20 +209,20 @@ async fn a_read_that_nobody_waits_for_ends_and_one_at_its_deadline_says_so() {
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
     let endless = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)
         SELECT count(*) FROM c";
-    // More than may run at once: if one went on, the next would not get a turn.
-    for _ in 0..2 * super::super::limiter::READS.of_one {
+    // Exceed the concurrency limit, so that reads which kept running would block the next.
+    for _ in 0..2 * super::super::limiter::READS.per_namespace {
         let read = nodes[0]
             .data()
             .query(&id, query(endless), at(ReadLevel::None), soon(10));
         let stopped = tokio::time::timeout(Duration::from_millis(20), read).await;
         assert!(stopped.is_err(), "it does not end by itself");
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     read(&nodes[0], &id, "SELECT 1", at(ReadLevel::None)).await;
     assert!(
-        begun.elapsed() < Duration::from_secs(5),
+        started.elapsed() < Duration::from_secs(5),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
     let ended = nodes[0]
         .data()

@@ -1,4 +1,4 @@
-//! What becomes of databases that the metadata do not know, after a recovery.
+//! Databases that the metadata does not list after a recovery.
 
 use std::collections::btree_map::Entry;
 

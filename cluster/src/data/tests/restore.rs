@@ -6,7 +6,7 @@ use orama_proto::Timestamp;
 use orama_proto::sql_history::ChangeKind;
 
 use super::*;
-use crate::data::restore::FILES_MAX;
+use crate::data::history::restore::FILES_MAX;
 use crate::{ClusterOptions, HistoryError, Restored};
 
 const SUM: &str = "SELECT sum(n) AS s FROM t";
@@ -35,11 +35,21 @@ async fn restore(
 ) -> Result<Restored, HistoryError> {
     let limits = transaction(id, Vec::new()).limits;
     let names = || tables.iter().map(|table| (*table).to_owned()).collect();
-    retried(|| node.data().restore(id, at, names(), limits, soon(60))).await
+    retried(|| {
+        node.data()
+            .histories()
+            .restore(id, at, names(), limits, soon(60))
+    })
+    .await
 }
 
 async fn sum_at(node: &Cluster, id: &DatabaseId, at: Timestamp) -> String {
-    let response = retried(|| node.data().query_at(id, at, query(SUM), soon(60))).await;
+    let response = retried(|| {
+        node.data()
+            .histories()
+            .query_at(id, at, query(SUM), soon(60))
+    })
+    .await;
     let rows = response.unwrap().results.remove(0).unwrap();
     String::from_utf8(rows.json).unwrap()
 }
@@ -79,10 +89,10 @@ async fn a_node_without_a_replica_reads_restores_and_undoes() {
     let before = mistake(node, &id).await;
 
     assert_eq!(sum_at(node, &id, before).await, r#"[{"s":7}]"#);
-    let export = retried(|| node.data().export_at(&id, before, soon(60))).await;
+    let export = retried(|| node.data().histories().export_at(&id, before, soon(60))).await;
     let (mut export, mut bytes) = (export.unwrap(), Vec::new());
-    while let Some(piece) = export.next().await.unwrap() {
-        bytes.extend_from_slice(&piece);
+    while let Some(chunk) = export.next().await.unwrap() {
+        bytes.extend_from_slice(&chunk);
     }
     assert!(bytes.starts_with(b"SQLite format 3") && bytes.len() > 1_400_000);
     assert!(!bytes.windows(7).any(|window| window == b"_orama_"));
@@ -97,7 +107,7 @@ async fn a_node_without_a_replica_reads_restores_and_undoes() {
 
     let undo_at = restore(node, &id, before, &["t"]).await.unwrap().undo_at;
     assert_eq!(sum(node, &id).await, r#"[{"s":7}]"#);
-    let history = retried(|| node.data().history(&id, soon(30))).await;
+    let history = retried(|| node.data().histories().describe(&id, soon(30))).await;
     let newest = history.unwrap().changes.remove(0);
     assert_eq!((newest.kind, newest.at), (ChangeKind::Restore, undo_at));
     restore(node, &id, undo_at, &[]).await.unwrap();
@@ -136,7 +146,7 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
     let replica = data.replica(group).unwrap();
     let restores = format!("{:08x}/restores", group.0);
     scrub().await;
-    let snapshots = || replica.keeper.saved();
+    let snapshots = || replica.machine.saved();
     until("the scrub is in two snapshots", || snapshots().len() == 2).await;
 
     // Copies of restores that failed before their entries were proposed.

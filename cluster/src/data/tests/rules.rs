@@ -1,4 +1,4 @@
-//! Nodes of two releases: all replicas judge an entry by rules that each of them knows.
+//! In a cluster of two releases, entries use rules that every member supports.
 
 use super::super::command::Command;
 use super::*;
@@ -9,10 +9,10 @@ const OLD: &str = "0.1.0";
 
 /// By which rules the replica of `node` judged the last transaction of a group.
 fn last_rules(node: &Cluster, group: GroupId) -> Option<SqlRules> {
-    let keeper = node.data().0.keepers.read().get(&group).cloned()?;
+    let machine = node.data().0.machines.read().get(&group).cloned()?;
     let to = node.data().0.groups.get(group)?.applied_index();
     let mut last = None;
-    let log = keeper.log()?;
+    let log = machine.log()?;
     log.commands(0, to, &mut |_, bytes| {
         if let (Command::Transaction(_), stamp) = Command::decode(bytes).unwrap() {
             last = Some(stamp.rules);
@@ -58,9 +58,9 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
         assert_eq!(last_rules(node, group), Some(SqlRules::First));
     }
     // The old one could not read it.
-    let refused = own(&nodes[0], &id).await.unwrap_err();
-    assert!(refused.to_string().contains("older release"), "{refused}");
-    let history = nodes[0].data().history(&id, soon(10)).await;
+    let rejected = own(&nodes[0], &id).await.unwrap_err();
+    assert!(rejected.to_string().contains("older release"), "{rejected}");
+    let history = nodes[0].data().histories().describe(&id, soon(10)).await;
     assert!(matches!(history, Err(crate::HistoryError::Unsupported)));
 
     // The last one is upgraded: it finds its old entries, and new ones follow the new rules.
@@ -82,7 +82,7 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     own(&nodes[1], &id).await.unwrap();
     equal(&nodes[0], group, 3).await;
 
-    // There is no way back: what the log has now, an older program could not apply.
+    // An older release cannot join, because it could not apply the log.
     for (version, reason) in [("0.2.12", "newer SQL rules"), ("0.2.11", "cannot keep")] {
         let late = Site::new("d");
         let mut options = late.options(&[&sites[0]], 0);

@@ -34,7 +34,7 @@ async fn long_writes_of_one_database_do_not_hold_up_another() {
     for id in [&slow, &quick] {
         write(&nodes[0], id, "CREATE TABLE t (n INTEGER)").await;
     }
-    // From here on the leader knows it.
+    // The leader learns the statement's cost.
     write(&nodes[0], &slow, LONG).await;
     let mut tasks = Vec::new();
     for n in 0..50 {
@@ -51,24 +51,24 @@ async fn long_writes_of_one_database_do_not_hold_up_another() {
         short.push(written.index);
     }
     let mut long = Vec::new();
-    let mut refused = 0;
+    let mut rejected = 0;
     for task in tasks {
         match task.await.unwrap() {
             Ok(written) => long.push(written.index),
             Err(DataError::Busy(again)) => {
                 assert!(again >= Duration::from_secs(1));
-                refused += 1;
+                rejected += 1;
             }
             Err(error) => panic!("{error}"),
         }
     }
-    assert!(refused > 0, "all of them had their turn in time");
+    assert!(rejected > 0, "all of them had their turn in time");
     for pair in short.windows(2) {
         let between = long.iter().filter(|at| (pair[0]..pair[1]).contains(at));
         let between = between.count();
         assert!(between <= 4, "{between} long ones between {pair:?}");
     }
-    // What was refused left nothing.
+    // Rejected writes had no effect.
     let count = read(
         &nodes[1],
         &slow,

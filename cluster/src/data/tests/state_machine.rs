@@ -18,10 +18,10 @@ use super::*;
 use orama_raft::{CommandLog, CommittedEntry, DiskMachine, Position, Resumed};
 use orama_sql::{DatabasesOptions, Query};
 
-/// The birth of databases whose namespaces were made anew.
-const OUTLIVED: orama_proto::Timestamp = orama_proto::Timestamp(666);
+/// The creation time of databases whose namespaces were recreated.
+const STALE: orama_proto::Timestamp = orama_proto::Timestamp(666);
 
-/// What was applied, and what is not there any more.
+/// An in-memory log, and the index up to which it is purged.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<BTreeMap<u64, Vec<u8>>>>, Arc<Mutex<u64>>);
 
@@ -49,28 +49,28 @@ impl CommandLog for Log {
     }
 }
 
-struct Bench {
-    keeper: DataStateMachine,
+struct Fixture {
+    machine: DataStateMachine,
     log: Log,
     next: u64,
     snapshots: Vec<orama_raft::Manifest>,
 }
 
-impl Bench {
+impl Fixture {
     fn open(dir: &Path, log: &Log) -> Self {
         Self::open_leaving(dir, log, 0)
     }
 
-    /// Snapshots are put off only while the disk has so many bytes left.
-    fn open_leaving(dir: &Path, log: &Log, put_off_leaves: u64) -> Self {
+    /// Snapshots are postponed only while this many bytes are free.
+    fn open_leaving(dir: &Path, log: &Log, postpone_min_free: u64) -> Self {
         let registry = prometheus::Registry::new();
         let metrics = Metrics::register(&registry).unwrap();
         let options = StateMachineOptions {
             snapshot_entries: 100,
-            put_off_leaves,
+            postpone_min_free,
             databases: DatabasesOptions::default(),
         };
-        let keeper = DataStateMachine::new(
+        let machine = DataStateMachine::new(
             GroupId(1),
             dir.join("00000001"),
             options,
@@ -83,14 +83,14 @@ impl Bench {
                 own_writes: Arc::default(),
                 sql_time: Arc::default(),
             },
-            Box::new(|id| id.born == OUTLIVED),
+            Box::new(|id| id.born == STALE),
         );
         let shared = Arc::new(log.clone());
-        let resumed = keeper.open(shared).unwrap().unwrap();
+        let resumed = machine.open(shared).unwrap().unwrap();
         let next = resumed.at.map_or(1, |at| at.index + 1);
         let log = log.clone();
         Self {
-            keeper,
+            machine,
             log,
             next,
             snapshots: Vec::new(),
@@ -108,7 +108,7 @@ impl Bench {
     fn apply(&mut self, commands: &[Command]) -> Vec<Reply> {
         let entries = commands.iter().map(|command| {
             let mut bytes = command.encode().unwrap();
-            self.keeper.stamp(&mut bytes).unwrap();
+            self.machine.stamp(&mut bytes).unwrap();
             let index = self.next;
             self.next += 1;
             self.log.0.lock().insert(index, bytes.clone());
@@ -125,14 +125,14 @@ impl Bench {
 
     fn replies(&self, entries: Vec<CommittedEntry>) -> Vec<Reply> {
         let last = entries.last().map(|entry| entry.at);
-        let replies = self.keeper.apply(entries).unwrap();
+        let replies = self.machine.apply(entries).unwrap();
         if last.is_some() {
-            self.keeper.finished(last, &Resumed::default().membership);
+            self.machine.finished(last, &Resumed::default().membership);
         }
         replies.iter().map(|r| Reply::decode(r).unwrap()).collect()
     }
 
-    /// What a restart does: everything after the floor is given to it again.
+    /// Replays the entries after the floor, as a restart does.
     fn replay(&mut self) {
         let log = self.log.0.lock().clone();
         let entries = log
@@ -154,9 +154,9 @@ impl Bench {
             at: Some(Self::at(self.next - 1)),
             ..Resumed::default()
         };
-        self.snapshots.insert(0, self.keeper.save(&at).unwrap());
+        self.snapshots.insert(0, self.machine.save(&at).unwrap());
         self.snapshots.truncate(2);
-        self.keeper.keep(&self.snapshots).unwrap();
+        self.machine.keep(&self.snapshots).unwrap();
     }
 
     fn count(&self, id: &DatabaseId) -> String {
@@ -165,7 +165,7 @@ impl Bench {
             args: Vec::new(),
             own: false,
         };
-        let databases = self.keeper.databases().unwrap();
+        let databases = self.machine.databases().unwrap();
         let read = databases.read(id, &[query], 10, 1000, soon(5), &Arc::default());
         let rows = read.unwrap().unwrap().remove(0).unwrap();
         String::from_utf8(rows.json).unwrap()
@@ -198,9 +198,9 @@ fn committed(reply: &Reply) -> bool {
 #[test]
 fn a_batch_keeps_the_order_within_each_database() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = Bench::open(dir.path(), &Log::default());
+    let mut fixture = Fixture::open(dir.path(), &Log::default());
     let (one, two) = (id("one"), id("two"));
-    let replies = bench.apply(&[
+    let replies = fixture.apply(&[
         sql(&one, "CREATE TABLE t (n)"),
         register("k", "1", Expect::Absent),
         sql(&two, "INSERT INTO t VALUES (1)"),
@@ -217,158 +217,161 @@ fn a_batch_keeps_the_order_within_each_database() {
     assert_eq!(replies[4], Reply::Done);
     assert_eq!(replies[5], Reply::Differs(Some("2".into())));
     assert!(!committed(&replies[8]), "it was dropped");
-    let databases = bench.keeper.databases().unwrap();
+    let databases = fixture.machine.databases().unwrap();
     assert_eq!(databases.list().len(), 1);
     assert_eq!(databases.register("k").as_deref(), Some("2"));
-    bench.keeper.close();
+    fixture.machine.close();
 }
 
 #[test]
-fn what_was_dropped_stays_so_whatever_comes_later() {
+fn late_entries_do_not_recreate_a_dropped_database() {
     let (dir, log) = (tempfile::tempdir().unwrap(), Log::default());
     let (one, two) = (id("one"), id("two"));
-    let mut bench = Bench::open(dir.path(), &log);
-    bench.apply(&[
+    let mut fixture = Fixture::open(dir.path(), &log);
+    fixture.apply(&[
         sql(&one, "CREATE TABLE t (n)"),
         sql(&two, "CREATE TABLE t (n)"),
     ]);
-    bench.apply(&[Command::Drop(one.clone())]);
-    let late = |bench: &mut Bench| {
-        let replies = bench.apply(&[sql(&one, "CREATE TABLE t (n)")]);
+    fixture.apply(&[Command::Drop(one.clone())]);
+    let late = |fixture: &mut Fixture| {
+        let replies = fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
         let Reply::Outcome(SqlOutcome::RolledBack { error, .. }) = &replies[0] else {
             panic!("{replies:?}");
         };
         assert_eq!(error.code, orama_proto::sql::SqlCode::Unavailable);
         assert!(error.message.contains("deleted"), "{error}");
-        let listed = bench.keeper.databases().unwrap().list();
+        let listed = fixture.machine.databases().unwrap().list();
         assert_eq!(listed.len(), 1, "{listed:?}");
     };
-    late(&mut bench);
-    let hash = bench.keeper.hash();
-    // Killed: everything is given to it again, in one batch.
-    drop(bench);
-    let mut again = Bench::open(dir.path(), &log);
+    late(&mut fixture);
+    let hash = fixture.machine.hash();
+    // After a kill, the whole log is replayed in one batch.
+    drop(fixture);
+    let mut again = Fixture::open(dir.path(), &log);
     again.next = 1;
     again.replay();
-    assert_eq!(again.keeper.hash(), hash);
+    assert_eq!(again.machine.hash(), hash);
     late(&mut again);
     // A snapshot has it too.
     let at = Resumed {
-        at: Some(Bench::at(again.next - 1)),
+        at: Some(Fixture::at(again.next - 1)),
         ..Resumed::default()
     };
-    let manifest = again.keeper.save(&at).unwrap();
-    again.keeper.rebuild(Some((&manifest, &at))).unwrap();
+    let manifest = again.machine.save(&at).unwrap();
+    again.machine.rebuild(Some((&manifest, &at))).unwrap();
     late(&mut again);
-    let born_again = DatabaseId {
+    let recreated = DatabaseId {
         born: orama_proto::Timestamp(2),
         ..one.clone()
     };
     assert!(committed(
-        &again.apply(&[sql(&born_again, "CREATE TABLE t (n)")])[0]
+        &again.apply(&[sql(&recreated, "CREATE TABLE t (n)")])[0]
     ));
-    again.keeper.close();
+    again.machine.close();
 }
 
 #[test]
-fn a_leader_lets_nothing_in_that_is_outlived_or_cannot_be_read() {
+fn leader_rejects_stale_and_undecodable_commands() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = Bench::open(dir.path(), &Log::default());
-    let refused = |bytes: &[u8]| {
+    let fixture = Fixture::open(dir.path(), &Log::default());
+    let rejected = |bytes: &[u8]| {
         let mut stamped = bytes.to_vec();
-        let why = bench.keeper.stamp(&mut stamped).unwrap_err();
+        let why = fixture.machine.stamp(&mut stamped).unwrap_err();
         assert_eq!(stamped, bytes);
         why
     };
     let good = sql(&id("one"), "CREATE TABLE t (n)").encode().unwrap();
-    bench.keeper.stamp(&mut good.clone()).unwrap();
+    fixture.machine.stamp(&mut good.clone()).unwrap();
     let mut newer = good.clone();
     newer[0] = u8::MAX;
-    assert!(refused(&newer).contains("version"));
+    assert!(rejected(&newer).contains("version"));
     let mut other = good.clone();
     other[1] = 77;
-    assert!(refused(&other).contains("unknown kind 77"));
-    refused(&good[..good.len() - 1]);
-    refused(b"");
+    assert!(rejected(&other).contains("unknown kind 77"));
+    rejected(&good[..good.len() - 1]);
+    rejected(b"");
     let old = DatabaseId {
-        born: OUTLIVED,
+        born: STALE,
         ..id("one")
     };
-    assert!(refused(&sql(&old, "SELECT 1").encode().unwrap()).contains("recreated"));
-    // To drop it is what is to be done.
+    assert!(rejected(&sql(&old, "SELECT 1").encode().unwrap()).contains("recreated"));
+    // Dropping a stale database is allowed.
     let mut drop = Command::Drop(old).encode().unwrap();
-    bench.keeper.stamp(&mut drop).unwrap();
-    bench.keeper.close();
+    fixture.machine.stamp(&mut drop).unwrap();
+    fixture.machine.close();
 }
 
 #[test]
 fn nothing_is_applied_twice_after_a_restart() {
     let (dir, log) = (tempfile::tempdir().unwrap(), Log::default());
     let one = id("one");
-    let mut bench = Bench::open(dir.path(), &log);
-    bench.apply(&[
+    let mut fixture = Fixture::open(dir.path(), &log);
+    fixture.apply(&[
         sql(&one, "CREATE TABLE t (n)"),
         register("k", "1", Expect::Absent),
     ]);
-    bench.apply(&[
+    fixture.apply(&[
         sql(&one, "INSERT INTO t VALUES (1)"),
         register("k", "2", Expect::Anything),
     ]);
-    let hash = bench.keeper.hash();
-    // What a killed process leaves: no floor, everything in the files.
-    drop(bench);
-    let mut again = Bench::open(dir.path(), &log);
+    let hash = fixture.machine.hash();
+    // A kill leaves all data in the files, but no floor.
+    drop(fixture);
+    let mut again = Fixture::open(dir.path(), &log);
     again.replay();
     assert_eq!(again.count(&one), r#"[{"c":1}]"#);
-    assert_eq!(again.keeper.hash(), hash);
+    assert_eq!(again.machine.hash(), hash);
     again.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
     let at = Resumed {
-        at: Some(Bench::at(again.next - 1)),
+        at: Some(Fixture::at(again.next - 1)),
         ..Resumed::default()
     };
-    let manifest = again.keeper.save(&at).unwrap();
-    again.keeper.keep(std::slice::from_ref(&manifest)).unwrap();
-    again.keeper.close();
+    let manifest = again.machine.save(&at).unwrap();
+    again.machine.keep(std::slice::from_ref(&manifest)).unwrap();
+    again.machine.close();
     drop(again);
-    let third = Bench::open(dir.path(), &log);
+    let third = Fixture::open(dir.path(), &log);
     assert_eq!(third.next, 6, "the floor is at the snapshot");
     assert_eq!(third.count(&one), r#"[{"c":2}]"#);
-    third.keeper.keep(&[manifest]).unwrap();
+    third.machine.keep(&[manifest]).unwrap();
     assert_eq!(
-        third.keeper.saved()[0].at,
+        third.machine.saved()[0].at,
         5,
         "a manifest says where it was made"
     );
-    third.keeper.close();
+    third.machine.close();
 }
 
 #[test]
 fn a_file_that_is_damaged_is_rebuilt_while_entries_are_applied() {
     let (dir, log) = (tempfile::tempdir().unwrap(), Log::default());
     let (one, two) = (id("one"), id("two"));
-    let mut bench = Bench::open(dir.path(), &log);
+    let mut fixture = Fixture::open(dir.path(), &log);
     for id in [&one, &two] {
-        bench.apply(&[
+        fixture.apply(&[
             sql(id, "CREATE TABLE t (n)"),
             sql(id, "INSERT INTO t VALUES (1)"),
         ]);
     }
     let at = Resumed {
-        at: Some(Bench::at(bench.next - 1)),
+        at: Some(Fixture::at(fixture.next - 1)),
         ..Resumed::default()
     };
-    let manifest = bench.keeper.save(&at).unwrap();
-    bench.keeper.keep(std::slice::from_ref(&manifest)).unwrap();
-    bench.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
-    bench.keeper.close();
-    drop(bench);
+    let manifest = fixture.machine.save(&at).unwrap();
+    fixture
+        .machine
+        .keep(std::slice::from_ref(&manifest))
+        .unwrap();
+    fixture.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
+    fixture.machine.close();
+    drop(fixture);
     let live = dir.path().join("00000001").join("live");
     for entry in std::fs::read_dir(live).unwrap() {
         let path = entry.unwrap().path();
         std::fs::write(path, vec![7; 8192]).unwrap();
     }
-    let mut again = Bench::open(dir.path(), &log);
-    again.keeper.keep(&[manifest]).unwrap();
+    let mut again = Fixture::open(dir.path(), &log);
+    again.machine.keep(&[manifest]).unwrap();
     again.replay();
     let replies = again.apply(&[
         sql(&one, "INSERT INTO t VALUES (3)"),
@@ -377,36 +380,36 @@ fn a_file_that_is_damaged_is_rebuilt_while_entries_are_applied() {
     assert!(replies.iter().all(committed), "{replies:?}");
     assert_eq!(again.count(&one), r#"[{"c":3}]"#);
     assert_eq!(again.count(&two), r#"[{"c":2}]"#);
-    assert!(again.keeper.all_fenced().is_empty());
-    again.keeper.close();
+    assert!(again.machine.all_fenced().is_empty());
+    again.machine.close();
 }
 
 #[test]
 fn a_snapshot_is_due_by_entries_bytes_and_time() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = Bench::open(dir.path(), &Log::default());
-    let keeper = &bench.keeper;
-    assert!(!keeper.due(99, 1 << 20, 800) && !keeper.due(0, 0, 10_000));
-    assert!(keeper.due(100, 0, 0) && keeper.due(1, 64 << 20, 0) && keeper.due(1, 0, 900));
-    keeper.close();
+    let fixture = Fixture::open(dir.path(), &Log::default());
+    let machine = &fixture.machine;
+    assert!(!machine.due(99, 1 << 20, 800) && !machine.due(0, 0, 10_000));
+    assert!(machine.due(100, 0, 0) && machine.due(1, 64 << 20, 0) && machine.due(1, 0, 900));
+    machine.close();
 }
 
 #[test]
-fn an_entry_of_a_newer_program_stops_the_group() {
+fn entry_from_a_newer_release_stops_the_group() {
     let dir = tempfile::tempdir().unwrap();
-    let bench = Bench::open(dir.path(), &Log::default());
+    let fixture = Fixture::open(dir.path(), &Log::default());
     let mut command = sql(&id("one"), "CREATE TABLE t (n)").encode().unwrap();
     command[0] = 77;
     let entry = CommittedEntry {
-        at: Bench::at(1),
+        at: Fixture::at(1),
         membership: None,
         command: Some(command),
         asked: true,
     };
-    let error = bench.keeper.apply(vec![entry]).unwrap_err().to_string();
+    let error = fixture.machine.apply(vec![entry]).unwrap_err().to_string();
     assert!(
         error.contains("entry 1") && error.contains("version 77"),
         "{error}"
     );
-    bench.keeper.close();
+    fixture.machine.close();
 }

@@ -1,78 +1,78 @@
-//! What a statement grows to when SQLite flattens its subqueries: where a column of a view, a WITH or a subquery
-//! is named, its expression is copied, and for each part of a UNION ALL the whole SELECT around it. Twenty
-//! levels of `SELECT a + a AS a FROM …` are a million copies.
+//! Estimates a statement's size after SQLite flattens its subqueries. Each reference to a column of a view, CTE or
+//! subquery copies its expression, and each arm of a UNION ALL copies the outer SELECT. Twenty levels of `SELECT a + a
+//! AS a FROM …` make a million copies.
 //!
-//! Estimated from the tokens, in bytes, never too low: a column that has a plain name or one after AS costs where
-//! that name stands; any other column of a source wherever any name stands.
+//! The estimate is an upper bound in bytes, based on tokens. A column with a known name is charged wherever that name
+//! occurs. Any other column is charged for every name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::units::{Item, Name, Units};
 use crate::tokens::in_name;
 
-/// Columns with a cost of their own that are known by name; of more, the dearest counts for all.
+/// How many column costs are tracked by name. Beyond that, the highest cost applies to all.
 const COLUMNS_KNOWN: usize = 64;
 
-/// SELECTs that are values, in each other, in which names are counted.
+/// How deeply names are counted in nested scalar subqueries.
 const VALUES_DEPTH: usize = 3;
 
-/// What is to be known of a SELECT to estimate one that has it as a source.
+/// A summary of a SELECT, for estimating the queries that read from it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shape {
     /// Bytes of all columns.
     pub(super) total: u64,
-    /// Parts of its compound, when its sources are flattened into it.
+    /// The number of compound arms after flattening.
     parts: u64,
-    /// Bytes of all of its columns that are more than a name.
-    written: u64,
-    /// Bytes of columns that are more than a name.
+    /// The total size of the columns that are expressions rather than plain names.
+    expression_bytes: u64,
+    /// The size of each such column, by name.
     columns: BTreeMap<Name, u64>,
     /// The same for the longest column whose name is not known.
     any: u64,
     /// The same for the longest of all columns: a column without AS is named by the text of its
     /// expression.
-    dearest: u64,
+    max_cost: u64,
 }
 
-/// Whether a name can only stand in quotes.
-fn is_odd(name: &[u8]) -> bool {
+/// Whether a name needs quotes.
+fn needs_quotes(name: &[u8]) -> bool {
     name.first().is_none_or(u8::is_ascii_digit) || !name.iter().copied().all(in_name)
 }
 
 impl Shape {
     /// The shape of a source that cannot be estimated.
-    fn endless() -> Self {
+    fn unbounded() -> Self {
         Self {
             total: u64::MAX,
             parts: u64::MAX,
-            written: u64::MAX,
+            expression_bytes: u64::MAX,
             any: u64::MAX,
-            dearest: u64::MAX,
+            max_cost: u64::MAX,
             ..Self::default()
         }
     }
     fn cost(&self, name: &[u8]) -> u64 {
-        if is_odd(name) {
-            return self.dearest;
+        if needs_quotes(name) {
+            return self.max_cost;
         }
         self.any.max(self.columns.get(name).copied().unwrap_or(0))
     }
     fn note(&mut self, name: &Name, cost: u64) {
-        self.dearest = self.dearest.max(cost);
+        self.max_cost = self.max_cost.max(cost);
         match self.columns.get_mut(name) {
             Some(known) => *known = cost.max(*known),
             None => drop(self.columns.insert(name.clone(), cost)),
         }
     }
     fn add(&mut self, name: Option<&Name>, cost: u64) {
-        self.dearest = self.dearest.max(cost);
+        self.max_cost = self.max_cost.max(cost);
         match name {
             Some(name) => self.note(name, cost),
             None => self.any = self.any.max(cost),
         }
         if self.columns.len() > COLUMNS_KNOWN {
-            let dearest = self.columns.values().copied().max().unwrap_or(0);
-            self.any = self.any.max(dearest);
+            let max_cost = self.columns.values().copied().max().unwrap_or(0);
+            self.any = self.any.max(max_cost);
             self.columns.clear();
         }
     }
@@ -84,7 +84,7 @@ impl<'a> FromIterator<&'a Shape> for Shape {
         let mut all = Self::default();
         for shape in shapes {
             all.any = all.any.max(shape.any);
-            all.dearest = all.dearest.max(shape.dearest);
+            all.max_cost = all.max_cost.max(shape.max_cost);
             for (name, cost) in &shape.columns {
                 all.note(name, *cost);
             }
@@ -94,10 +94,10 @@ impl<'a> FromIterator<&'a Shape> for Shape {
 }
 
 impl Units {
-    /// The text's shape, with views around it.
+    /// The text's shape, given the shapes of the views.
     pub(super) fn shape(&self, views: &BTreeMap<Name, Shape>) -> Shape {
-        if self.endless {
-            return Shape::endless();
+        if self.unbounded {
+            return Shape::unbounded();
         }
         let mut known: Vec<Option<Shape>> = vec![None; self.units.len()];
         let mut open = vec![false; self.units.len()];
@@ -109,13 +109,13 @@ impl Units {
             }
             let again = std::mem::replace(&mut open[top], true);
             let mut waits = false;
-            for needed in self.needs(top) {
-                if known[needed].is_some() || self.is_around(needed, top) {
+            for needed in self.dependencies(top) {
+                if known[needed].is_some() || self.encloses(needed, top) {
                     continue;
                 }
-                // What needs itself without being in itself is another of the same name.
+                // A cycle that is not a recursive CTE involves another definition of the same name.
                 if again || open[needed] {
-                    return Shape::endless();
+                    return Shape::unbounded();
                 }
                 stack.push(needed);
                 waits = true;
@@ -126,9 +126,9 @@ impl Units {
                 stack.pop();
             }
         }
-        known.swap_remove(0).unwrap_or_else(Shape::endless)
+        known.swap_remove(0).unwrap_or_else(Shape::unbounded)
     }
-    fn is_around(&self, outer: usize, inner: usize) -> bool {
+    fn encloses(&self, outer: usize, inner: usize) -> bool {
         let mut at = Some(inner);
         while let Some(unit) = at {
             if unit == outer {
@@ -138,7 +138,7 @@ impl Units {
         }
         false
     }
-    fn needs(&self, unit: usize) -> BTreeSet<usize> {
+    fn dependencies(&self, unit: usize) -> BTreeSet<usize> {
         let mut all = BTreeSet::new();
         for part in &self.units[unit].parts {
             let items = part.items.iter().chain([&part.rest]);
@@ -190,23 +190,25 @@ impl Units {
                         if source.any > 0 {
                             shape.add(None, source.any);
                         }
-                        shape.dearest = shape.dearest.max(source.dearest);
+                        shape.max_cost = shape.max_cost.max(source.max_cost);
                         for (name, bytes) in &source.columns {
                             shape.add(Some(name), *bytes);
                         }
-                        sum = sum.saturating_add(source.written);
-                        shape.written = shape.written.saturating_add(source.written);
+                        sum = sum.saturating_add(source.expression_bytes);
+                        shape.expression_bytes = shape
+                            .expression_bytes
+                            .saturating_add(source.expression_bytes);
                     }
                     continue;
                 }
                 if item.tokens <= 1 && bytes == item.length {
-                    // As long as a name wherever it is copied to.
+                    // Copying a plain name adds nothing.
                     continue;
                 }
-                shape.written = shape.written.saturating_add(bytes);
-                shape.dearest = shape.dearest.max(bytes);
+                shape.expression_bytes = shape.expression_bytes.saturating_add(bytes);
+                shape.max_cost = shape.max_cost.max(bytes);
                 if let Some(name) = &item.last {
-                    // Its own name may be in use where others are by position as well.
+                    // Its own name may be used even if other columns are named by position.
                     own.add(Some(name), bytes);
                     shape.add(Some(name), bytes);
                 }
@@ -222,7 +224,7 @@ impl Units {
                     _ => shape.add(None, bytes),
                 }
             }
-            // Behind the list, and nowhere in it, names may be those of its columns.
+            // Clauses after the column list may refer to its aliases.
             seen = [&seen, &own].into_iter().collect();
             sum = sum.saturating_add(self.cost(&part.rest, &seen, known));
             let mut parts: u64 = 1;
@@ -242,16 +244,16 @@ impl Units {
         }
         shape
     }
-    /// Whether a name stands in a SELECT, or in one in it.
-    fn stands(&self, name: &Name, unit: usize) -> bool {
+    /// Whether a name occurs in a SELECT or its subqueries.
+    fn occurs_in(&self, name: &Name, unit: usize) -> bool {
         let unit = &self.units[unit];
-        self.places.get(name).is_some_and(|places| {
-            let next = places.partition_point(|at| *at < unit.from);
-            places.get(next).is_some_and(|at| *at < unit.to)
+        self.positions.get(name).is_some_and(|positions| {
+            let next = positions.partition_point(|at| *at < unit.from);
+            positions.get(next).is_some_and(|at| *at < unit.to)
         })
     }
-    /// How often a SELECT that is a value has a name once it is written out, if that is a column of what is around
-    /// it. `None` where it stands in one of its sources, which may be copied to anywhere.
+    /// How often an outer column occurs in an expanded scalar subquery. `None` if it occurs in a source of the
+    /// subquery, which may be copied anywhere.
     fn copies(
         &self,
         id: usize,
@@ -259,24 +261,24 @@ impl Units {
         known: &[Option<Shape>],
         levels: usize,
     ) -> Option<u64> {
-        if !self.stands(name, id) {
+        if !self.occurs_in(name, id) {
             return Some(0);
         }
-        let within = |inner: usize| self.is_around(id, inner) && self.stands(name, inner);
+        let within = |inner: usize| self.encloses(id, inner) && self.occurs_in(name, inner);
         let defined = self.defined.values().flatten();
         if levels == 0 || defined.copied().any(within) {
             return None;
         }
         let mut sum: u64 = 0;
         for part in &self.units[id].parts {
-            if part.from.iter().any(|source| self.stands(name, *source)) {
+            if part.from.iter().any(|source| self.occurs_in(name, *source)) {
                 return None;
             }
-            // Behind the list its columns may be named, with what they name.
+            // Clauses after the column list may refer to its aliases, which copies their expressions.
             let called = part.items.iter().filter_map(|item| item.last.as_ref());
             let called: BTreeSet<&Name> = called.collect();
             let mut inner = part.rest.units.iter();
-            if inner.any(|inner| called.iter().any(|name| self.stands(name, *inner))) {
+            if inner.any(|inner| called.iter().any(|name| self.occurs_in(name, *inner))) {
                 return None;
             }
             let again = part.rest.names.iter();
@@ -294,8 +296,8 @@ impl Units {
         let parts = known[id].as_ref().map_or(1, |shape| shape.parts.max(1));
         Some(sum.saturating_mul(parts))
     }
-    /// Bytes of an item when all columns that it names are written out. SELECTs in it may name them too: where it
-    /// cannot be said how often, in all that they have grown to.
+    /// The size of an item with all referenced columns expanded. If a subquery's references cannot be counted, each of
+    /// its expanded bytes counts as one.
     fn cost(&self, item: &Item, seen: &Shape, known: &[Option<Shape>]) -> u64 {
         let mut sum = item.length;
         for (name, times) in &item.names {
@@ -344,8 +346,8 @@ pub(super) fn shapes(views: &BTreeMap<Name, Units>) -> BTreeMap<Name, Shape> {
                     continue;
                 }
                 if open.contains(needed) || !first {
-                    // SQLite refuses what names itself.
-                    known.insert(needed.clone(), Shape::endless());
+                    // SQLite rejects circular views.
+                    known.insert(needed.clone(), Shape::unbounded());
                 } else {
                     stack.push(needed);
                     waits = true;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::tokens::{Token, Tokens};
 
-/// A text: its length, the names in it, and what WITH defines in it, wherever.
+/// A text's length, the names in it, and its CTEs at any depth.
 #[derive(Debug, Default)]
 pub(super) struct ScannedText {
     pub(super) length: u64,
@@ -14,7 +14,7 @@ pub(super) struct ScannedText {
     pub(super) defined: BTreeMap<Vec<u8>, ScannedText>,
 }
 
-/// Definitions in each other; SQLite's parser gives up earlier.
+/// The maximum nesting of CTEs. SQLite's parser gives up earlier.
 const NESTED_MAX: usize = 16;
 
 impl ScannedText {
@@ -24,9 +24,9 @@ impl ScannedText {
             length: sql.len() as u64,
             ..Self::default()
         };
-        // Of each bracket that is open: where it is, of which definition, and what is around it.
-        let mut brackets: Vec<(usize, Option<usize>, Place)> = Vec::new();
-        let mut place = Place::default();
+        // For each open parenthesis: its position, the definition that it starts, and the outer context.
+        let mut brackets: Vec<(usize, Option<usize>, TableContext)> = Vec::new();
+        let mut context = TableContext::default();
         let mut open: Vec<(&[u8], Self)> = Vec::new();
         // A table's column begins after a bracket or a comma; a type may stand between its name and AS.
         let mut words = tokens
@@ -35,12 +35,12 @@ impl ScannedText {
         let mut begins = |word| words.next().is_some_and(|token| token.is(word));
         let is_table = begins(b"create") && begins(b"table");
         let mut column: &[u8] = b"";
-        // Where the bracket was opened that was closed here.
+        // Maps each closing parenthesis to its opening parenthesis.
         let mut opened: BTreeMap<usize, usize> = BTreeMap::new();
         for (at, token) in tokens.iter().enumerate() {
             text.longest = text.longest.max(token.length());
-            for (_, one) in &mut open {
-                one.length = one.length.saturating_add(token.length() as u64 + 1);
+            for (_, body) in &mut open {
+                body.length = body.length.saturating_add(token.length() as u64 + 1);
             }
             let before = at.checked_sub(1).and_then(|before| tokens.get(before));
             if is_table
@@ -50,7 +50,7 @@ impl ScannedText {
             {
                 column = name;
             }
-            place.pass(token);
+            context.pass(token);
             match token {
                 Token::Other(b'(') => {
                     let name = match is_table && brackets.len() == 1 {
@@ -67,50 +67,50 @@ impl ScannedText {
                         }
                         open.push((name, Self::default()));
                     }
-                    brackets.push((at, name.map(|_| open.len()), place));
-                    place = place.inside(before);
+                    brackets.push((at, name.map(|_| open.len()), context));
+                    context = context.inside(before);
                 }
                 Token::Other(b')') => {
                     let Some((from, definition, around)) = brackets.pop() else {
                         continue;
                     };
-                    place = around;
+                    context = around;
                     opened.insert(at, from);
                     if definition.is_some()
-                        && let Some((name, one)) = open.pop()
+                        && let Some((name, body)) = open.pop()
                     {
-                        text.define(name, one);
+                        text.define(name, body);
                     }
                 }
-                // Before a point stands the name of a schema, or of a table whose column is meant.
+                // A name before a dot only qualifies a table or column.
                 _ if matches!(tokens.get(at + 1), Some(Token::Other(b'.'))) => (),
                 // In a table, any name may be that of a generated column.
-                Token::Word(name) | Token::Quoted(name) if is_table || place.is_table(before) => {
+                Token::Word(name) | Token::Quoted(name) if is_table || context.is_table(before) => {
                     text.count(&mut open, name);
                 }
-                Token::Text(name) if place.is_table(before) => text.count(&mut open, name),
+                Token::Text(name) if context.is_table(before) => text.count(&mut open, name),
                 _ => (),
             }
         }
         text
     }
-    /// A name stands here, in these definitions.
+    /// Counts a name in the text and in each open definition.
     fn count(&mut self, open: &mut [(&[u8], Self)], name: &[u8]) {
-        let parts = open.iter_mut().map(|(_, one)| one);
-        for one in parts.chain([self]) {
-            match one.names.get_mut(name) {
+        let parts = open.iter_mut().map(|(_, body)| body);
+        for body in parts.chain([self]) {
+            match body.names.get_mut(name) {
                 Some(times) => *times += 1,
                 None => {
-                    one.names.insert(name.to_vec(), 1);
+                    body.names.insert(name.to_vec(), 1);
                 }
             }
         }
     }
-    /// Of equal names (in other parts of the statement) any may be meant.
-    fn define(&mut self, name: &[u8], one: Self) {
+    /// Adds a definition. Definitions of the same name are merged, because a reference may mean any of them.
+    fn define(&mut self, name: &[u8], body: Self) {
         let known = self.defined.entry(name.to_vec()).or_default();
-        known.length = known.length.max(one.length);
-        for (name, times) in one.names {
+        known.length = known.length.max(body.length);
+        for (name, times) in body.names {
             let known = known.names.entry(name).or_default();
             *known = times.max(*known);
         }
@@ -122,7 +122,7 @@ impl ScannedText {
             known: BTreeMap::new(),
         };
         self.names.iter().fold(self.length, |sum, (name, times)| {
-            sum.saturating_add(weights.of(name).unwrap_or(0).saturating_mul(*times))
+            sum.saturating_add(weights.size_of(name).unwrap_or(0).saturating_mul(*times))
         })
     }
 }
@@ -130,13 +130,13 @@ impl ScannedText {
 pub(super) struct Weights<'a> {
     pub(super) texts: &'a BTreeMap<Vec<u8>, ScannedText>,
     pub(super) outer: &'a BTreeMap<Vec<u8>, u64>,
-    /// `None`: it is being looked at, so it names itself, which copies nothing.
+    /// `None` while it is being computed. A self-reference copies nothing.
     pub(super) known: BTreeMap<&'a [u8], Option<u64>>,
 }
 
 impl<'a> Weights<'a> {
-    /// Without recursion: chains are as long as there are views.
-    pub(super) fn of(&mut self, name: &[u8]) -> Option<u64> {
+    /// The expanded size of a name. It avoids recursion, because a chain may include every view.
+    pub(super) fn size_of(&mut self, name: &[u8]) -> Option<u64> {
         let (name, _) = match self.texts.get_key_value(name) {
             Some((name, text)) => (name.as_slice(), text),
             None => return self.outer.get(name).copied(),
@@ -158,14 +158,14 @@ impl<'a> Weights<'a> {
             for name in text
                 .names
                 .keys()
-                .chain(text.defined.values().flat_map(|one| one.names.keys()))
+                .chain(text.defined.values().flat_map(|body| body.names.keys()))
             {
                 match texts.get_key_value(name.as_slice()) {
                     Some((name, _)) => match self.known.get(name.as_slice()) {
                         Some(Some(weight)) => {
                             inside.insert(name.clone(), *weight);
                         }
-                        // Another of the same name: SQLite refuses what names itself by way of others.
+                        // This must be another definition of the same name, because SQLite rejects indirect cycles.
                         Some(None) if name.as_slice() != top => {
                             inside.insert(name.clone(), u64::MAX);
                         }
@@ -189,7 +189,7 @@ impl<'a> Weights<'a> {
                 }
             }
             if !wait {
-                // Whoever names it may mean the view that it hides.
+                // A reference may also mean the view that this definition shadows.
                 let hidden = self.outer.get(top).copied().unwrap_or(0);
                 let weight = text.expanded(&inside).saturating_add(hidden);
                 self.known.insert(top, Some(weight));
@@ -200,7 +200,7 @@ impl<'a> Weights<'a> {
     }
 }
 
-/// What a bracket after these tokens defines: `name [(columns)] AS [[NOT] MATERIALIZED] (…`.
+/// The CTE that a parenthesis after these tokens defines: `name [(columns)] AS [[NOT] MATERIALIZED] (…`.
 pub(super) fn defines<'a>(
     before: &'a [Token<'_>],
     opened: &BTreeMap<usize, usize>,
@@ -223,16 +223,16 @@ pub(super) fn defines<'a>(
     before.last()?.name()
 }
 
-/// Where a table may be named, as SQLite's grammar has it: after FROM, JOIN, INTO, UPDATE (OR …) and IN, and after
-/// a comma or a bracket of a list of tables. Such a list ends at the words that no name can be, so that texts of
-/// VALUES, SELECT, SET, WHERE and IN (…) are none.
+/// Tracks where SQLite's grammar allows a table name: after FROM, JOIN, INTO, UPDATE (OR …) and IN, and after a comma
+/// or parenthesis in a table list. A reserved keyword ends the list, so strings in VALUES, SELECT, SET, WHERE and IN
+/// (…) are not taken for tables.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Place {
-    /// Whether a list of tables goes on, within this bracket.
+pub(super) struct TableContext {
+    /// Whether a table list is open at this nesting level.
     pub(super) list: bool,
 }
 
-impl Place {
+impl TableContext {
     pub(super) fn pass(&mut self, token: &Token<'_>) {
         if token.among(&[b"from", b"join"]) {
             self.list = true;
@@ -242,8 +242,8 @@ impl Place {
             self.list = false;
         }
     }
-    /// What is inside a bracket after this token: a list of tables may be put in brackets, not so the
-    /// arguments of a table and the values of IN.
+    /// The context inside a parenthesis after this token. A table list may be parenthesized, but the arguments of a
+    /// table function and the values of IN are not table lists.
     pub(super) fn inside(self, before: Option<&Token<'_>>) -> Self {
         let list = match before {
             Some(Token::Other(b',' | b'(')) => self.list,
@@ -252,7 +252,7 @@ impl Place {
         };
         Self { list }
     }
-    /// Whether a table may stand after this token.
+    /// Whether a table name may follow this token.
     pub(super) fn is_table(self, before: Option<&Token<'_>>) -> bool {
         match before {
             Some(Token::Other(b'.')) => true,

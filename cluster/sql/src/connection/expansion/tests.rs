@@ -11,7 +11,7 @@ fn views(texts: &[(&str, &str)]) -> Views {
 }
 
 #[test]
-fn each_name_of_a_view_counts_as_its_text() {
+fn each_view_reference_adds_its_text_length() {
     let one = "CREATE VIEW one AS SELECT 1";
     let two = "CREATE VIEW Two AS SELECT * FROM one, 'ONE' -- one";
     let odd = "CREATE VIEW x AS SELECT [two].a FROM main.[two]";
@@ -34,7 +34,7 @@ fn times(sql: &str) -> usize {
 }
 
 #[test]
-fn wherever_a_table_may_stand_a_name_counts() {
+fn names_count_in_every_table_position() {
     for name in ["v", "V", "'v'", "\"v\"", "[V]", "`v`"] {
         for (sql, expected) in [
             ("SELECT * FROM {}", 1),
@@ -77,7 +77,7 @@ fn wherever_a_table_may_stand_a_name_counts() {
                 "CREATE TRIGGER t AFTER INSERT ON u BEGIN UPDATE OR ROLLBACK {} SET a = 1; END",
                 1,
             ),
-            // What SQLite takes for one piece or for a space hides nothing.
+            // Unusual tokens and whitespace must not hide a name.
             ("SELECT 1 FROM a JOIN b ON :where, {}", 1),
             (
                 "SELECT 1 FROM a JOIN b ON @select AND $values AND #set, {}",
@@ -98,7 +98,7 @@ fn wherever_a_table_may_stand_a_name_counts() {
 }
 
 #[test]
-fn texts_that_are_values_do_not_count() {
+fn string_values_are_not_view_references() {
     for sql in [
         "INSERT INTO t VALUES (1, 'v'), ('v', \"v\"), ('v', 'v')",
         "INSERT INTO t (a, b) SELECT 'v', 'v' UNION ALL SELECT 'v', 'v'",
@@ -114,7 +114,7 @@ fn texts_that_are_values_do_not_count() {
     }
 }
 
-/// Brackets in what SQLite takes for one piece do not keep a definition from its end.
+/// A parenthesis inside a token does not affect where a definition ends.
 #[test]
 fn definitions_end_where_sqlite_ends_them() {
     for body in [
@@ -140,7 +140,7 @@ fn definitions_end_where_sqlite_ends_them() {
 }
 
 #[test]
-fn views_and_definitions_that_double_grow_beyond_the_bound() {
+fn exponential_views_and_ctes_exceed_the_limit() {
     let texts: Vec<(String, String)> = (1..3000)
         .map(|n| {
             let text = format!(
@@ -197,7 +197,7 @@ fn generated_columns_count_where_they_are_named() {
 }
 
 #[test]
-fn texts_that_are_no_sql_are_looked_at_too() {
+fn invalid_sql_does_not_panic_the_estimator() {
     for piece in [
         "a AS (",
         "(",

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use super::scanned_text::{Place, defines};
+use super::scanned_text::{TableContext, defines};
 use crate::tokens::{Token, Tokens};
 
 pub(super) type Name = Vec<u8>;
 
 /// How deeply SELECTs may be nested.
 const DEPTH_MAX: usize = 200;
-/// WITHs of the same name in a text.
+/// The maximum number of CTEs with the same name.
 const SAME_NAME_MAX: usize = 16;
 
-/// A column, or what is none.
+/// A result column, or the clauses after the column list.
 #[derive(Debug, Default)]
 pub(super) struct Item {
     pub(super) length: u64,
-    /// Names that may be of columns.
+    /// How often each possible column name occurs.
     pub(super) names: BTreeMap<Name, u64>,
     /// SELECTs in it.
     pub(super) units: Vec<usize>,
@@ -33,7 +33,7 @@ pub(super) struct Item {
 pub(super) struct Part {
     pub(super) items: Vec<Item>,
     pub(super) rest: Item,
-    /// Names that stand where tables may stand, how often.
+    /// How often each name occurs in a table position.
     pub(super) tables: BTreeMap<Name, u32>,
     /// SELECTs in its list of tables.
     pub(super) from: Vec<usize>,
@@ -50,8 +50,8 @@ pub(super) struct Unit {
     /// The range of tokens inside the SELECT: from here to `to`.
     pub(super) from: usize,
     pub(super) to: usize,
-    /// Whether the list of columns goes on.
-    pub(super) listing: bool,
+    /// Whether the scan is inside the column list.
+    pub(super) in_column_list: bool,
 }
 
 impl Unit {
@@ -63,16 +63,16 @@ impl Unit {
             from,
             to: usize::MAX,
             parts: vec![Part::default()],
-            listing: false,
+            in_column_list: false,
         }
     }
     fn part(&mut self) -> Option<&mut Part> {
         self.parts.last_mut()
     }
     fn item(&mut self) -> Option<&mut Item> {
-        let listing = self.listing;
+        let in_column_list = self.in_column_list;
         let part = self.parts.last_mut()?;
-        match listing {
+        match in_column_list {
             true => part.items.last_mut(),
             false => Some(&mut part.rest),
         }
@@ -84,9 +84,9 @@ impl Unit {
 pub(super) struct Units {
     pub(super) units: Vec<Unit>,
     pub(super) defined: BTreeMap<Name, Vec<usize>>,
-    /// The places of each name in the text.
-    pub(super) places: BTreeMap<Name, Vec<usize>>,
-    pub(super) endless: bool,
+    /// The token positions of each name.
+    pub(super) positions: BTreeMap<Name, Vec<usize>>,
+    pub(super) unbounded: bool,
 }
 
 /// The names in the bracket that ends before a token.
@@ -114,10 +114,10 @@ impl Units {
                 _ => (),
             }
         }
-        Self::of(&tokens, &opened)
+        Self::from_tokens(&tokens, &opened)
     }
-    /// `opened` says of each closing bracket where it was opened.
-    fn of(tokens: &[Token<'_>], opened: &BTreeMap<usize, usize>) -> Self {
+    /// `opened` maps each closing parenthesis to its opening parenthesis.
+    fn from_tokens(tokens: &[Token<'_>], opened: &BTreeMap<usize, usize>) -> Self {
         let mut all = Self::default();
         // CREATE VIEW v(a, b) AS SELECT
         let view = tokens
@@ -131,11 +131,11 @@ impl Units {
         };
         all.units.push(Unit::new(None, 0, named, 0));
         let (mut at_unit, mut level) = (0, 0_usize);
-        let mut place = Place::default();
-        let mut brackets: Vec<(usize, usize, Place)> = Vec::new();
+        let mut context = TableContext::default();
+        let mut brackets: Vec<(usize, usize, TableContext)> = Vec::new();
         for (at, token) in tokens.iter().enumerate() {
             let before = at.checked_sub(1).and_then(|before| tokens.get(before));
-            place.pass(token);
+            context.pass(token);
             let opens = matches!(token, Token::Other(b'('))
                 && tokens
                     .get(at + 1)
@@ -143,7 +143,7 @@ impl Units {
             if opens {
                 let id = all.units.len();
                 let depth = all.units[at_unit].depth + 1;
-                all.endless |= depth > DEPTH_MAX;
+                all.unbounded |= depth > DEPTH_MAX;
                 let definition = defines(&tokens[..at], opened);
                 let named = match definition {
                     Some(_) => {
@@ -157,8 +157,8 @@ impl Units {
                 if let Some(name) = definition {
                     let same = all.defined.entry(name.to_vec()).or_default();
                     same.push(id);
-                    all.endless |= same.len() > SAME_NAME_MAX;
-                } else if place.inside(before).list {
+                    all.unbounded |= same.len() > SAME_NAME_MAX;
+                } else if context.inside(before).list {
                     if let Some(part) = unit.part() {
                         part.from.push(id);
                     }
@@ -168,38 +168,38 @@ impl Units {
                 if let Some(item) = unit.item() {
                     item.note(token, before, None);
                 }
-                brackets.push((at_unit, level, place));
+                brackets.push((at_unit, level, context));
                 all.units.push(Unit::new(Some(at_unit), depth, named, at));
-                (at_unit, level, place) = (id, 0, place.inside(before));
+                (at_unit, level, context) = (id, 0, context.inside(before));
                 continue;
             }
             match token {
                 Token::Other(b'(') => {
-                    brackets.push((at_unit, level, place));
+                    brackets.push((at_unit, level, context));
                     level += 1;
-                    place = place.inside(before);
+                    context = context.inside(before);
                 }
                 Token::Other(b')') => {
                     if let Some(around) = brackets.pop() {
                         if around.0 != at_unit {
                             all.units[at_unit].to = at;
                         }
-                        (at_unit, level, place) = around;
+                        (at_unit, level, context) = around;
                     }
                 }
                 _ => (),
             }
             if let Some(name) = token.name() {
-                all.places.entry(name.to_vec()).or_default().push(at);
+                all.positions.entry(name.to_vec()).or_default().push(at);
             }
             let unit = &mut all.units[at_unit];
-            if level == 0 && unit.turn(token, before) {
+            if level == 0 && unit.starts_item(token, before) {
                 continue;
             }
             let next = tokens.get(at + 1);
             if let Some(name) = token.name()
                 && !matches!(next, Some(Token::Other(b'.')))
-                && place.is_table(before)
+                && context.is_table(before)
                 && let Some(part) = unit.part()
             {
                 *part.tables.entry(name.to_vec()).or_default() += 1;
@@ -214,7 +214,7 @@ impl Units {
 
 impl Unit {
     /// Whether a token begins another part, column or clause.
-    fn turn(&mut self, token: &Token<'_>, before: Option<&Token<'_>>) -> bool {
+    fn starts_item(&mut self, token: &Token<'_>, before: Option<&Token<'_>>) -> bool {
         const ENDS: [&[u8]; 9] = [
             b"where",
             b"group",
@@ -228,14 +228,14 @@ impl Unit {
         ];
         if token.is(b"select") {
             self.parts.push(Part::default());
-            self.listing = true;
-        } else if !self.listing || !matches!(token, Token::Other(b',')) {
+            self.in_column_list = true;
+        } else if !self.in_column_list || !matches!(token, Token::Other(b',')) {
             let distinct = before.is_some_and(|before| before.is(b"distinct"));
             if token.among(&ENDS)
                 || (token.is(b"from") && !distinct)
                 || matches!(token, Token::Other(b';'))
             {
-                self.listing = false;
+                self.in_column_list = false;
             }
             return false;
         }
@@ -249,13 +249,13 @@ impl Unit {
 impl Item {
     fn note(&mut self, token: &Token<'_>, before: Option<&Token<'_>>, next: Option<&Token<'_>>) {
         self.length = self.length.saturating_add(token.length() as u64);
-        let point = |token: Option<&Token<'_>>| matches!(token, Some(Token::Other(b'.')));
+        let is_dot = |token: Option<&Token<'_>>| matches!(token, Some(Token::Other(b'.')));
         self.tokens += 1;
         self.star = matches!(token, Token::Other(b'*'));
         self.last = token.name().map(<[u8]>::to_vec);
         let column = match token {
-            Token::Word(_) | Token::Quoted(_) => !point(next),
-            Token::Text(_) => point(before),
+            Token::Word(_) | Token::Quoted(_) => !is_dot(next),
+            Token::Text(_) => is_dot(before),
             Token::Other(_) => false,
         };
         self.alias = column && self.tokens > 2 && before.is_some_and(|before| before.is(b"as"));

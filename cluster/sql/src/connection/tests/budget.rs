@@ -23,9 +23,9 @@ fn with_ticks(ticks: u64) -> SqlLimits {
 /// and on one that has run it many times.
 #[test]
 fn the_budget_is_exact_and_the_same_on_a_fresh_and_a_warm_connection() {
-    let place = Place::new();
+    let db = TestFile::new();
     {
-        let conn = place.writer();
+        let conn = db.writer();
         entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
         entry(&conn, 2, "CREATE TABLE log (b)").unwrap();
         entry(
@@ -35,46 +35,45 @@ fn the_budget_is_exact_and_the_same_on_a_fresh_and_a_warm_connection() {
         )
         .unwrap();
     }
-    let fresh = ticks(&place.writer(), 4, COUNT);
+    let fresh = ticks(&db.writer(), 4, COUNT);
     assert!(fresh > 10, "{fresh} ticks measure little");
 
-    let warm = place.writer();
+    let warm = db.writer();
     for number in 5..10 {
         assert_eq!(ticks(&warm, number, COUNT), fresh);
     }
-    for conn in [&warm, &place.writer()] {
+    for conn in [&warm, &db.writer()] {
         let enough = entry_with(conn, 20, &with_ticks(fresh), &[(COUNT, &[])]);
         enough.unwrap();
         let short = entry_with(conn, 21, &with_ticks(fresh - 1), &[(COUNT, &[])]);
-        let error = refused(short);
+        let error = rejected(short);
         assert_eq!(error.code, SqlCode::DeadlineExceeded);
         let steps = (fresh - 1) * TICK;
         assert!(error.message.contains(&format!("{steps} steps")), "{error}");
     }
 }
 
-/// Compiling costs nothing: a text that is long to compile, on a connection that has it and one that has not.
+/// A long statement costs the same steps whether or not it is cached.
 #[test]
 fn compiling_is_outside_of_the_budget() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
     let rows = vec!["(1)"; 20_000].join(",");
     let sql = format!("INSERT INTO t VALUES {rows}");
     let first = ticks(&conn, 2, &sql);
     assert_eq!(ticks(&conn, 3, &sql), first);
-    // The schema changes: what was compiled has to be compiled again.
+    // A schema change forces recompilation.
     entry(&conn, 4, "CREATE TABLE u (a)").unwrap();
     assert_eq!(ticks(&conn, 5, &sql), first);
-    assert_eq!(ticks(&place.writer(), 6, &sql), first);
+    assert_eq!(ticks(&db.writer(), 6, &sql), first);
 }
 
-/// Views that are written out cost steps, on a connection that has compiled the statement and one that has not:
-/// a hundred dear ones end with the budget.
+/// Expanding views costs steps even for a cached statement, so a hundred expensive statements exceed the budget.
 #[test]
-fn what_is_written_out_is_paid_for_alike() {
-    let place = Place::new();
-    let conn = place.writer();
+fn view_expansion_costs_the_same_when_cached() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
     let mut made = 0;
     entry(&conn, 2, "CREATE VIEW v0 AS SELECT a FROM t").unwrap();
@@ -86,33 +85,33 @@ fn what_is_written_out_is_paid_for_alike() {
         entry(&conn, 3, &sql).unwrap();
         made += 1;
     }
-    let dear = "INSERT INTO t SELECT 1 FROM v9 LIMIT 0";
-    let first = ticks(&place.writer(), 4, dear);
+    let expensive = "INSERT INTO t SELECT 1 FROM v9 LIMIT 0";
+    let first = ticks(&db.writer(), 4, expensive);
     assert!((4_000..25_000).contains(&first), "{first} ticks");
-    let warm = place.writer();
+    let warm = db.writer();
     for number in 5..8 {
-        assert_eq!(ticks(&warm, number, dear), first);
+        assert_eq!(ticks(&warm, number, expensive), first);
     }
-    let fresh = place.writer();
+    let fresh = db.writer();
     for conn in [&warm, &fresh, &fresh] {
         let begin = Instant::now();
-        let all: [(&str, &[Value]); 100] = [(dear, &[]); 100];
-        let error = refused(entry_with(conn, 9, &LIMITS, &all));
+        let all: [(&str, &[Value]); 100] = [(expensive, &[]); 100];
+        let error = rejected(entry_with(conn, 9, &LIMITS, &all));
         assert_eq!(error.code, SqlCode::DeadlineExceeded);
         assert!(error.message.contains("20000000 steps"), "{error}");
         assert!(begin.elapsed() < Duration::from_secs(20));
         entry_with(conn, 9, &LIMITS, &all[..3]).unwrap();
     }
-    // What nothing is written out for costs nothing.
+    // A statement without views has no expansion cost.
     let plain = "INSERT INTO t VALUES (1)";
     assert!(ticks(&warm, 10, plain) <= 1);
 }
 
-/// A view that a trigger names becomes another in the entry that fires it.
+/// An entry redefines a view, and then fires a trigger that uses it.
 #[test]
-fn a_schema_is_weighed_before_an_entry_goes_on_with_it() {
-    let place = Place::new();
-    let conn = place.writer();
+fn changed_schema_is_checked_before_the_next_statement() {
+    let db = TestFile::new();
+    let conn = db.writer();
     let names = vec!["SELECT a FROM v"; 150].join(" UNION ALL ");
     let trigger = format!(
         "CREATE TRIGGER x AFTER INSERT ON t BEGIN {}; END",
@@ -135,7 +134,7 @@ fn a_schema_is_weighed_before_an_entry_goes_on_with_it() {
         ("INSERT INTO t VALUES (1)", &[]),
     ];
     let begin = Instant::now();
-    let error = refused(entry_with(&conn, 2, &LIMITS, &all));
+    let error = rejected(entry_with(&conn, 2, &LIMITS, &all));
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
     assert!(begin.elapsed() < Duration::from_secs(10));
     entry(&conn, 3, "INSERT INTO t VALUES (1)").unwrap();
@@ -143,8 +142,8 @@ fn a_schema_is_weighed_before_an_entry_goes_on_with_it() {
 
 #[test]
 fn statements_share_the_budget_and_each_entry_has_its_own() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     let one = ticks(&conn, 2, COUNT);
     let two = entry_with(&conn, 3, &with_ticks(one), &[(COUNT, &[]), (COUNT, &[])]);
@@ -154,9 +153,9 @@ fn statements_share_the_budget_and_each_entry_has_its_own() {
 
 #[test]
 fn a_runaway_read_ends_at_its_deadline_or_when_cancelled() {
-    let place = Place::new();
-    drop(place.writer());
-    let conn = place.reader();
+    let db = TestFile::new();
+    drop(db.writer());
+    let conn = db.reader();
     let runaway =
         "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c";
     let cancelled = Arc::new(AtomicBool::new(false));
@@ -164,14 +163,14 @@ fn a_runaway_read_ends_at_its_deadline_or_when_cancelled() {
         Instant::now() + Duration::from_millis(20),
         Arc::clone(&cancelled),
     );
-    let error = refused(step(&conn, runaway, &[]));
+    let error = rejected(step(&conn, runaway, &[]));
     conn.end_read();
     assert_eq!(error.code, SqlCode::DeadlineExceeded);
     assert!(error.message.contains("longer"), "{error}");
 
     cancelled.store(true, std::sync::atomic::Ordering::Relaxed);
     conn.begin_read(Instant::now() + Duration::from_secs(60), cancelled);
-    let error = refused(step(&conn, runaway, &[]));
+    let error = rejected(step(&conn, runaway, &[]));
     conn.end_read();
     assert!(error.message.contains("cancelled"), "{error}");
     assert_eq!(read(&conn, "SELECT 1").unwrap(), [[Value::Integer(1)]]);

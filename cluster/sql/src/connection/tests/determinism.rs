@@ -1,4 +1,4 @@
-//! The same entries do the same, on a connection that is warm and on one that is fresh.
+//! Entries have the same effects on a warm and on a fresh connection.
 
 use rusqlite::types::ValueRef;
 
@@ -91,8 +91,8 @@ fn outcome(conn: &Connection, number: u64, sql: &str) -> Outcome {
 }
 
 #[test]
-fn a_warm_and_a_fresh_connection_do_the_same() {
-    let (here, there) = (Place::new(), Place::new());
+fn warm_and_fresh_connections_have_equal_effects() {
+    let (here, there) = (TestFile::new(), TestFile::new());
     let warm = here.writer();
     let mut number = 0;
     let mut sums = std::collections::HashSet::new();
@@ -130,11 +130,11 @@ fn a_warm_and_a_fresh_connection_do_the_same() {
     assert!(year >= 2025);
 }
 
-/// Statistics of an index that is gone stay in the memory of a connection that used it.
+/// The statistics of a dropped index stay in the memory of a connection that used it.
 #[test]
-fn plans_do_not_depend_on_what_a_connection_did_before() {
-    let place = Place::new();
-    let warm = place.writer();
+fn plans_do_not_depend_on_connection_history() {
+    let db = TestFile::new();
+    let warm = db.writer();
     for (number, sql) in [
         "CREATE TABLE a (x, y)",
         "CREATE TABLE b (x, y)",
@@ -177,7 +177,7 @@ fn plans_do_not_depend_on_what_a_connection_did_before() {
         conn.end_entry();
         plans
     };
-    assert_eq!(plan(&warm), plan(&place.writer()));
+    assert_eq!(plan(&warm), plan(&db.writer()));
 }
 
 #[derive(Default)]
@@ -213,8 +213,8 @@ impl RowObserver for Recorder {
 /// Rows are seen however they change.
 #[test]
 fn every_changed_row_is_seen() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     conn.sql()
         .execute_batch(
             "CREATE TABLE t (id INTEGER PRIMARY KEY, a UNIQUE, v AS (a + 1) VIRTUAL, s AS (a * 2) STORED, r REAL);
@@ -266,7 +266,7 @@ fn every_changed_row_is_seen() {
             &["I y 1>1 [] [1]", "I y 2>2 [] [x3]"],
         ),
         ("ALTER TABLE x ADD COLUMN b DEFAULT 'd'", &[]),
-        // Without WHERE: a table is not just cut off.
+        // A DELETE without WHERE must report every row too.
         ("DELETE FROM x", &["D x 1>1 [1,d] []", "D x 2>2 [x3,d] []"]),
         ("INSERT INTO p VALUES (1)", &["I p 1>1 [] [1]"]),
         ("INSERT INTO c VALUES (1)", &["I c 1>1 [] [1]"]),

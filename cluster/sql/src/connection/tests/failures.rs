@@ -1,4 +1,4 @@
-//! Whose fault an error is.
+//! The classification of errors as statement failures or replica faults.
 
 use std::io::{Seek, SeekFrom, Write};
 
@@ -15,10 +15,10 @@ fn a_disk_that_is_full_or_fails_is_not_the_statements_fault() {
     for (errno, full) in [(ENOSPC, true), (EIO, false)] {
         // The cache overflows while the statement runs, or the commit writes all of it.
         for sql in [MANY, "INSERT INTO t (a) VALUES (1)"] {
-            let place = Place::new();
-            let conn = place.writer();
+            let db = TestFile::new();
+            let conn = db.writer();
             entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
-            fail_writes(place.dir.path().to_str().unwrap(), 1, errno);
+            fail_writes(db.dir.path().to_str().unwrap(), 1, errno);
             let outcome = entry(&conn, 2, sql);
             stop_failing();
             match outcome.unwrap_err() {
@@ -28,8 +28,8 @@ fn a_disk_that_is_full_or_fails_is_not_the_statements_fault() {
             }
             drop(conn);
             // Nothing of it is in the file, and the entry can be applied again.
-            let conn = place.writer();
-            let rows = read(&place.reader(), "SELECT count(*) FROM t").unwrap();
+            let conn = db.writer();
+            let rows = read(&db.reader(), "SELECT count(*) FROM t").unwrap();
             assert_eq!(rows, [[Value::Integer(0)]]);
             entry(&conn, 2, sql).unwrap();
         }
@@ -38,22 +38,22 @@ fn a_disk_that_is_full_or_fails_is_not_the_statements_fault() {
 
 #[test]
 fn a_database_over_its_quota_is_the_statements_fault() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     let small = SqlLimits {
         pages: 20,
         ..LIMITS
     };
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
-    for conn in [&conn, &place.writer()] {
-        let error = refused(entry_with(conn, 2, &small, &[(MANY, &[])]));
+    for conn in [&conn, &db.writer()] {
+        let error = rejected(entry_with(conn, 2, &small, &[(MANY, &[])]));
         assert_eq!(error.code, SqlCode::StorageQuotaExceeded);
         assert!(error.message.contains("81920"), "{error}");
         // Reading and deleting still work, and so does writing when there is more room again.
         entry_with(conn, 3, &small, &[("DELETE FROM t", &[])]).unwrap();
     }
     entry(&conn, 4, MANY).unwrap();
-    // Over the quota already: nothing more, but the replica goes on.
+    // A database over its quota rejects growth, but that is not a fault.
     assert_eq!(
         code(entry_with(&conn, 5, &small, &[(MANY, &[])])),
         SqlCode::StorageQuotaExceeded
@@ -62,9 +62,9 @@ fn a_database_over_its_quota_is_the_statements_fault() {
 
 #[test]
 fn a_damaged_file_is_recognised() {
-    let place = Place::new();
+    let db = TestFile::new();
     {
-        let conn = place.writer();
+        let conn = db.writer();
         entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
         entry(&conn, 2, MANY).unwrap();
         conn.sql()
@@ -73,11 +73,11 @@ fn a_damaged_file_is_recognised() {
     }
     let mut file = std::fs::OpenOptions::new()
         .write(true)
-        .open(place.path())
+        .open(db.path())
         .unwrap();
     file.seek(SeekFrom::Start(4096 * 3)).unwrap();
     file.write_all(&vec![0xee; 4096 * 400]).unwrap();
-    let conn = place.writer();
+    let conn = db.writer();
     let outcome = entry(&conn, 3, "SELECT sum(length(a)) FROM t");
     let fault = outcome.unwrap_err();
     assert!(
@@ -85,15 +85,15 @@ fn a_damaged_file_is_recognised() {
         "{fault:?}"
     );
     drop(conn);
-    std::fs::write(place.path(), vec![7; 8192]).unwrap();
-    let fault = Connection::writer(&place.path()).err().unwrap();
+    std::fs::write(db.path(), vec![7; 8192]).unwrap();
+    let fault = Connection::writer(&db.path()).err().unwrap();
     assert!(matches!(fault, EngineFault::Damaged(_)), "{fault:?}");
 }
 
 #[test]
 fn constraints_are_named_without_values() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(
         &conn,
         1,
@@ -109,12 +109,12 @@ fn constraints_are_named_without_values() {
         ("INSERT INTO s VALUES ('secret')", "s.a"),
         ("INSERT OR ROLLBACK INTO t (a) VALUES ('secret')", "t.a"),
     ] {
-        let error = refused(entry(&conn, 4, sql));
+        let error = rejected(entry(&conn, 4, sql));
         assert_eq!(error.code, SqlCode::ConstraintViolation, "{sql}");
         assert!(error.message.contains(message), "{error}");
         assert!(!error.message.contains("secret"), "{error}");
     }
-    let error = refused(entry_with(
+    let error = rejected(entry_with(
         &conn,
         5,
         &LIMITS,
@@ -128,8 +128,8 @@ fn constraints_are_named_without_values() {
 
 #[test]
 fn foreign_keys_are_checked_at_the_end_of_the_entry() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE p (id INTEGER PRIMARY KEY)").unwrap();
     let child = "CREATE TABLE c (p REFERENCES p (id) DEFERRABLE INITIALLY DEFERRED)";
     entry(&conn, 2, child).unwrap();
@@ -142,11 +142,11 @@ fn foreign_keys_are_checked_at_the_end_of_the_entry() {
     entry_with(&conn, 4, &LIMITS, &[orphan, parent]).unwrap();
 }
 
-/// What the authorizer is not told.
+/// The authorizer does not see these names.
 #[test]
-fn nothing_of_ours_is_reached_through_names_in_the_schema() {
-    let place = Place::new();
-    let conn = place.writer();
+fn schema_cannot_reference_platform_tables() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
     for sql in [
         "CREATE TABLE x (a REFERENCES _orama_state (applied) ON UPDATE CASCADE)",
@@ -154,20 +154,20 @@ fn nothing_of_ours_is_reached_through_names_in_the_schema() {
         "ALTER TABLE t ADD COLUMN b REFERENCES _orama_state (id)",
         "ALTER TABLE t RENAME TO _orama_t",
     ] {
-        let error = refused(entry(&conn, 2, sql));
+        let error = rejected(entry(&conn, 2, sql));
         assert!(error.message.contains("reserved"), "{sql}: {error}");
     }
     // A trigger may name it, and fails when it fires.
     let sql = "CREATE TRIGGER tr AFTER INSERT ON t BEGIN UPDATE _orama_state SET applied = 0; END";
     entry(&conn, 3, sql).unwrap();
-    let error = refused(entry(&conn, 4, "INSERT INTO t VALUES (1)"));
+    let error = rejected(entry(&conn, 4, "INSERT INTO t VALUES (1)"));
     assert!(error.message.contains("reserved"), "{error}");
 }
 
 #[test]
-fn the_largest_row_number_is_refused() {
-    let place = Place::new();
-    let conn = place.writer();
+fn maximum_rowid_is_rejected() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     entry(
         &conn,
@@ -189,7 +189,7 @@ fn the_largest_row_number_is_refused() {
         // The second row gets a number that SQLite draws, and fails for it on most replicas.
         "INSERT INTO c (id) VALUES (9223372036854775807), (NULL)",
     ] {
-        let error = refused(entry(&conn, 3, sql));
+        let error = rejected(entry(&conn, 3, sql));
         assert!(
             error.message.contains("9223372036854775807"),
             "{sql}: {error}"
@@ -214,9 +214,9 @@ fn the_largest_row_number_is_refused() {
 }
 
 #[test]
-fn exactly_one_statement() {
-    let place = Place::new();
-    let conn = place.writer();
+fn text_must_contain_exactly_one_statement() {
+    let db = TestFile::new();
+    let conn = db.writer();
     for sql in [
         "SELECT 1",
         "SELECT 1;",
@@ -230,7 +230,7 @@ fn exactly_one_statement() {
         "SELECT 1;;SELECT 2",
         "SELECT 1; /* */ ; -- \n DELETE FROM t",
     ] {
-        let error = refused(entry(&conn, 1, sql));
+        let error = rejected(entry(&conn, 1, sql));
         assert!(
             error.code == SqlCode::TooManyStatements || error.message.contains("no such table"),
             "{sql}: {error}"
@@ -253,15 +253,15 @@ fn exactly_one_statement() {
     }
     let long = format!("SELECT '{}'", "x".repeat(SQL_STATEMENT_MAX_BYTES));
     assert_eq!(code(entry(&conn, 1, &long)), SqlCode::PayloadTooLarge);
-    let error = refused(entry(&conn, 1, &format!("SELECT {}", "x".repeat(5000))));
+    let error = rejected(entry(&conn, 1, &format!("SELECT {}", "x".repeat(5000))));
     assert!(error.message.len() <= 1024, "{}", error.message.len());
 }
 
-/// A tenant's text never runs what was prepared for us.
+/// A tenant's text never matches a cached internal statement.
 #[test]
-fn a_tenants_text_is_not_our_statement() {
-    let place = Place::new();
-    let conn = place.writer();
+fn tenant_cannot_reuse_a_cached_internal_statement() {
+    let db = TestFile::new();
+    let conn = db.writer();
     conn.internal("UPDATE _orama_state SET hash = hash", &[])
         .unwrap();
     let outcome = entry(&conn, 1, "UPDATE _orama_state SET hash = hash");
@@ -270,24 +270,24 @@ fn a_tenants_text_is_not_our_statement() {
 
 #[test]
 fn a_reader_sees_commits_and_changes_nothing() {
-    let place = Place::new();
-    let writer = place.writer();
-    let reader = place.reader();
+    let db = TestFile::new();
+    let writer = db.writer();
+    let reader = db.reader();
     entry(&writer, 1, "CREATE TABLE t (a)").unwrap();
     entry(&writer, 2, "INSERT INTO t VALUES (1)").unwrap();
     assert_eq!(
         read(&reader, "SELECT a FROM t").unwrap(),
         [[Value::Integer(1)]]
     );
-    let error = refused(read(&reader, "INSERT INTO t VALUES (2) RETURNING a"));
+    let error = rejected(read(&reader, "INSERT INTO t VALUES (2) RETURNING a"));
     assert_eq!(error.hint, Some(SqlHint::Execute), "{error}");
-    // The last one that closes leaves the log as it is; the next one finds everything.
+    // Closing the last connection keeps the write-ahead log, and the next connection reads it.
     drop((writer, reader));
-    assert_eq!(read(&place.reader(), "SELECT a FROM t").unwrap().len(), 1);
+    assert_eq!(read(&db.reader(), "SELECT a FROM t").unwrap().len(), 1);
     let empty = Connection::empty().unwrap();
     assert_eq!(read(&empty, "SELECT 1 WHERE 0").unwrap().len(), 0);
     assert!(
-        refused(read(&empty, "SELECT * FROM t"))
+        rejected(read(&empty, "SELECT * FROM t"))
             .message
             .contains("no such table")
     );

@@ -1,4 +1,4 @@
-//! How much one statement may take.
+//! The resource limits of a statement.
 
 use super::*;
 
@@ -11,12 +11,11 @@ fn sort(rows: usize) -> String {
     )
 }
 
-/// By the rules of earlier releases a sort has what fits into memory: it ends at the same row on a warm and on a
-/// fresh connection.
+/// Under older rules a sort must fit in memory. It fails at the same row on a warm and on a fresh connection.
 #[test]
-fn scratch_memory_is_bounded_alike() {
-    let place = Place::new();
-    let warm = place.writer();
+fn scratch_limit_is_deterministic() {
+    let db = TestFile::new();
+    let warm = db.writer();
     let earlier = |conn: &Connection, rows| {
         let sql = sort(rows);
         entry_under(conn, 1, SqlRules::EventCounts, &LIMITS, &[(&sql, &[])])
@@ -35,24 +34,24 @@ fn scratch_memory_is_bounded_alike() {
         }
     }
     assert!((20..200).contains(&enough), "{enough} rows of 500 kB");
-    earlier(&place.writer(), enough).unwrap();
+    earlier(&db.writer(), enough).unwrap();
     assert_eq!(
-        code(earlier(&place.writer(), too_many)),
+        code(earlier(&db.writer(), too_many)),
         SqlCode::PayloadTooLarge
     );
 }
 
-/// What does not fit into memory is sorted on the disk, and leaves nothing there.
+/// A large sort spills to disk, and leaves no files behind.
 #[test]
 fn large_sorts_go_to_the_disk() {
-    let place = Place::new();
-    let writer = place.writer();
+    let db = TestFile::new();
+    let writer = db.writer();
     let limits = SqlLimits {
         steps: 10 * LIMITS.steps,
         ..LIMITS
     };
     entry_with(&writer, 1, &limits, &[(&sort(300), &[])]).unwrap();
-    let reader = place.reader();
+    let reader = db.reader();
     let rows = read(&reader, &sort(300)).unwrap();
     assert_eq!(rows, [[Value::Integer(300)]]);
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -67,7 +66,7 @@ fn large_sorts_go_to_the_disk() {
         assert!(raw::scratch_on_disk() >= 100 << 20);
     }
     reader.end_read();
-    let files = std::fs::read_dir(place.dir.path()).unwrap();
+    let files = std::fs::read_dir(db.dir.path()).unwrap();
     let names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
     let left = |name: &std::ffi::OsString| name.to_string_lossy().contains("scratch");
     assert!(!names.iter().any(left), "{names:?}");
@@ -77,11 +76,11 @@ fn large_sorts_go_to_the_disk() {
     read(&reader, "SELECT 1").unwrap();
 }
 
-/// Old pages are kept for the way back; how much of that was used before does not matter.
+/// The limit of rollback pages does not depend on earlier use.
 #[test]
-fn what_can_be_undone_is_bounded() {
-    let place = Place::new();
-    let conn = place.writer();
+fn rollback_journal_is_bounded() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     entry(
         &conn,
@@ -100,7 +99,7 @@ fn what_can_be_undone_is_bounded() {
     });
     assert_eq!(code(step(&conn, update, &[])), SqlCode::PayloadTooLarge);
     conn.end_entry();
-    if !conn.transaction_gone() {
+    if !conn.is_autocommit() {
         conn.internal("ROLLBACK", &[]).unwrap();
     }
     entry(&conn, 4, update).unwrap();
@@ -108,8 +107,8 @@ fn what_can_be_undone_is_bounded() {
 
 #[test]
 fn values_arguments_and_depths_are_bounded() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     let big = SqlCode::PayloadTooLarge;
     for sql in [
         "SELECT zeroblob(2000000) || ''",
@@ -124,16 +123,16 @@ fn values_arguments_and_depths_are_bounded() {
     let union = format!("SELECT 1{}", " UNION ALL SELECT 1".repeat(500));
     let pattern = format!("SELECT 'a' LIKE '{}'", "%a".repeat(5000));
     for sql in [&deep, &wide, &union, &pattern, "SELECT ?32767"] {
-        let error = refused(entry(&conn, 1, sql));
+        let error = rejected(entry(&conn, 1, sql));
         assert_eq!(error.code, SqlCode::InvalidArgument, "{error}");
     }
 }
 
 /// The exact number of references that is allowed does not depend on what the connection compiled before.
 #[test]
-fn references_are_bounded_alike() {
-    let place = Place::new();
-    let conn = place.writer();
+fn reference_limit_is_deterministic() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a, b)").unwrap();
     entry(&conn, 2, "CREATE VIEW v AS SELECT a + b AS s, a, b FROM t").unwrap();
     entry(&conn, 3, "CREATE TABLE log (n)").unwrap();
@@ -153,18 +152,18 @@ fn references_are_bounded_alike() {
             Err(Failure::Fault(fault)) => panic!("{fault}"),
         }
     }
-    let fresh = place.writer();
+    let fresh = db.writer();
     entry(&fresh, 5, &count(enough)).unwrap();
-    let fresh = place.writer();
-    refused(entry(&fresh, 5, &count(too_many)));
-    refused(read(&place.reader(), &count(too_many)));
-    // Those of triggers count for the statement that sets them off.
+    let fresh = db.writer();
+    rejected(entry(&fresh, 5, &count(too_many)));
+    rejected(read(&db.reader(), &count(too_many)));
+    // References in triggers count for the statement that fires them.
     let body = format!("SELECT new.n IN ({})", vec!["new.n"; 30_000].join(","));
     for trigger in ["one", "two"] {
         let sql = format!("CREATE TRIGGER {trigger} AFTER INSERT ON log BEGIN {body}; END");
         entry(&conn, 6, &sql).unwrap();
     }
-    let error = refused(entry(&conn, 7, "INSERT INTO log VALUES (1)"));
+    let error = rejected(entry(&conn, 7, "INSERT INTO log VALUES (1)"));
     assert!(error.message.contains("50000 columns"), "{error}");
     entry(&conn, 8, "DROP TRIGGER two").unwrap();
     entry(&conn, 9, "INSERT INTO log VALUES (1)").unwrap();
@@ -172,9 +171,9 @@ fn references_are_bounded_alike() {
 
 /// Each of these made SQLite compile for minutes, or take all memory, from a few hundred bytes.
 #[test]
-fn what_doubles_while_it_is_compiled_is_refused() {
-    let place = Place::new();
-    let conn = place.writer();
+fn exponential_compilation_is_rejected() {
+    let db = TestFile::new();
+    let conn = db.writer();
     let begin = Instant::now();
     let wide = vec!["1"; 900].join("+");
     let wide = vec![wide.as_str(); 100].join(",");
@@ -187,7 +186,7 @@ fn what_doubles_while_it_is_compiled_is_refused() {
         );
         match entry(&conn, 2, &sql) {
             Ok(_) => made += 1,
-            outcome => break refused(outcome),
+            outcome => break rejected(outcome),
         }
     };
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
@@ -195,7 +194,7 @@ fn what_doubles_while_it_is_compiled_is_refused() {
     let union = vec![format!("SELECT * FROM v{made}"); 40].join(" UNION ALL ");
     for outcome in [
         entry(&conn, 3, &union),
-        read(&place.reader(), &union),
+        read(&db.reader(), &union),
         entry(
             &conn,
             4,
@@ -204,7 +203,7 @@ fn what_doubles_while_it_is_compiled_is_refused() {
     ] {
         assert_eq!(code(outcome), SqlCode::PayloadTooLarge);
     }
-    // A view that is named before it is there, and then becomes long.
+    // A view may be referenced before it exists.
     entry(
         &conn,
         5,
@@ -230,13 +229,13 @@ fn what_doubles_while_it_is_compiled_is_refused() {
         outcome.err()
     });
     assert!((8..20).contains(&last), "{last} columns");
-    let error = refused(outcome.map_or(Ok(()), Err));
+    let error = rejected(outcome.map_or(Ok(()), Err));
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
     entry(&conn, 12, "SELECT * FROM g").unwrap();
-    // One is within the bound of a table, many are not within that of a program.
+    // One column fits the table limit, but many references exceed the program limit.
     let sum = format!("g{last} + g{last} + g{last}");
     let many = format!("SELECT {} FROM g", vec![sum; 300].join(","));
-    for outcome in [entry(&conn, 12, &many), read(&place.reader(), &many)] {
+    for outcome in [entry(&conn, 12, &many), read(&db.reader(), &many)] {
         assert_eq!(code(outcome), SqlCode::PayloadTooLarge);
     }
     let check = conn
@@ -252,11 +251,11 @@ fn what_doubles_while_it_is_compiled_is_refused() {
 }
 
 #[test]
-fn what_outgrows_sqlite_is_the_statements_failure() {
-    let place = Place::new();
-    let conn = place.writer();
+fn exceeding_sqlite_limits_fails_only_the_statement() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
-    let error = refused(entry(&conn, 2, "SELECT 'a' LIKE hex(zeroblob(129))"));
+    let error = rejected(entry(&conn, 2, "SELECT 'a' LIKE hex(zeroblob(129))"));
     assert!(error.message.contains("256 bytes"), "{error}");
     entry(&conn, 2, "SELECT 'a' LIKE hex(zeroblob(128))").unwrap();
     let deep = "SELECT json_pretty(replace(hex(zeroblob(490)), '0', '[') || replace(hex(zeroblob(400000)), '00', '1,') || '1' || replace(hex(zeroblob(490)), '0', ']'))";
@@ -264,11 +263,11 @@ fn what_outgrows_sqlite_is_the_statements_failure() {
     entry(&conn, 4, "INSERT INTO t VALUES (1)").unwrap();
 }
 
-/// A step may read all of a value again: what a statement holds makes its steps dearer.
+/// Each step may reread a large value, so such values make steps more expensive.
 #[test]
 fn steps_cost_more_beside_a_large_argument_or_literal() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     let compare = |rows: usize, value: &str| {
         format!(
             "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT {rows})
@@ -288,7 +287,7 @@ fn steps_cost_more_beside_a_large_argument_or_literal() {
     let text = |bytes: usize| [orama_proto::sql::SqlValue::Text("a".repeat(bytes))];
     run(&conn, &compare(100_000, "?1"), &text(2000)).unwrap();
     run(&conn, &compare(1000, "?1"), &text(900_000)).unwrap();
-    for conn in [&conn, &place.writer()] {
+    for conn in [&conn, &db.writer()] {
         let outcome = run(conn, &compare(100_000, "?1"), &text(900_000));
         assert_eq!(code(outcome), SqlCode::DeadlineExceeded);
         let literal = format!("'{}'", "a".repeat(80_000));
@@ -298,7 +297,7 @@ fn steps_cost_more_beside_a_large_argument_or_literal() {
     }
 }
 
-/// A function that is given so many megabytes.
+/// A function call with this many arguments of a megabyte.
 fn wide(columns: usize) -> String {
     let values: Vec<String> = (0..columns)
         .map(|n| format!("hex(zeroblob({}))", 500_000 + n))
@@ -306,12 +305,11 @@ fn wide(columns: usize) -> String {
     format!("SELECT length(max({}))", values.join(", "))
 }
 
-/// What one statement holds in large values is bounded, at the same place on a warm and on a fresh
-/// connection, and those that are not at fault go on.
+/// The memory limit is the same on a warm and on a fresh connection, and later statements still work.
 #[test]
-fn large_values_are_bounded_alike() {
-    let place = Place::new();
-    let warm = place.writer();
+fn large_value_limit_is_deterministic() {
+    let db = TestFile::new();
+    let warm = db.writer();
     entry(&warm, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     let (mut enough, mut too_many) = (30, 140);
     entry(&warm, 2, &wide(2)).unwrap();
@@ -327,12 +325,12 @@ fn large_values_are_bounded_alike() {
         }
     }
     assert!((31..140).contains(&enough), "{enough} megabytes");
-    entry(&place.writer(), 2, &wide(enough)).unwrap();
-    let error = refused(entry(&place.writer(), 2, &wide(too_many)));
+    entry(&db.writer(), 2, &wide(enough)).unwrap();
+    let error = rejected(entry(&db.writer(), 2, &wide(too_many)));
     assert!(error.message.contains("128 MiB"), "{error}");
 
-    let reader = place.reader();
-    let error = refused(read(&reader, &wide(199)));
+    let reader = db.reader();
+    let error = rejected(read(&reader, &wide(199)));
     assert!(error.message.contains("64 MiB"), "{error}");
     read(&reader, "SELECT 1").unwrap();
     assert!(raw::read_memory() < 512 << 20, "given back");
@@ -341,8 +339,8 @@ fn large_values_are_bounded_alike() {
 /// Large values in ordinary numbers work, and cost steps.
 #[test]
 fn large_values_cost_steps() {
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     entry(
         &conn,
@@ -362,11 +360,11 @@ fn large_values_cost_steps() {
     assert_eq!(rows, [[Value::Integer(40), Value::Integer(1_000_001)]]);
 }
 
-/// SQLite copies a column's expression to where it is named: forty views of a line each were all memory.
+/// SQLite copies a column's expression to each reference, so forty one-line views used to exhaust memory.
 #[test]
-fn columns_that_double_from_view_to_view_are_refused() {
-    let place = Place::new();
-    let conn = place.writer();
+fn columns_that_double_from_view_to_view_are_rejected() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
     entry(&conn, 1, "CREATE VIEW v0 AS SELECT a FROM t").unwrap();
     let begin = Instant::now();
@@ -379,16 +377,16 @@ fn columns_that_double_from_view_to_view_are_refused() {
         let select = format!("SELECT a FROM v{}", last + 1);
         match entry(&conn, 2, &sql).and_then(|_| entry(&conn, 3, &select)) {
             Ok(_) => last += 1,
-            outcome => break refused(outcome),
+            outcome => break rejected(outcome),
         }
     };
     assert_eq!(error.code, SqlCode::PayloadTooLarge);
     assert!((10..20).contains(&last), "{last} views");
     let sum = format!("SELECT {} FROM v{last}", vec!["a"; 100].join("+"));
-    assert_eq!(code(read(&place.reader(), &sum)), SqlCode::PayloadTooLarge);
+    assert_eq!(code(read(&db.reader(), &sum)), SqlCode::PayloadTooLarge);
     let trigger = format!("CREATE TRIGGER x AFTER INSERT ON t BEGIN {sum}; END");
     assert_eq!(code(entry(&conn, 4, &trigger)), SqlCode::PayloadTooLarge);
-    // The other way round: nothing is long until the last one comes.
+    // Creating the views in reverse order is rejected too.
     let mut views = (0..40).rev().map(|n| {
         let sql = format!("CREATE VIEW w{} AS SELECT a + a AS a FROM w{n}", n + 1);
         entry(&conn, 5, &sql)

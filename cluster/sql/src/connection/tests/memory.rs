@@ -1,4 +1,4 @@
-//! What a statement may hold, and what filling it costs.
+//! The memory limit of a statement, and the step cost of allocations.
 
 use super::*;
 
@@ -12,24 +12,24 @@ fn values(n: usize) -> String {
     values.join(", ")
 }
 
-/// Refused, and what it held is free again.
-fn refused_cleanly<T: std::fmt::Debug>(outcome: Result<T, Failure>, max: u64) -> SqlError {
-    let error = refused(outcome);
+/// Asserts that the statement was rejected and freed its memory.
+fn rejected_cleanly<T: std::fmt::Debug>(outcome: Result<T, Failure>, max: u64) -> SqlError {
+    let error = rejected(outcome);
     let (peak, left) = raw::last_watched();
     assert!(peak <= max, "{peak} bytes");
-    assert_eq!(left, 0, "bytes that nobody freed");
+    assert_eq!(left, 0, "leaked bytes");
     error
 }
 
 #[test]
-fn a_row_of_many_large_values_is_refused() {
-    let place = Place::new();
-    let conn = place.writer();
+fn a_row_of_many_large_values_is_rejected() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     for sql in [
         format!("SELECT {}", values(300)),
         format!("INSERT INTO t (a) SELECT length(max({}))", values(200)),
-        // A thousand aggregates, each of them below what is large in anybody's eyes.
+        // A thousand aggregates of moderate size.
         format!(
             "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 200)
              SELECT {} FROM c",
@@ -38,7 +38,7 @@ fn a_row_of_many_large_values_is_refused() {
                 .collect::<Vec<_>>()
                 .join(", ")
         ),
-        // Constants are computed once, each into a place of its own.
+        // Each constant is computed once, into its own register.
         format!(
             "SELECT {} FROM t",
             (0..3000)
@@ -50,16 +50,16 @@ fn a_row_of_many_large_values_is_refused() {
                 .join(" + ")
         ),
     ] {
-        let error = refused_cleanly(entry(&conn, 2, &sql), MEMORY_WRITE_MAX);
+        let error = rejected_cleanly(entry(&conn, 2, &sql), MEMORY_WRITE_MAX);
         let start = &sql[..60];
         assert_eq!(error.code, SqlCode::PayloadTooLarge, "{start}: {error}");
         assert!(error.message.contains("128 MiB"), "{error}");
         entry(&conn, 3, "INSERT INTO t (a) VALUES (1)").unwrap();
     }
 
-    let reader = place.reader();
+    let reader = db.reader();
     let sql = format!("SELECT {}", values(300));
-    let error = refused_cleanly(read(&reader, &sql), MEMORY_READ_MAX);
+    let error = rejected_cleanly(read(&reader, &sql), MEMORY_READ_MAX);
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
     assert!(error.message.contains("64 MiB"), "{error}");
     let rows = read(&reader, "SELECT count(*) FROM t").unwrap();
@@ -67,9 +67,9 @@ fn a_row_of_many_large_values_is_refused() {
 }
 
 #[test]
-fn large_values_that_are_common_work() {
-    let place = Place::new();
-    let conn = place.writer();
+fn typical_uses_of_large_values_succeed() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     let roomy = SqlLimits {
         pages: 100_000,
@@ -101,11 +101,10 @@ fn large_values_that_are_common_work() {
     }
 }
 
-/// What a statement may hold ends it at the same allocation and the same step, whatever its
-/// connection did before.
+/// A statement fails at the same allocation and step, regardless of the connection's history.
 #[test]
-fn memory_ends_alike_on_a_fresh_and_a_warm_connection() {
-    let (here, there) = (Place::new(), Place::new());
+fn memory_limit_is_equal_on_fresh_and_warm_connections() {
+    let (here, there) = (TestFile::new(), TestFile::new());
     let warm = here.writer();
     warm.memory.set(raw::Allowance {
         bytes: u64::MAX,
@@ -169,7 +168,7 @@ fn memory_ends_alike_on_a_fresh_and_a_warm_connection() {
         "SELECT group_concat(a) OVER (ORDER BY id ROWS 2 PRECEDING) FROM t",
     ];
     for sql in statements {
-        // Other statements come and go: the connection has a past, and its cache is full.
+        // Run other statements to fill the connection's caches.
         for at in 0..30 {
             let other = format!("SELECT {at}, length(a), (SELECT b) FROM t WHERE id = {at}");
             entry(&warm, 1_000_000, &other).unwrap();
@@ -189,11 +188,11 @@ fn memory_ends_alike_on_a_fresh_and_a_warm_connection() {
     );
 }
 
-/// Megabytes that are moved in few steps cost what small work costs.
+/// Moving megabytes in a few steps is charged by size.
 #[test]
-fn bytes_are_paid_for() {
-    let place = Place::new();
-    let conn = place.writer();
+fn allocated_bytes_cost_steps() {
+    let db = TestFile::new();
+    let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     let cost = |number: u64, sql: &str| {
         entry(&conn, number, sql).unwrap();
@@ -202,12 +201,12 @@ fn bytes_are_paid_for() {
     let small = cost(2, "INSERT INTO t (a) VALUES (hex(zeroblob(50)))");
     let large = cost(3, "INSERT INTO t (a) VALUES (hex(zeroblob(500000)))");
     assert!(small < 10, "{small}");
-    assert!(large > 2 * 1_000_000 / meter::BYTES_A_STEP, "{large}");
+    assert!(large > 2 * 1_000_000 / meter::BYTES_PER_STEP, "{large}");
 
-    // One step after another that makes a megabyte, a thousand of them to a tick once.
+    // Each of these steps allocates a megabyte.
     let endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)
          SELECT sum(length(hex(zeroblob(500000 + x % 2)) || x)) FROM c";
-    let error = refused_cleanly(entry(&conn, 4, endless), 4 * MIB);
+    let error = rejected_cleanly(entry(&conn, 4, endless), 4 * MIB);
     assert_eq!(error.code, SqlCode::DeadlineExceeded, "{error}");
     assert!(error.message.contains("20000000 steps"), "{error}");
 
@@ -220,16 +219,16 @@ fn bytes_are_paid_for() {
         steps: 10 * one - 1,
         ..LIMITS
     };
-    let error = refused(entry_with(&conn, 7, &nine, &ten));
+    let error = rejected(entry_with(&conn, 7, &nine, &ten));
     assert_eq!(error.code, SqlCode::DeadlineExceeded);
 }
 
-/// Sorts of reads are part of what all reads hold; it comes back when they end.
+/// Sorts count against the memory of all reads until they end.
 #[test]
 fn scratch_files_of_reads_are_counted_together() {
-    let place = Place::new();
-    drop(place.writer());
-    let conn = place.reader();
+    let db = TestFile::new();
+    drop(db.writer());
+    let conn = db.reader();
     let sort = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 20)
          SELECT x, zeroblob(500000) AS b FROM c ORDER BY x % 7";
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -244,12 +243,12 @@ fn scratch_files_of_reads_are_counted_together() {
     conn.end_read();
 }
 
-/// "Out of memory" is the machine's if an allocation failed and none was refused by us.
+/// "Out of memory" is a fault only if a system allocation failed and our allocator denied none.
 #[test]
-fn a_machine_without_memory_is_no_failure_of_the_statement() {
+fn host_out_of_memory_is_a_replica_fault() {
     use rusqlite::ffi;
-    let place = Place::new();
-    let conn = place.writer();
+    let db = TestFile::new();
+    let conn = db.writer();
     let no_memory = || rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_NOMEM), None);
     let after_a_failed_allocation = || {
         raw::note_failed_allocation();
@@ -260,18 +259,18 @@ fn a_machine_without_memory_is_no_failure_of_the_statement() {
         matches!(fault, Failure::Fault(EngineFault::Io(_))),
         "{fault:?}"
     );
-    // Nothing was asked of the machine: beyond what SQLite ever asks for.
+    // No allocation failed, so this is SQLite's own limit.
     let own = conn.failure(no_memory());
     assert!(matches!(own, Failure::Statement(_)), "{own:?}");
     conn.denied.set(Some(raw::Denied::Statement));
-    let refused = conn.failure(no_memory());
-    assert!(matches!(refused, Failure::Statement(_)), "{refused:?}");
+    let rejected = conn.failure(no_memory());
+    assert!(matches!(rejected, Failure::Statement(_)), "{rejected:?}");
     let again = conn.failure(after_a_failed_allocation());
     assert!(
         matches!(again, Failure::Fault(_)),
         "it counts once: {again:?}"
     );
-    // Damage is damage, whatever else was.
+    // Corruption takes precedence over a denial.
     conn.denied.set(Some(raw::Denied::Statement));
     let corrupt = rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_CORRUPT), None);
     let damaged = conn.failure(corrupt);
@@ -279,7 +278,7 @@ fn a_machine_without_memory_is_no_failure_of_the_statement() {
         matches!(damaged, Failure::Fault(EngineFault::Damaged(_))),
         "{damaged:?}"
     );
-    // SQLite went on: the statement failed all the same.
+    // A denial fails the statement even if SQLite continued.
     conn.denied.set(Some(raw::Denied::Statement));
     assert!(matches!(
         conn.verify_statement(),

@@ -21,13 +21,13 @@ const SWEEPING_ROWS: u64 = 1000;
 
 /// Oldest first.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Changes(Vec<Listed>);
+pub(super) struct Changes(Vec<ListedChange>);
 
 #[derive(Serialize, Deserialize)]
-struct Listed {
+struct ListedChange {
     /// The entry, and the statement's position in it.
-    place: (u64, usize),
-    /// Whether it changed the schema or a whole table, and is listed however few rows that were.
+    origin: (u64, usize),
+    /// Whether it changed the schema or a whole table. Such a change is listed regardless of its row count.
     sweeping: bool,
     change: HistoryChange,
 }
@@ -46,8 +46,8 @@ impl Changes {
             Some(SqlOutcome::Committed(done)) => Some(done),
             None => None,
         };
-        let listed = |position, kind, sweeping, rows_affected, statement| Listed {
-            place: (index, position),
+        let listed = |position, kind, sweeping, rows_affected, statement| ListedChange {
+            origin: (index, position),
             sweeping,
             change: HistoryChange {
                 at,
@@ -80,16 +80,16 @@ impl Changes {
         any
     }
 
-    fn add(&mut self, new: Listed) -> bool {
+    fn add(&mut self, new: ListedChange) -> bool {
         // The list may be ahead of the segments after a crash.
-        if self.0.last().is_some_and(|last| last.place >= new.place) {
+        if self.0.last().is_some_and(|last| last.origin >= new.origin) {
             return false;
         }
-        let same = |old: &Listed| old.change.statement == new.change.statement;
+        let same = |old: &ListedChange| old.change.statement == new.change.statement;
         let repeated = self.0.iter().filter(|old| same(old)).count() >= REPEATS_MAX;
         if repeated || self.0.len() >= CHANGES_MAX {
             let candidates = self.0.iter().enumerate();
-            // Of equal ones, the first and so the oldest.
+            // A tie evicts the oldest change.
             let least = candidates
                 .filter(|(_, old)| !repeated || same(old))
                 .min_by_key(|(_, old)| match old.sweeping {
@@ -120,7 +120,7 @@ impl Changes {
 
 /// Names the restored tables, which the undo must name too.
 fn restore_text(transaction: &SqlTransaction) -> String {
-    let restore = transaction.ops.first().and_then(Restore::of);
+    let restore = transaction.ops.first().and_then(Restore::from_op);
     let tables = restore.map(|restore| restore.tables.join(", "));
     let mut text = format!("RESTORE {}", tables.unwrap_or_default());
     text.truncate(text.trim_end().floor_char_boundary(TEXT_MAX_BYTES));

@@ -67,8 +67,8 @@ impl HistoryOptions {
     }
 }
 
-/// What the histories of one group share.
-pub(super) struct Histories {
+/// State that the histories of one group share.
+pub(super) struct HistoryState {
     options: HistoryOptions,
     dir: PathBuf,
     pub(super) space: Arc<Space>,
@@ -79,7 +79,7 @@ pub(super) struct Histories {
     bytes: Share,
 }
 
-impl Histories {
+impl HistoryState {
     pub(super) fn new(dir: &Path, options: &DatabasesOptions, metrics: &Metrics) -> Self {
         Self {
             options: options.history,
@@ -92,7 +92,7 @@ impl Histories {
     }
 }
 
-impl Drop for Histories {
+impl Drop for HistoryState {
     fn drop(&mut self) {
         self.space.remove_group(&self.dir);
     }
@@ -118,15 +118,31 @@ impl History {
     }
 }
 
+/// Records, expires and replays the histories of a group's databases. All methods may block.
+pub struct Histories<'a> {
+    databases: &'a Databases,
+    state: &'a HistoryState,
+}
+
 impl Databases {
+    /// The point-in-time histories of these databases.
+    pub fn histories(&self) -> Histories<'_> {
+        Histories {
+            databases: self,
+            state: &self.history_state,
+        }
+    }
+}
+
+impl Histories<'_> {
     /// How far back this replica can restore a database, and its notable changes.
-    pub fn history(&self, id: &DatabaseId) -> io::Result<DatabaseHistory> {
-        self.check_open().map_err(super::io_error)?;
-        if !self.keeps_history(id) || self.is_fenced(id) {
+    pub fn describe(&self, id: &DatabaseId) -> io::Result<DatabaseHistory> {
+        self.databases.check_open().map_err(super::io_error)?;
+        if !self.is_enabled(id) || self.databases.is_fenced(id) {
             return Ok(DatabaseHistory::default());
         }
-        let horizon = self.histories.options.horizon(Timestamp::now());
-        let Some(slot) = self.table.get(id) else {
+        let horizon = self.state.options.horizon(Timestamp::now());
+        let Some(slot) = self.databases.table.get(id) else {
             return Ok(DatabaseHistory {
                 since: Some(id.born.max(horizon)),
                 ..DatabaseHistory::default()
@@ -141,12 +157,12 @@ impl Databases {
         })
     }
 
-    fn keeps_history(&self, id: &DatabaseId) -> bool {
-        self.histories.options.is_on() && !id.is_platform()
+    fn is_enabled(&self, id: &DatabaseId) -> bool {
+        self.state.options.is_on() && !id.is_platform()
     }
 
     fn history_dir(&self, slot: &Slot) -> PathBuf {
-        layout::history(&self.dir).join(layout::history_name(&slot.id, slot.generation))
+        layout::history(&self.state.dir).join(layout::history_name(&slot.id, slot.generation))
     }
 
     fn store<'a>(&self, slot: &'a Slot) -> MappedMutexGuard<'a, Store> {
@@ -166,7 +182,7 @@ impl Databases {
         })
     }
 
-    /// Changes a history, and gives it up if that fails.
+    /// Changes a history, and discards it if that fails.
     fn with_store<T>(
         &self,
         slot: &Slot,
@@ -181,17 +197,17 @@ impl Databases {
     }
 
     fn give_up(&self, slot: &Slot, store: &mut Store, error: &io::Error) {
-        if store.paused_until.is_none() && !slot.gone() {
-            self.metrics.history_lost.inc();
+        if store.paused_until.is_none() && !slot.retired() {
+            self.databases.metrics.history_lost.inc();
             tracing::warn!(database = %slot.id, %error, "a database's history was discarded; this node cannot restore it to an earlier time");
         }
         // The store remembers a failure, and maintenance tries again.
         let _ = store.clear();
     }
 
-    /// Makes durable what was recorded, including base copies that wait to be written.
-    pub(super) fn sync_history(&self, slot: &Slot) {
-        if !self.keeps_history(&slot.id) {
+    /// Syncs the recorded entries and the pending base copies.
+    pub(super) fn sync(&self, slot: &Slot) {
+        if !self.is_enabled(&slot.id) {
             return;
         }
         let _syncing = slot.history.syncing.lock();
@@ -221,11 +237,11 @@ impl Databases {
             let Some((index, pin)) = self.store(slot).take_pin() else {
                 return Ok(());
             };
-            let staged = layout::staged(&self.dir);
+            let staged = layout::staged(&self.state.dir);
             disk::make_dir(&staged)?;
             let part = staged.join(layout::staged_name());
-            let space = &self.histories.space;
-            let written = space.copy(&self.dir, pin.bytes, || pin.write(&part));
+            let space = &self.state.space;
+            let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&part));
             let written = written.map(|(bytes, sum)| {
                 self.with_store(slot, |store| store.place_base(index, &part, bytes, sum));
             });
@@ -234,20 +250,20 @@ impl Databases {
         }
     }
 
-    /// Writes buffered entries and pending base copies, and deletes what is too old or too much.
-    pub(super) fn maintain_history(&self, now: Timestamp) {
-        self.sweep_history();
-        let options = self.histories.options;
+    /// Writes buffered entries and pending base copies, and enforces the age and size limits.
+    pub(super) fn maintain(&self, now: Timestamp) {
+        self.sweep();
+        let options = self.state.options;
         let mut total = 0;
         let mut largest: Option<(u64, Arc<Slot>)> = None;
-        for slot in self.table.all() {
-            if !self.keeps_history(&slot.id) {
+        for slot in self.databases.table.all() {
+            if !self.is_enabled(&slot.id) {
                 continue;
             }
             if self.store(&slot).has_pin() {
-                self.sync_history(&slot);
+                self.sync(&slot);
             }
-            self.delete_from_history(&slot, |store| {
+            self.delete_files(&slot, |store| {
                 store.flush()?;
                 store.expire(&options, now)
             });
@@ -257,21 +273,21 @@ impl Databases {
                 largest = Some((bytes, slot));
             }
         }
-        let Histories { bytes, space, .. } = &self.histories;
+        let HistoryState { bytes, space, .. } = self.state;
         bytes.set(usize::try_from(total).unwrap_or(usize::MAX));
         let usage = Usage {
             total,
             largest: largest.as_ref().map_or(0, |(most, _)| *most),
         };
-        if space.must_shrink(&self.dir, usage, now)
+        if space.must_shrink(&self.state.dir, usage, now)
             && let Some((_, slot)) = largest
         {
-            self.delete_from_history(&slot, Store::shrink);
+            self.delete_files(&slot, Store::shrink);
         }
     }
 
     /// Deletes the files that `remove` takes out of a history, without its lock: deleting large files is slow.
-    fn delete_from_history(
+    fn delete_files(
         &self,
         slot: &Slot,
         remove: impl FnOnce(&mut Store) -> io::Result<Vec<PathBuf>>,
@@ -282,33 +298,33 @@ impl Databases {
         }
     }
 
-    /// Deletes the history of a slot that is gone.
-    pub(super) fn discard_history(&self, slot: &Slot) {
+    /// Deletes the history of a retired slot.
+    pub(super) fn discard(&self, slot: &Slot) {
         let empty = Store::new(self.history_dir(slot), 0, Timestamp::now());
         let mut store = slot.history.store.lock();
         if store.insert(Box::new(empty)).clear().is_err() {
-            self.histories.unswept.store(true, Ordering::Release);
+            self.state.unswept.store(true, Ordering::Release);
         }
     }
 
     /// Deletes the directories of databases that were dropped or replaced, or all if history is off.
-    pub(super) fn sweep_history(&self) {
-        if !self.histories.unswept.swap(false, Ordering::AcqRel) {
+    pub(super) fn sweep(&self) {
+        if !self.state.unswept.swap(false, Ordering::AcqRel) {
             return;
         }
-        let dir = layout::history(&self.dir);
+        let dir = layout::history(&self.state.dir);
         // Listed before the slots, so that a database that is created meanwhile keeps its directory.
         let swept = layout::names(&dir).and_then(|names| {
-            let slots = self.table.all().into_iter();
+            let slots = self.databases.table.all().into_iter();
             let kept: BTreeSet<_> = slots
-                .filter(|slot| self.keeps_history(&slot.id))
+                .filter(|slot| self.is_enabled(&slot.id))
                 .map(|slot| layout::history_name(&slot.id, slot.generation))
                 .collect();
             let mut orphans = names.iter().filter(|name| !kept.contains(*name));
             orphans.try_for_each(|name| fs::remove_dir_all(dir.join(name)))
         });
         if let Err(error) = swept {
-            self.histories.unswept.store(true, Ordering::Release);
+            self.state.unswept.store(true, Ordering::Release);
             tracing::debug!(%error, "cannot delete the history of a former database; will retry");
         }
     }
@@ -322,7 +338,7 @@ fn unchanged_since(path: &Path) -> Timestamp {
         let time = file.modified().ok()?.duration_since(std::time::UNIX_EPOCH);
         u64::try_from(time.ok()?.as_micros()).ok()
     };
-    let last = modified(path).max(modified(&files::beside(path, "-wal")));
+    let last = modified(path).max(modified(&files::sidecar(path, "-wal")));
     let after = last.map_or(u64::MAX, |last| last.saturating_add(FILE_TIME_LAG));
     Timestamp(after).min(Timestamp::now())
 }

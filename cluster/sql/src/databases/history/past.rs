@@ -10,10 +10,10 @@ use orama_proto::sql::DatabaseId;
 
 use super::super::durability::LOG_BYTES;
 use super::super::slot::Slot;
-use super::super::{Databases, SaveFault, files, io_error};
+use super::super::{SaveFault, files, io_error};
 use super::segment::{self, Record};
 use super::store::Base;
-use super::{gap, no_space};
+use super::{Histories, gap, no_space};
 use crate::{EngineFault, Mark, Writer, disk, restores};
 
 /// Entries that are replayed in one transaction, between two checks for cancellation.
@@ -52,10 +52,10 @@ struct Replay {
     last: u64,
 }
 
-impl Databases {
+impl Histories<'_> {
     /// Writes the database as it was before the first entry at or after `at` to the file `to`, which is not synced.
     /// It runs tenants' statements, so the thread needs a stack of [`crate::SQL_STACK_BYTES`].
-    pub fn past(
+    pub fn write_past(
         &self,
         id: &DatabaseId,
         at: Timestamp,
@@ -63,11 +63,11 @@ impl Databases {
         cancelled: &AtomicBool,
     ) -> Result<Mark, PastError> {
         for _ in 0..ATTEMPTS {
-            let since = self.history(id)?.since;
+            let since = self.describe(id)?.since;
             if since.is_none_or(|since| at < since) {
                 return Err(PastError::Before(since));
             }
-            let built = match self.table.get(id) {
+            let built = match self.databases.table.get(id) {
                 Some(slot) => self.build_past(&slot, at, to, cancelled),
                 None => self.write_empty(to).map(Some),
             };
@@ -81,8 +81,8 @@ impl Databases {
     }
 
     fn write_empty(&self, to: &Path) -> Result<Mark, PastError> {
-        drop(self.template.make(&self.dir, to)?);
-        files::settle(to)?;
+        drop(self.databases.template.make(&self.state.dir, to)?);
+        files::merge_log(to)?;
         Ok(Mark::default())
     }
 
@@ -94,7 +94,7 @@ impl Databases {
         to: &Path,
         cancelled: &AtomicBool,
     ) -> Result<Option<Mark>, PastError> {
-        self.sync_history(slot);
+        self.sync(slot);
         let mut store = self.store(slot);
         if let Err(error) = store.flush() {
             self.give_up(slot, &mut store, &error);
@@ -126,10 +126,10 @@ impl Databases {
 
     /// Copies a database that has no history because it was not written to since the entry `last`.
     fn copy_unchanged(&self, slot: &Slot, last: u64, to: &Path) -> Result<Option<Mark>, PastError> {
-        if !disk::has_space_for_bulk(&self.dir, slot.info.lock().bytes) {
+        if !disk::has_space_for_bulk(&self.state.dir, slot.info.lock().bytes) {
             return Err(no_space().into());
         }
-        let mark = match self.backup(&slot.id, to) {
+        let mark = match self.databases.backup(&slot.id, to) {
             Ok(Some(backup)) => backup.mark,
             Ok(None) => self.write_empty(to)?,
             Err(SaveFault::Io(error)) => return Err(error.into()),
@@ -146,7 +146,7 @@ impl Databases {
         cancelled: &AtomicBool,
     ) -> Result<Mark, PastError> {
         let base = replay.base;
-        if !disk::has_space_for_bulk(&self.dir, base.bytes) {
+        if !disk::has_space_for_bulk(&self.state.dir, base.bytes) {
             return Err(no_space().into());
         }
         if base.index == 0 {
@@ -179,7 +179,7 @@ impl Databases {
                 }
                 if files::sizes(to).1 >= LOG_BYTES {
                     files::checkpoint(to)?;
-                    if !disk::has_space_for_bulk(&self.dir, 0) {
+                    if !disk::has_space_for_bulk(&self.state.dir, 0) {
                         return Err(no_space().into());
                     }
                 }
@@ -194,12 +194,12 @@ impl Databases {
             return Err(gap().into());
         }
         drop(writer);
-        files::settle(to)?;
+        files::merge_log(to)?;
         Ok(mark)
     }
 }
 
-/// Passes a restore that was rolled back, whose past copy is gone. One that succeeded is followed by a base.
+/// Skips a rolled-back restore, whose past copy no longer exists. A successful restore is followed by a base.
 fn skip_failed(writer: Writer, restore: &Record<'_>, path: &Path) -> Result<Writer, PastError> {
     let follows = restore.previous == writer.mark().applied;
     let hash = restore.hash.filter(|_| restore.failed && follows);

@@ -9,9 +9,9 @@ use orama_proto::Timestamp;
 use orama_proto::sql::SqlOutcome;
 
 use super::super::slot::Slot;
-use super::super::{Databases, files, io_error, points};
+use super::super::{files, io_error, points};
 use super::store::{Source, Store};
-use super::{gap, no_space};
+use super::{Histories, gap, no_space};
 use crate::{Applied, EngineFault, Item, Mark, Writer, restores, scrubs};
 
 /// An open read transaction. It preserves the state before a write, which therefore need not wait for a copy.
@@ -32,7 +32,7 @@ impl Pin {
     }
 }
 
-impl Databases {
+impl Histories<'_> {
     /// Applies entries as [`Writer::apply`] does, and adds them to the history.
     pub(in crate::databases) fn apply_and_record(
         &self,
@@ -40,7 +40,7 @@ impl Databases {
         writer: &mut Writer,
         items: &[Item<'_>],
     ) -> Result<Vec<Applied>, EngineFault> {
-        if !self.keeps_history(&slot.id) {
+        if !self.is_enabled(&slot.id) {
             return writer.apply(items);
         }
         // A base copy may be needed after replayed entries, after a restore and after a scrub.
@@ -68,7 +68,7 @@ impl Databases {
                 {
                     self.with_store(slot, |store| self.base_after_restore(slot, store, mark));
                 }
-                self.sync_history(slot);
+                self.sync(slot);
             }
             match all.is_empty() {
                 true => all = applied,
@@ -104,8 +104,8 @@ impl Databases {
             return self.add_base(slot, store, mark, next.stamp.clock);
         }
         let bytes = slot.info.lock().bytes;
-        if store.wants_base(&self.histories.options, next.stamp.clock, bytes)
-            && self.histories.space.fits(&self.dir, bytes)
+        if store.wants_base(&self.state.options, next.stamp.clock, bytes)
+            && self.state.space.fits(&self.state.dir, bytes)
         {
             self.add_base(slot, store, mark, next.stamp.clock)?;
         }
@@ -124,7 +124,7 @@ impl Databases {
             let info = slot.info.lock();
             (info.bytes, info.saved.clone())
         };
-        if !self.histories.space.fits(&self.dir, bytes) {
+        if !self.state.space.fits(&self.state.dir, bytes) {
             return Err(no_space());
         }
         store.flush()?;
@@ -132,25 +132,28 @@ impl Databases {
             return store.add_base(Source::Empty, now);
         }
         if let Some(saved) = saved.filter(|saved| saved.applied == store.last) {
-            let path = self.backup_path(&slot.id, &saved);
+            let path = self.databases.backup_path(&slot.id, &saved);
             // The backup may just have been deleted, or the file system may lack hard links.
             if store.add_base(Source::Link(&path, &saved), now).is_ok() {
                 return Ok(());
             }
         }
-        let pins = Arc::strong_count(&self.histories.space.pins) - 1;
-        if store.last == mark.applied && pins < self.histories.pins_max {
+        let pins = Arc::strong_count(&self.state.space.pins) - 1;
+        if store.last == mark.applied && pins < self.state.pins_max {
             store.add_base(Source::Pinned(self.pin(slot, bytes)?), now)?;
         }
         Ok(())
     }
 
     fn pin(&self, slot: &Slot, bytes: u64) -> io::Result<Pin> {
-        let opened = self.handles.opening(|| files::begin_read(&slot.path));
+        let opened = self
+            .databases
+            .handles
+            .open_with_retry(|| files::begin_read(&slot.path));
         Ok(Pin {
             connection: opened.map_err(io_error)?.0,
             bytes,
-            _counted: Arc::clone(&self.histories.space.pins),
+            _counted: Arc::clone(&self.state.space.pins),
         })
     }
 

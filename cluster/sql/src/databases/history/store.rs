@@ -119,7 +119,8 @@ impl Store {
         }
     }
 
-    /// Reads the files, and cuts off what a crash left incomplete. They must reach the entry given to [`Self::new`].
+    /// Reads the files, and truncates records that a crash left incomplete. They must reach the entry given to
+    /// [`Self::new`].
     pub(super) fn load(&mut self) -> io::Result<()> {
         let names = layout::names(&self.dir)?;
         for name in &names {
@@ -131,7 +132,7 @@ impl Store {
         }
         self.bases.sort_by_key(|base| base.index);
         self.segments.sort_by_key(|segment| segment.after);
-        // What precedes the durable entry was synced, and is not read.
+        // Segments before the durable entry were synced, and are not read.
         let durable = self.last;
         let base = self.bases.iter().rfind(|base| base.index <= durable);
         let Some(base) = base.or(self.bases.first()).copied() else {
@@ -253,7 +254,7 @@ impl Store {
         result
     }
 
-    /// Writes what is buffered, without syncing it.
+    /// Writes the buffer without syncing it.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         // First, because entries that are replayed after a crash have no row counts.
         if std::mem::take(&mut self.changes_unwritten) {
@@ -381,7 +382,7 @@ impl Store {
         Ok(())
     }
 
-    /// Removes what is too old or too much. Returns the files that the caller is to delete, in order.
+    /// Enforces the age and size limits. Returns the files that the caller must delete, in order.
     pub(super) fn expire(
         &mut self,
         options: &HistoryOptions,

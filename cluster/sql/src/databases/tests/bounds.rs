@@ -1,4 +1,4 @@
-//! How much is open, how long logs become, and that readers and writers let each other go on.
+//! Limits of connections and write-ahead logs, and concurrent readers and writers.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -10,7 +10,7 @@ fn writers_are_closed_while_others_read_and_nothing_is_lost() {
     let databases = open_with(&dir.path().join("g"), 2, 3);
     let names: Vec<DatabaseId> = (0..6).map(|n| id(&format!("n{n}"))).collect();
     for (n, id) in names.iter().enumerate() {
-        wrote(
+        write_ok(
             &databases,
             id,
             n as u64 + 1,
@@ -30,7 +30,7 @@ fn writers_are_closed_while_others_read_and_nothing_is_lost() {
                 let mut turn = reader;
                 while running.load(Ordering::Relaxed) {
                     turn += 1;
-                    let rows = ask(
+                    let rows = run_read(
                         databases,
                         &names[turn % 6],
                         "SELECT count(*) > 0 AS n FROM t",
@@ -41,7 +41,7 @@ fn writers_are_closed_while_others_read_and_nothing_is_lost() {
                 }
             });
         }
-        let upkeep = scope.spawn(|| {
+        let maintenance = scope.spawn(|| {
             while running.load(Ordering::Relaxed) {
                 databases.checkpoint().unwrap();
                 let at = index.load(Ordering::Acquire);
@@ -53,18 +53,18 @@ fn writers_are_closed_while_others_read_and_nothing_is_lost() {
         for round in 0..20_u64 {
             for (n, id) in names.iter().enumerate() {
                 let at = 7 + round * 6 + n as u64;
-                wrote(&databases, id, at, &["INSERT INTO t VALUES (1)"]);
+                write_ok(&databases, id, at, &["INSERT INTO t VALUES (1)"]);
                 index.store(at, Ordering::Release);
                 assert!(databases.handles.count() <= 2);
             }
         }
         running.store(false, Ordering::Relaxed);
-        upkeep.join().unwrap();
+        maintenance.join().unwrap();
     });
     assert!(reads.load(Ordering::Relaxed) > 0);
     for id in &names {
         assert_eq!(
-            ask(&databases, id, "SELECT count(*) AS n FROM t").unwrap(),
+            run_read(&databases, id, "SELECT count(*) AS n FROM t").unwrap(),
             "[{\"n\":21}]"
         );
     }
@@ -83,17 +83,17 @@ fn writers_are_closed_while_others_read_and_nothing_is_lost() {
 }
 
 #[test]
-fn who_gets_no_connection_in_time_is_told() {
+fn waiting_for_a_connection_times_out() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open_with(&dir.path().join("g"), 2, 1);
     let one = id("aa");
-    wrote(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
     let slot = databases.table.get(&one).unwrap();
     let later = Instant::now() + Duration::from_secs(60);
     let no = AtomicBool::new(false);
-    let lent = databases
+    let pooled = databases
         .readers
-        .lend(Some(&slot), later, &no)
+        .checkout(Some(&slot), later, &no)
         .ok()
         .unwrap();
     let query = Query {
@@ -104,7 +104,7 @@ fn who_gets_no_connection_in_time_is_told() {
     let soon = Instant::now() + Duration::from_millis(30);
     let read = |cancelled: bool, deadline| {
         let cancelled = Arc::new(AtomicBool::new(cancelled));
-        let answers = databases.read(
+        let results = databases.read(
             &one,
             std::slice::from_ref(&query),
             1,
@@ -112,22 +112,22 @@ fn who_gets_no_connection_in_time_is_told() {
             deadline,
             &cancelled,
         );
-        answers.unwrap().unwrap().remove(0).unwrap_err().code
+        results.unwrap().unwrap().remove(0).unwrap_err().code
     };
     let code = orama_proto::sql::SqlCode::DeadlineExceeded;
     assert_eq!(read(false, soon), code);
-    assert_eq!(read(true, later), code, "nobody waits any more");
-    lent.give_back();
+    assert_eq!(read(true, later), code, "the read was cancelled");
+    pooled.release();
     assert_eq!(
-        ask(&databases, &one, "SELECT 1 AS n").unwrap(),
+        run_read(&databases, &one, "SELECT 1 AS n").unwrap(),
         "[{\"n\":1}]"
     );
     assert_eq!(
-        ask(&databases, &id("none"), "SELECT 1 AS n").unwrap(),
+        run_read(&databases, &id("none"), "SELECT 1 AS n").unwrap(),
         "[{\"n\":1}]"
     );
     assert!(
-        ask(&databases, &id("none"), "SELECT * FROM t")
+        run_read(&databases, &id("none"), "SELECT * FROM t")
             .unwrap_err()
             .contains("no such table")
     );
@@ -135,14 +135,14 @@ fn who_gets_no_connection_in_time_is_told() {
 }
 
 #[test]
-fn a_long_log_is_emptied_as_soon_as_readers_let_it() {
+fn long_wal_is_truncated_once_readers_finish() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
     let one = id("aa");
-    wrote(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
     let path = databases.table.get(&one).unwrap().path.clone();
-    // Somebody looks at the state as it is now.
+    // A reader holds a snapshot.
     let reader = files::open(&path, false).unwrap();
     reader.execute_batch("BEGIN").unwrap();
     let count = |conn: &rusqlite::Connection| -> i64 {
@@ -153,7 +153,7 @@ fn a_long_log_is_emptied_as_soon_as_readers_let_it() {
     let mut index = 1;
     while files::sizes(&path).1 < durability::LOG_BYTES {
         index += 1;
-        wrote(
+        write_ok(
             &databases,
             &one,
             index,
@@ -163,9 +163,9 @@ fn a_long_log_is_emptied_as_soon_as_readers_let_it() {
     databases.checkpoint().unwrap();
     assert_eq!(databases.metrics.checkpoints_blocked.get(), 1);
     assert!(files::sizes(&path).1 >= durability::LOG_BYTES);
-    // What it holds back is safe all the same, and applying goes on.
+    // The reader blocks neither durability nor writes.
     databases.raise_floor(&floor(index)).unwrap();
-    wrote(&databases, &one, index + 1, &["INSERT INTO t VALUES (1)"]);
+    write_ok(&databases, &one, index + 1, &["INSERT INTO t VALUES (1)"]);
     assert_eq!(count(&reader), 0);
     drop(reader);
     databases.checkpoint().unwrap();
@@ -173,7 +173,7 @@ fn a_long_log_is_emptied_as_soon_as_readers_let_it() {
     assert_eq!(databases.metrics.log_bytes.get(), 0);
     let rows = format!("[{{\"n\":{index}}}]");
     assert_eq!(
-        ask(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
         rows
     );
 }
@@ -185,7 +185,7 @@ fn hashes_of_recent_entries_are_remembered() {
     let one = id("aa");
     let mut hashes = Vec::new();
     for index in 1..=100 {
-        wrote(&databases, &one, index * 2, &["SELECT 1"]);
+        write_ok(&databases, &one, index * 2, &["SELECT 1"]);
         hashes.push(databases.list()[0].mark.hash);
     }
     assert_eq!(databases.hash_at(&one, 200), Some(hashes[99]));
@@ -202,13 +202,13 @@ fn hashes_of_recent_entries_are_remembered() {
 }
 
 #[test]
-fn the_hash_tells_states_apart_and_follows_removals() {
+fn group_hash_tracks_writes_and_removals() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(dir.path());
     assert_eq!(databases.hash(), 0);
-    wrote(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
     let first = databases.hash();
-    wrote(&databases, &id("bb"), 2, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &id("bb"), 2, &["CREATE TABLE t (n)"]);
     assert_ne!(databases.hash(), first);
     databases.remove(&id("bb"), 3).unwrap();
     databases.remove(&id("bb"), 3).unwrap();
@@ -229,8 +229,8 @@ fn the_hash_tells_states_apart_and_follows_removals() {
         (databases.registers(), databases.registers_applied()),
         (2, 5)
     );
-    // A removal that is replayed does not touch what was made after it.
-    wrote(&databases, &id("bb"), 9, &["CREATE TABLE t (n)"]);
+    // A replayed removal spares a database that was recreated later.
+    write_ok(&databases, &id("bb"), 9, &["CREATE TABLE t (n)"]);
     databases.remove(&id("bb"), 3).unwrap();
     assert_eq!(databases.list().len(), 2);
     databases.close();
@@ -245,7 +245,7 @@ fn the_hash_tells_states_apart_and_follows_removals() {
 fn two_thousand_databases_are_opened_when_they_are_needed() {
     let dir = tempfile::tempdir().unwrap();
     let model = open(&dir.path().join("model"));
-    wrote(&model, &id("model"), 1, &["CREATE TABLE t (n)"]);
+    write_ok(&model, &id("model"), 1, &["CREATE TABLE t (n)"]);
     model.raise_floor(&floor(1)).unwrap();
     model.close();
     let from = &files_ending(&layout::live(&dir.path().join("model")), ".db")[0];
@@ -300,13 +300,13 @@ fn two_thousand_databases_are_opened_when_they_are_needed() {
     assert_eq!((databases.hash(), databases.handles.count()), (hash, 16));
     let began = Instant::now();
     for id in &names {
-        assert!(ask(&databases, id, "SELECT * FROM t").is_ok());
+        assert!(run_read(&databases, id, "SELECT * FROM t").is_ok());
     }
     println!("a read of each in {:?}", began.elapsed());
     assert!(databases.readers.count() <= 16);
     let began = Instant::now();
     for (n, id) in names.iter().enumerate().take(200) {
-        wrote(&databases, id, n as u64 + 2, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, id, n as u64 + 2, &["INSERT INTO t VALUES (1)"]);
     }
     println!("a write to each of 200 in {:?}", began.elapsed());
     let began = Instant::now();

@@ -9,12 +9,12 @@ fn flip(path: &Path, at: usize) {
     fs::write(path, bytes).unwrap();
 }
 
-/// A group with three databases, closed in order or not.
-fn made(dir: &Path, close: bool) -> Databases {
+/// A group with three databases, optionally closed cleanly.
+fn create_group(dir: &Path, close: bool) -> Databases {
     let databases = open(dir);
     for (n, name) in ["aa", "bb", "cc"].into_iter().enumerate() {
         let insert = "INSERT INTO t SELECT value, hex(randomblob(40)) FROM (WITH RECURSIVE c(value) AS (SELECT 1 UNION ALL SELECT value + 1 FROM c LIMIT 500) SELECT value FROM c)";
-        wrote(
+        write_ok(
             &databases,
             &id(name),
             n as u64 + 1,
@@ -39,19 +39,19 @@ fn live_files(dir: &Path) -> Vec<PathBuf> {
 fn a_damaged_or_missing_file_fences_its_database_alone() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
-    drop(made(&live, true));
+    drop(create_group(&live, true));
     let files = live_files(&live);
     flip(&files[0], 3);
     fs::remove_file(&files[1]).unwrap();
     let databases = open(&live);
-    assert!(ask(&databases, &id("aa"), "SELECT count(*) FROM t").is_err());
+    assert!(run_read(&databases, &id("aa"), "SELECT count(*) FROM t").is_err());
     let why = write(&databases, &id("bb"), 5, &["SELECT 1"])
         .unwrap()
         .unwrap_err()
         .why;
     assert!(why.contains("missing"), "{why}");
     assert!(!files[1].exists(), "nothing is made in its place");
-    assert!(ask(&databases, &id("cc"), "SELECT count(*) FROM t").is_ok());
+    assert!(run_read(&databases, &id("cc"), "SELECT count(*) FROM t").is_ok());
     let fenced: Vec<_> = databases
         .list()
         .into_iter()
@@ -60,7 +60,7 @@ fn a_damaged_or_missing_file_fences_its_database_alone() {
     assert_eq!(fenced.len(), 2, "{fenced:?}");
     assert_eq!(databases.metrics.fenced.get(), 2);
     assert_eq!(databases.metrics.fences.get(), 2);
-    // It stays so.
+    // The fences survive a restart.
     drop(databases);
     let databases = open(&live);
     assert!(databases.list()[1].fenced.is_some());
@@ -71,16 +71,16 @@ fn a_damaged_or_missing_file_fences_its_database_alone() {
 }
 
 #[test]
-fn after_a_kill_files_are_read_before_they_are_used() {
+fn files_are_checked_after_an_unclean_shutdown() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
-    let databases = made(&live, false);
+    let databases = create_group(&live, false);
     let killed = dir.path().join("killed");
     copy_dir(&live, &killed);
     drop(databases);
     let files = live_files(&killed);
-    // The header of a page in the middle; its log, which is in the file, would hide it.
-    fs::remove_file(files::beside(&files[0], "-wal")).unwrap();
+    // Damage a page header in the middle. Delete the checkpointed log, which would hide that.
+    fs::remove_file(files::sidecar(&files[0], "-wal")).unwrap();
     let middle = fs::metadata(&files[0]).unwrap().len() / 8192 * 4096;
     let mut bytes = fs::read(&files[0]).unwrap();
     bytes[middle as usize..middle as usize + 8].fill(0xff);
@@ -88,26 +88,26 @@ fn after_a_kill_files_are_read_before_they_are_used() {
     let databases = open(&killed);
     assert!(databases.unclean);
     // SELECT 1 touches nothing of it.
-    let error = ask(&databases, &id("aa"), "SELECT 1").unwrap_err();
+    let error = run_read(&databases, &id("aa"), "SELECT 1").unwrap_err();
     assert!(error.contains("fenced"), "{error}");
     assert_eq!(
-        ask(&databases, &id("bb"), "SELECT 1 AS n").unwrap(),
+        run_read(&databases, &id("bb"), "SELECT 1 AS n").unwrap(),
         "[{\"n\":1}]"
     );
 }
 
 #[test]
-fn a_log_that_lost_what_the_floor_says_is_noticed() {
+fn file_behind_the_floor_is_fenced() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
     let one = id("aa");
-    wrote(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
     databases.raise_floor(&floor(1)).unwrap();
     let early = dir.path().join("early");
     copy_dir(&live, &early);
     for index in 2..=5 {
-        wrote(
+        write_ok(
             &databases,
             &one,
             index,
@@ -120,7 +120,7 @@ fn a_log_that_lost_what_the_floor_says_is_noticed() {
     drop(databases);
     // An older copy of the file is put back.
     for suffix in ["", "-wal"] {
-        let name = files::beside(&live_files(&early)[0], suffix);
+        let name = files::sidecar(&live_files(&early)[0], suffix);
         let to = late.join("live").join(name.file_name().unwrap());
         fs::copy(&name, to).unwrap();
     }
@@ -136,7 +136,7 @@ fn a_log_that_lost_what_the_floor_says_is_noticed() {
 fn any_flipped_byte_of_group_db_is_noticed_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
-    drop(made(&live, true));
+    drop(create_group(&live, true));
     let bytes = fs::metadata(live.join("group.db")).unwrap().len() as usize;
     let databases = open(&live);
     let wanted = (
@@ -179,10 +179,10 @@ fn any_flipped_byte_of_group_db_is_noticed_or_harmless() {
 fn a_group_db_that_is_lost_is_rebuilt_from_a_manifest() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
-    let databases = made(&live, false);
+    let databases = create_group(&live, false);
     let manifest = databases.save().unwrap();
     let wanted = (databases.hash(), databases.list().len());
-    wrote(&databases, &id("aa"), 5, &["DROP TABLE t"]);
+    write_ok(&databases, &id("aa"), 5, &["DROP TABLE t"]);
     databases.close();
     drop(databases);
     fs::remove_file(live.join("group.db")).unwrap();
@@ -204,7 +204,7 @@ fn a_group_db_that_is_lost_is_rebuilt_from_a_manifest() {
     assert_eq!(databases.floor(), Some(floor(4)));
     assert_eq!(databases.register("k").as_deref(), Some("v"));
     assert_eq!(
-        ask(&databases, &id("aa"), "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &id("aa"), "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":500}]"
     );
     databases.close();
@@ -220,7 +220,7 @@ fn a_group_db_that_is_lost_is_rebuilt_from_a_manifest() {
 }
 
 #[test]
-fn another_groups_files_are_refused() {
+fn another_groups_files_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
     let other = Databases::open(
@@ -233,24 +233,24 @@ fn another_groups_files_are_refused() {
 }
 
 #[test]
-fn a_new_database_that_was_lost_is_made_again_even_two_starts_later() {
+fn lost_new_database_is_recreated_after_two_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
-    wrote(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
     let cut = dir.path().join("cut");
     copy_dir(&live, &cut);
     let file = live_files(&cut).remove(0);
-    fs::remove_file(files::beside(&file, "-wal")).unwrap();
+    fs::remove_file(files::sidecar(&file, "-wal")).unwrap();
     fs::write(&file, vec![0x11; 5000]).unwrap();
-    // Stopped in order before the log came to it.
+    // Shut down cleanly before replay reaches the database.
     let databases = open(&cut);
     assert!(databases.unclean);
     databases.close();
     drop(databases);
     let databases = open(&cut);
     assert!(!databases.unclean);
-    wrote(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
-    assert!(ask(&databases, &id("aa"), "SELECT * FROM t").is_ok());
+    write_ok(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
+    assert!(run_read(&databases, &id("aa"), "SELECT * FROM t").is_ok());
     assert_eq!(databases.metrics.fences.get(), 0);
 }

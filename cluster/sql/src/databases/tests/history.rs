@@ -12,7 +12,7 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS t (n INTEGER, v)";
 const CONTENTS: &str = "SELECT count(*) || ':' || total(n) || ':' || coalesce(group_concat(substr(v, 1, 20)), '') AS c FROM t";
 
 /// One database with its log, whose clocks begin an hour ago.
-struct Bench {
+struct Fixture {
     root: tempfile::TempDir,
     dir: PathBuf,
     options: HistoryOptions,
@@ -36,7 +36,7 @@ fn limited(max_bytes: u64) -> HistoryOptions {
     }
 }
 
-impl Bench {
+impl Fixture {
     fn new(options: HistoryOptions) -> Self {
         let (root, metrics) = (tempfile::tempdir().unwrap(), metrics());
         let dir = root.path().join("g");
@@ -80,14 +80,20 @@ impl Bench {
     fn prepare_restore(&self, at: Timestamp) -> SqlOp {
         let copy = self.root.path().join("copy.db");
         let (databases, cancelled) = (&self.databases, AtomicBool::new(false));
-        databases.past(&self.id, at, &copy, &cancelled).unwrap();
+        databases
+            .histories()
+            .write_past(&self.id, at, &copy, &cancelled)
+            .unwrap();
         crate::make_readable(&copy).unwrap();
         let file = crate::RestoreFile {
             sum: files::sum(&copy).unwrap().1,
             expires: Timestamp(self.clock + 2 * SECOND),
             version: 1,
         };
-        databases.keep_restore_file(&self.id, file, &copy).unwrap();
+        databases
+            .restore_files()
+            .keep(&self.id, file, &copy)
+            .unwrap();
         let tables = Vec::new();
         crate::Restore { file, tables }.op()
     }
@@ -151,11 +157,11 @@ impl Bench {
     }
 
     fn since(&self) -> Option<Timestamp> {
-        self.databases.history(&self.id).unwrap().since
+        self.databases.histories().describe(&self.id).unwrap().since
     }
 
     fn now(&self) -> String {
-        let json = ask(&self.databases, &self.id, CONTENTS).unwrap();
+        let json = run_read(&self.databases, &self.id, CONTENTS).unwrap();
         let rows: serde_json::Value = serde_json::from_str(&json).unwrap();
         rows[0]["c"].as_str().unwrap().to_owned()
     }
@@ -163,8 +169,10 @@ impl Bench {
     fn at(&self, at: Timestamp) -> Result<String, PastError> {
         let to = self.root.path().join("past.db");
         let cancelled = AtomicBool::new(false);
-        self.databases.past(&self.id, at, &to, &cancelled)?;
-        assert!(!files::beside(&to, "-wal").exists());
+        self.databases
+            .histories()
+            .write_past(&self.id, at, &to, &cancelled)?;
+        assert!(!files::sidecar(&to, "-wal").exists());
         let copy = rusqlite::Connection::open(&to).unwrap();
         let contents = copy.query_row(CONTENTS, [], |row| row.get(0));
         Ok(contents.unwrap_or_else(|error| error.to_string()))
@@ -190,12 +198,12 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
             state % n
         };
         // The model has no history and no mishaps. The clocks span 20 hours, so several bases are taken.
-        let (mut bench, mut model) = (Bench::new(limited(1 << 30)), Bench::new(limited(0)));
-        bench.clock -= 20 * HOUR;
+        let (mut fixture, mut model) = (Fixture::new(limited(1 << 30)), Fixture::new(limited(0)));
+        fixture.clock -= 20 * HOUR;
         let (mut moments, mut synced) = (Vec::new(), Vec::new());
         for _ in 0..40 {
-            let applied = bench.log.len();
-            bench.clock += HOUR / 2;
+            let applied = fixture.log.len();
+            fixture.clock += HOUR / 2;
             for _ in 0..=next(3) {
                 let n = next(50);
                 let sql = match next(5) {
@@ -205,24 +213,24 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
                     _ => format!("INSERT INTO t VALUES ({n}, datetime('now') || random())"),
                 };
                 let sql = if moments.is_empty() { CREATE } else { &sql };
-                model.clock = bench.clock;
+                model.clock = fixture.clock;
                 model.write(&[sql]);
-                moments.push((bench.propose(&[sql]), model.now()));
+                moments.push((fixture.propose(&[sql]), model.now()));
             }
-            bench.apply_after(applied);
+            fixture.apply_after(applied);
             match next(8) {
-                0 | 1 => bench.databases.checkpoint().unwrap(),
+                0 | 1 => fixture.databases.checkpoint().unwrap(),
                 2 => {
-                    bench.raise();
+                    fixture.raise();
                     let sized = |path: PathBuf| (path.metadata().unwrap().len(), path);
-                    synced = bench.files(".log").into_iter().map(sized).collect();
+                    synced = fixture.files(".log").into_iter().map(sized).collect();
                 }
-                3 => drop(bench.databases.save().unwrap()),
-                4 => bench.kill(|_| {}),
+                3 => drop(fixture.databases.save().unwrap()),
+                4 => fixture.kill(|_| {}),
                 5 => {
-                    bench.databases.checkpoint().unwrap();
-                    bench.kill(|bench| {
-                        for path in bench.files(".log") {
+                    fixture.databases.checkpoint().unwrap();
+                    fixture.kill(|fixture| {
+                        for path in fixture.files(".log") {
                             let known = synced.iter().find(|s| s.1.file_name() == path.file_name());
                             let kept = known.map_or(0, |s| s.0);
                             let file = fs::OpenOptions::new().write(true).open(path).unwrap();
@@ -234,13 +242,13 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
                 _ => {}
             }
         }
-        assert!(bench.at(moments[0].0).unwrap().contains("no such table"));
+        assert!(fixture.at(moments[0].0).unwrap().contains("no such table"));
         for pair in moments.windows(2).step_by(2) {
-            assert_eq!(bench.at(pair[1].0).unwrap(), pair[0].1, "seed {seed}");
+            assert_eq!(fixture.at(pair[1].0).unwrap(), pair[0].1, "seed {seed}");
         }
-        assert_eq!(bench.at(Timestamp::now()).unwrap(), model.now());
-        assert!(bench.files(".base").len() > 1);
-        assert_eq!(bench.metrics.history_lost.get(), 0);
+        assert_eq!(fixture.at(Timestamp::now()).unwrap(), model.now());
+        assert!(fixture.files(".base").len() > 1);
+        assert_eq!(fixture.metrics.history_lost.get(), 0);
         assert!(model.files("").is_empty() && model.is_before(Timestamp::now()));
     }
 }
@@ -248,164 +256,177 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
 #[test]
 fn the_first_mistake_after_an_upgrade_or_a_snapshot_can_be_undone() {
     for how in ["copied", "linked", "installed"] {
-        let mut bench = Bench::new(limited(0));
-        let filled = bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'a'), (2, 'b')"]);
-        let before = bench.now();
-        let manifest = (how != "copied").then(|| bench.databases.save().unwrap());
-        bench.restart(HistoryOptions::default());
+        let mut fixture = Fixture::new(limited(0));
+        let filled = fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a'), (2, 'b')"]);
+        let before = fixture.now();
+        let manifest = (how != "copied").then(|| fixture.databases.save().unwrap());
+        fixture.restart(HistoryOptions::default());
         // An idle database has no files, and its past is its present.
-        assert_eq!(bench.at(bench.since().unwrap()).unwrap(), before);
-        assert!(bench.files("").is_empty() && bench.is_before(filled));
+        assert_eq!(fixture.at(fixture.since().unwrap()).unwrap(), before);
+        assert!(fixture.files("").is_empty() && fixture.is_before(filled));
         if let (Some(manifest), "installed") = (&manifest, how) {
-            bench.write(&["DELETE FROM t WHERE n = 1"]);
-            bench.databases.reset(manifest, Some(&floor(1))).unwrap();
-            assert!(bench.files("").is_empty());
-            bench.log.pop();
+            fixture.write(&["DELETE FROM t WHERE n = 1"]);
+            fixture.databases.reset(manifest, Some(&floor(1))).unwrap();
+            assert!(fixture.files("").is_empty());
+            fixture.log.pop();
         }
-        let mistake = bench.write(&["DELETE FROM t"]);
-        bench.write(&["INSERT INTO t VALUES (3, 'c')"]);
-        assert_eq!(bench.files(".base").is_empty(), how == "copied");
-        assert_eq!(bench.at(mistake).unwrap(), before, "{how}");
-        assert_eq!(bench.at(after(mistake)).unwrap(), "0:0.0:");
-        let links = bench.files(".base")[0].metadata().unwrap().nlink();
+        let mistake = fixture.write(&["DELETE FROM t"]);
+        fixture.write(&["INSERT INTO t VALUES (3, 'c')"]);
+        assert_eq!(fixture.files(".base").is_empty(), how == "copied");
+        assert_eq!(fixture.at(mistake).unwrap(), before, "{how}");
+        assert_eq!(fixture.at(after(mistake)).unwrap(), "0:0.0:");
+        let links = fixture.files(".base")[0].metadata().unwrap().nlink();
         assert_eq!(links, if how == "copied" { 1 } else { 2 });
-        bench.databases.remove(&bench.id, 9).unwrap();
-        assert!(files_ending(&layout::history(&bench.dir), "").is_empty());
+        fixture.databases.remove(&fixture.id, 9).unwrap();
+        assert!(files_ending(&layout::history(&fixture.dir), "").is_empty());
     }
 }
 
 #[test]
-fn trouble_ends_the_history_but_not_the_writes() {
-    let mut bench = Bench::new(HistoryOptions::default());
-    let first = bench.write(&[CREATE]);
-    bench.raise();
+fn history_failures_do_not_fail_writes() {
+    let mut fixture = Fixture::new(HistoryOptions::default());
+    let first = fixture.write(&[CREATE]);
+    fixture.raise();
     // An older release writes without recording.
-    let (history, aside) = (layout::history(&bench.dir), bench.root.path().join("aside"));
+    let (history, aside) = (
+        layout::history(&fixture.dir),
+        fixture.root.path().join("aside"),
+    );
     copy_dir(&history, &aside);
-    bench.restart(limited(0));
-    assert!(bench.files("").is_empty());
-    bench.write(&["INSERT INTO t VALUES (1, 'a')"]);
+    fixture.restart(limited(0));
+    assert!(fixture.files("").is_empty());
+    fixture.write(&["INSERT INTO t VALUES (1, 'a')"]);
     copy_dir(&aside, &history);
-    bench.restart(HistoryOptions::default());
-    let second = bench.write(&["DELETE FROM t"]);
-    assert_eq!(bench.since(), Some(second));
-    assert!(bench.is_before(first));
-    assert_eq!(bench.at(second).unwrap(), "1:1.0:a");
-    assert_eq!(bench.metrics.history_lost.get(), 1);
+    fixture.restart(HistoryOptions::default());
+    let second = fixture.write(&["DELETE FROM t"]);
+    assert_eq!(fixture.since(), Some(second));
+    assert!(fixture.is_before(first));
+    assert_eq!(fixture.at(second).unwrap(), "1:1.0:a");
+    assert_eq!(fixture.metrics.history_lost.get(), 1);
 
     // Damage is reported, never returned as data.
-    let last = bench.write(&["INSERT INTO t VALUES (2, 'b')"]);
-    bench.raise();
-    for path in [&bench.files(".base")[0], &bench.files(".log")[0]] {
+    let last = fixture.write(&["INSERT INTO t VALUES (2, 'b')"]);
+    fixture.raise();
+    for path in [&fixture.files(".base")[0], &fixture.files(".log")[0]] {
         let whole = fs::read(path).unwrap();
         let mut damaged = whole.clone();
         damaged[whole.len() - 1] ^= 1;
         fs::write(path, damaged).unwrap();
-        assert!(matches!(bench.at(after(last)), Err(PastError::Io(_))));
+        assert!(matches!(fixture.at(after(last)), Err(PastError::Io(_))));
         fs::write(path, whole).unwrap();
     }
 
-    fs::remove_file(&bench.files(".log")[0]).unwrap();
+    fs::remove_file(&fixture.files(".log")[0]).unwrap();
     for _ in 0..3 {
-        let at = bench.write(&["INSERT INTO t VALUES (3, 'c')"]);
-        bench.raise();
-        assert_eq!(bench.since(), Some(after(at)));
+        let at = fixture.write(&["INSERT INTO t VALUES (3, 'c')"]);
+        fixture.raise();
+        assert_eq!(fixture.since(), Some(after(at)));
     }
-    assert_eq!(bench.metrics.history_lost.get(), 2);
+    assert_eq!(fixture.metrics.history_lost.get(), 2);
 }
 
 #[test]
 fn a_replay_with_another_effect_is_rejected() {
-    let mut bench = Bench::new(HistoryOptions::default());
-    bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
-    let live = bench.databases.table.get(&bench.id).unwrap();
+    let mut fixture = Fixture::new(HistoryOptions::default());
+    fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
+    let live = fixture.databases.table.get(&fixture.id).unwrap();
     let behind = files::open(&live.path, true).unwrap();
     behind.execute("UPDATE t SET n = 5", []).unwrap();
-    let at = bench.write(&["UPDATE t SET n = n + 1"]);
-    assert!(matches!(bench.at(after(at)), Err(PastError::Diverged(2))));
+    let at = fixture.write(&["UPDATE t SET n = n + 1"]);
+    assert!(matches!(fixture.at(after(at)), Err(PastError::Diverged(2))));
 }
 
 #[test]
 fn deleted_rows_expire_and_can_be_forgotten() {
-    let mut bench = Bench::new(HistoryOptions::default());
-    bench.write(&[CREATE]);
-    bench.write(&["INSERT INTO t VALUES (1, 'secret')"]);
-    let deleted = bench.write(&["UPDATE t SET v = 'public' WHERE n = 1"]);
-    bench.clock += 7 * HOUR;
-    let last = bench.write(&["INSERT INTO t VALUES (2, 'later')"]);
+    let mut fixture = Fixture::new(HistoryOptions::default());
+    fixture.write(&[CREATE]);
+    fixture.write(&["INSERT INTO t VALUES (1, 'secret')"]);
+    let deleted = fixture.write(&["UPDATE t SET v = 'public' WHERE n = 1"]);
+    fixture.clock += 7 * HOUR;
+    let last = fixture.write(&["INSERT INTO t VALUES (2, 'later')"]);
     let maintain = |at: Timestamp, hours: u64| {
         let now = Timestamp(at.0 + hours * HOUR + 1);
-        bench.databases.maintain_history(now);
+        fixture.databases.histories().maintain(now);
     };
     maintain(deleted, 23);
-    assert!(bench.mentions("secret") && bench.metrics.history_bytes.get() > 0);
+    assert!(fixture.mentions("secret") && fixture.metrics.history_bytes.get() > 0);
     maintain(deleted, 24);
-    assert!(!bench.mentions("secret") && bench.is_before(deleted));
-    assert_eq!(bench.at(last).unwrap(), "1:1.0:public");
+    assert!(!fixture.mentions("secret") && fixture.is_before(deleted));
+    assert_eq!(fixture.at(last).unwrap(), "1:1.0:public");
     maintain(last, 24);
-    assert!(bench.files("").is_empty() && bench.metrics.history_bytes.get() == 0);
+    assert!(fixture.files("").is_empty() && fixture.metrics.history_bytes.get() == 0);
 
-    let mistake = bench.write(&["DELETE FROM t"]);
-    assert_eq!(bench.at(mistake).unwrap(), "2:3.0:public,later");
-    let applied = bench.log.len();
-    bench.propose_scrub();
-    bench.apply_after(applied);
-    assert!(bench.files("").is_empty() && bench.is_before(mistake));
+    let mistake = fixture.write(&["DELETE FROM t"]);
+    assert_eq!(fixture.at(mistake).unwrap(), "2:3.0:public,later");
+    let applied = fixture.log.len();
+    fixture.propose_scrub();
+    fixture.apply_after(applied);
+    assert!(fixture.files("").is_empty() && fixture.is_before(mistake));
     // Replaying the scrub leaves newer history alone.
-    let newer = bench.write(&["INSERT INTO t VALUES (3, 'c')"]);
-    bench.apply_after(applied);
-    assert_eq!(bench.at(newer).unwrap(), "0:0.0:");
+    let newer = fixture.write(&["INSERT INTO t VALUES (3, 'c')"]);
+    fixture.apply_after(applied);
+    assert_eq!(fixture.at(newer).unwrap(), "0:0.0:");
 }
 
 #[test]
 fn a_database_over_the_size_limit_keeps_its_recent_history() {
     const LIMIT: u64 = 256 << 10;
-    let mut bench = Bench::new(limited(LIMIT));
+    let mut fixture = Fixture::new(limited(LIMIT));
     let big = "INSERT INTO t VALUES (0, hex(zeroblob(300000)))";
-    let first = bench.write(&[CREATE, big, "INSERT INTO t VALUES (1, '')"]);
+    let first = fixture.write(&[CREATE, big, "INSERT INTO t VALUES (1, '')"]);
     let mut moments = Vec::new();
     for n in 0..80 {
         let sql = format!("UPDATE t SET v = '{n:<10000}' WHERE n = 1");
-        moments.push((bench.now(), bench.write(&[&sql])));
-        bench.databases.checkpoint().unwrap();
+        moments.push((fixture.now(), fixture.write(&[&sql])));
+        fixture.databases.checkpoint().unwrap();
         // Entries of about half the limit are always there.
-        assert!(bench.since() <= Some(moments[moments.len().saturating_sub(11)].1));
+        assert!(fixture.since() <= Some(moments[moments.len().saturating_sub(11)].1));
         let size = |path: &PathBuf| path.metadata().unwrap().len();
-        assert!(bench.files(".log").iter().map(size).sum::<u64>() <= LIMIT);
-        assert!(bench.files(".base").len() <= 3);
+        assert!(fixture.files(".log").iter().map(size).sum::<u64>() <= LIMIT);
+        assert!(fixture.files(".base").len() <= 3);
     }
-    assert!(bench.is_before(first));
-    assert_eq!(bench.at(moments[70].1).unwrap(), moments[70].0);
+    assert!(fixture.is_before(first));
+    assert_eq!(fixture.at(moments[70].1).unwrap(), moments[70].0);
 }
 
 #[test]
 fn mistakes_stay_listed_among_routine_statements() {
-    let mut bench = Bench::new(HistoryOptions::default());
-    bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'a'), (2, 'b')"]);
-    bench.write(&["UPDATE t SET v = 'c' WHERE n = 1"]);
-    bench.write(&["DELETE FROM t", "INSERT INTO missing VALUES (1)"]);
-    bench.write(&["DELETE FROM t WHERE n = 2"]);
+    let mut fixture = Fixture::new(HistoryOptions::default());
+    fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a'), (2, 'b')"]);
+    fixture.write(&["UPDATE t SET v = 'c' WHERE n = 1"]);
+    fixture.write(&["DELETE FROM t", "INSERT INTO missing VALUES (1)"]);
+    fixture.write(&["DELETE FROM t WHERE n = 2"]);
     // A new leader's clock is behind.
-    bench.clock -= 60 * SECOND;
-    bench.write(&["UPDATE t SET v = 'secret'"]);
-    bench.restart(bench.options);
-    let changes = bench.databases.history(&bench.id).unwrap().changes;
+    fixture.clock -= 60 * SECOND;
+    fixture.write(&["UPDATE t SET v = 'secret'"]);
+    fixture.restart(fixture.options);
+    let changes = fixture
+        .databases
+        .histories()
+        .describe(&fixture.id)
+        .unwrap()
+        .changes;
     let listed = changes.iter();
     let listed: Vec<_> = listed
         .map(|c| (c.kind, c.rows_affected, c.statement.as_str()))
         .collect();
     let mistake = (ChangeKind::Rows, 1, "UPDATE t SET v = ?");
     assert_eq!(listed, [mistake, (ChangeKind::Schema, 0, CREATE)]);
-    assert_eq!(bench.at(changes[0].at).unwrap(), "1:1.0:c");
+    assert_eq!(fixture.at(changes[0].at).unwrap(), "1:1.0:c");
 
-    let applied = bench.log.len();
-    bench.propose(&["INSERT INTO t VALUES (2, 'b')"]);
+    let applied = fixture.log.len();
+    fixture.propose(&["INSERT INTO t VALUES (2, 'b')"]);
     for n in 0..220 {
-        bench.propose(&[&format!("UPDATE t AS t{n} SET v = 1 WHERE n > 0")]);
-        bench.propose(&[CREATE]);
+        fixture.propose(&[&format!("UPDATE t AS t{n} SET v = 1 WHERE n > 0")]);
+        fixture.propose(&[CREATE]);
     }
-    bench.apply_after(applied);
-    let later = bench.databases.history(&bench.id).unwrap().changes;
+    fixture.apply_after(applied);
+    let later = fixture
+        .databases
+        .histories()
+        .describe(&fixture.id)
+        .unwrap()
+        .changes;
     let schema = later.iter().filter(|c| c.kind == ChangeKind::Schema);
     assert_eq!((later.len(), schema.count()), (200, 10));
     assert_eq!(later.last(), Some(&changes[0]));
@@ -413,110 +434,124 @@ fn mistakes_stay_listed_among_routine_statements() {
 
 #[test]
 fn a_restore_can_be_undone_and_a_scrub_cannot() {
-    let mut bench = Bench::new(HistoryOptions::default());
-    bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'secret')"]);
-    let mistake = bench.write(&["DELETE FROM t"]);
-    let restore = bench.prepare_restore(mistake);
-    let restored = bench.propose_op(restore.clone());
-    let second = bench.propose(&["INSERT INTO t VALUES (2, 'b')"]);
+    let mut fixture = Fixture::new(HistoryOptions::default());
+    fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'secret')"]);
+    let mistake = fixture.write(&["DELETE FROM t"]);
+    let restore = fixture.prepare_restore(mistake);
+    let restored = fixture.propose_op(restore.clone());
+    let second = fixture.propose(&["INSERT INTO t VALUES (2, 'b')"]);
     // This one has expired, and is rolled back.
-    bench.propose_op(restore);
-    let third = bench.propose(&["INSERT INTO t VALUES (3, 'c')"]);
-    bench.apply_after(2);
-    bench.kill(|_| {});
-    assert_eq!(bench.at(mistake).unwrap(), "1:1.0:secret");
-    assert_eq!(bench.at(restored).unwrap(), "0:0.0:");
-    assert_eq!(bench.at(second).unwrap(), "1:1.0:secret");
-    assert_eq!(bench.at(after(third)).unwrap(), "3:6.0:secret,b,c");
-    assert_eq!(bench.files(".base").len(), 2);
-    let newest = &bench.databases.history(&bench.id).unwrap().changes[0];
+    fixture.propose_op(restore);
+    let third = fixture.propose(&["INSERT INTO t VALUES (3, 'c')"]);
+    fixture.apply_after(2);
+    fixture.kill(|_| {});
+    assert_eq!(fixture.at(mistake).unwrap(), "1:1.0:secret");
+    assert_eq!(fixture.at(restored).unwrap(), "0:0.0:");
+    assert_eq!(fixture.at(second).unwrap(), "1:1.0:secret");
+    assert_eq!(fixture.at(after(third)).unwrap(), "3:6.0:secret,b,c");
+    assert_eq!(fixture.files(".base").len(), 2);
+    let newest = &fixture
+        .databases
+        .histories()
+        .describe(&fixture.id)
+        .unwrap()
+        .changes[0];
     assert_eq!((newest.kind, newest.at), (ChangeKind::Restore, restored));
 
-    bench.propose(&["DELETE FROM t WHERE n = 1"]);
-    let scrubbed = bench.propose_scrub();
-    let later = bench.propose(&["DELETE FROM t"]);
-    bench.apply_after(6);
-    assert_eq!(bench.at(later).unwrap(), "2:5.0:b,c");
-    assert!(bench.is_before(scrubbed) && !bench.mentions("secret"));
+    fixture.propose(&["DELETE FROM t WHERE n = 1"]);
+    let scrubbed = fixture.propose_scrub();
+    let later = fixture.propose(&["DELETE FROM t"]);
+    fixture.apply_after(6);
+    assert_eq!(fixture.at(later).unwrap(), "2:5.0:b,c");
+    assert!(fixture.is_before(scrubbed) && !fixture.mentions("secret"));
 }
 
 #[test]
 fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
     const ENOSPC: i32 = 28;
     let proposed = || {
-        let mut bench = Bench::new(HistoryOptions::default());
-        bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
-        let mistake = bench.write(&["DELETE FROM t"]);
-        bench.raise();
-        let restore = bench.prepare_restore(mistake);
-        let at = bench.propose_op(restore);
-        (bench, at)
+        let mut fixture = Fixture::new(HistoryOptions::default());
+        fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
+        let mistake = fixture.write(&["DELETE FROM t"]);
+        fixture.raise();
+        let restore = fixture.prepare_restore(mistake);
+        let at = fixture.propose_op(restore);
+        (fixture, at)
     };
-    let recovers = |bench: &mut Bench, at: Timestamp| {
-        bench.kill(|_| {});
-        assert_eq!(bench.now(), "1:1.0:a");
-        assert_eq!(bench.at(at).unwrap(), "0:0.0:");
-        assert_eq!(bench.at(after(at)).unwrap(), "1:1.0:a");
+    let recovers = |fixture: &mut Fixture, at: Timestamp| {
+        fixture.kill(|_| {});
+        assert_eq!(fixture.now(), "1:1.0:a");
+        assert_eq!(fixture.at(at).unwrap(), "0:0.0:");
+        assert_eq!(fixture.at(after(at)).unwrap(), "1:1.0:a");
     };
 
-    let (mut bench, at) = proposed();
-    let (from, root) = (bench.dir.clone(), bench.root.path().to_owned());
+    let (mut fixture, at) = proposed();
+    let (from, root) = (fixture.dir.clone(), fixture.root.path().to_owned());
     points::watch(move |name| copy_dir(&from, &root.join(name)));
-    bench.apply_after(2);
+    fixture.apply_after(2);
     points::ignore();
     for name in ["restore claimed", "restore applied"] {
-        bench.dir = bench.root.path().join(name);
-        recovers(&mut bench, at);
+        fixture.dir = fixture.root.path().join(name);
+        recovers(&mut fixture, at);
     }
 
     for writes in (0..).step_by(3) {
-        let (mut bench, at) = proposed();
-        crate::raw::fail_writes(bench.dir.to_str().unwrap(), writes, ENOSPC);
-        let applied = bench.try_apply_after(2);
+        let (mut fixture, at) = proposed();
+        crate::raw::fail_writes(fixture.dir.to_str().unwrap(), writes, ENOSPC);
+        let applied = fixture.try_apply_after(2);
         crate::raw::stop_failing();
         if applied.is_ok() {
-            assert!(writes > 3 && bench.now() == "1:1.0:a");
+            assert!(writes > 3 && fixture.now() == "1:1.0:a");
             break;
         }
         assert_eq!(applied, Err(EngineFault::Full), "after {writes} writes");
         // The last write can fail and yet commit, if a reused write-ahead log already has that page there.
-        let live = bench.databases.table.get(&bench.id).unwrap();
-        let contents = bench.now();
+        let live = fixture.databases.table.get(&fixture.id).unwrap();
+        let contents = fixture.now();
         let applied = files::begin_read(&live.path).unwrap().1.applied;
         assert!([(2, "0:0.0:"), (3, "1:1.0:a")].contains(&(applied, contents.as_str())));
-        recovers(&mut bench, at);
+        recovers(&mut fixture, at);
     }
 }
 
 #[test]
-fn the_largest_history_of_a_node_gives_way_when_the_disk_fills_up() {
+fn largest_history_shrinks_when_the_disk_fills_up() {
     // Two groups, which may have one pending base copy between them.
     let node = DatabasesOptions::new(4, 2);
     let set_spare = |bytes| *node.history_space.simulated_spare.lock() = Some(bytes);
     let [mut large, mut small] = [100_000, 1].map(|width: usize| {
-        let mut bench = Bench::new(HistoryOptions::default());
-        bench.dir = bench.root.path().join("shared");
-        let opened = Databases::open(&bench.dir, GROUP, node.clone(), &bench.metrics);
-        bench.databases = opened.unwrap().unwrap();
-        bench.clock -= 7 * HOUR;
+        let mut fixture = Fixture::new(HistoryOptions::default());
+        fixture.dir = fixture.root.path().join("shared");
+        let opened = Databases::open(&fixture.dir, GROUP, node.clone(), &fixture.metrics);
+        fixture.databases = opened.unwrap().unwrap();
+        fixture.clock -= 7 * HOUR;
         let insert = format!("INSERT INTO t VALUES (1, '{}')", "a".repeat(width));
-        bench.write(&[CREATE, &insert]);
-        bench.clock += 7 * HOUR;
-        bench.write(&["UPDATE t SET n = 2"]);
-        bench
+        fixture.write(&[CREATE, &insert]);
+        fixture.clock += 7 * HOUR;
+        fixture.write(&["UPDATE t SET n = 2"]);
+        fixture
     });
     let now = Timestamp::now().0;
-    let maintain = |benches: [&Bench; 2], seconds: u64| {
-        benches.map(|bench| {
-            let databases = &bench.databases;
-            databases.maintain_history(Timestamp(now + seconds * SECOND));
-            (bench.files(".base").len(), bench.files(".log").len())
+    let maintain = |benches: [&Fixture; 2], seconds: u64| {
+        benches.map(|fixture| {
+            let databases = &fixture.databases;
+            databases
+                .histories()
+                .maintain(Timestamp(now + seconds * SECOND));
+            (fixture.files(".base").len(), fixture.files(".log").len())
         })
     };
     assert_eq!(maintain([&small, &large], 0), [(1, 1), (2, 2)]);
 
     // Each history would fit by itself.
-    set_spare(large.databases.history(&large.id).unwrap().bytes);
+    set_spare(
+        large
+            .databases
+            .histories()
+            .describe(&large.id)
+            .unwrap()
+            .bytes,
+    );
     assert_eq!(maintain([&small, &large], 0), [(1, 1), (2, 2)]);
     for seconds in [600, 2000] {
         assert_eq!(maintain([&small, &large], seconds), [(1, 1), (1, 1)]);

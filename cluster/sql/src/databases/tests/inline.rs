@@ -6,8 +6,8 @@ const SQL: &str = "SELECT n FROM t";
 
 fn inline(databases: &Databases, id: &DatabaseId) -> Option<Vec<u8>> {
     let deadline = Instant::now() + Duration::from_secs(20);
-    let answers = databases.read_inline(id, [(SQL, &[][..])].into_iter(), deadline);
-    answers.map(|mut answers| answers.remove(0).json)
+    let results = databases.read_inline(id, [(SQL, &[][..])].into_iter(), deadline);
+    results.map(|mut results| results.remove(0).json)
 }
 
 #[test]
@@ -17,9 +17,9 @@ fn only_a_healthy_database_is_read_inline() {
     let [fenced, busy, removed] = ["fenced", "busy", "removed"].map(id);
     for (index, id) in (1..).zip([&fenced, &busy, &removed]) {
         assert_eq!(inline(&databases, id), None);
-        wrote(&databases, id, index, &["CREATE TABLE t AS SELECT 1 AS n"]);
+        write_ok(&databases, id, index, &["CREATE TABLE t AS SELECT 1 AS n"]);
         let runs = (1..=100).find(|_| {
-            ask(&databases, id, SQL).unwrap();
+            run_read(&databases, id, SQL).unwrap();
             inline(&databases, id).is_some_and(|rows| rows == br#"[{"n":1}]"#)
         });
         let statements = databases.statements(id);
@@ -34,8 +34,8 @@ fn only_a_healthy_database_is_read_inline() {
 
     // A connection that is in use when its database is fenced returns to the pool.
     let slot = databases.table.get(&busy).unwrap();
-    let lent = databases.readers.lend_idle(&slot).unwrap();
+    let pooled = databases.readers.checkout_idle(&slot).unwrap();
     databases.fence(&busy, "by a test").unwrap();
-    lent.give_back();
+    pooled.release();
     assert_eq!(inline(&databases, &busy), None);
 }

@@ -46,7 +46,7 @@ fn a_kill_at_any_moment_loses_nothing() {
             13 | 37 => databases.raise_floor(&floor(index)).unwrap(),
             20 => drop(databases.save().unwrap()),
             30 => {
-                // Its copy is as far as it is: nothing is to be replayed.
+                // The copy is current, so nothing needs replay.
                 let copy = dir.path().join("copy.db");
                 let id = databases.list()[0].id.clone();
                 databases.backup(&id, &copy).unwrap().unwrap();
@@ -61,7 +61,7 @@ fn a_kill_at_any_moment_loses_nothing() {
     }
     points::ignore();
     let wanted = expected(&log, 48);
-    assert_eq!(truth(&databases), wanted);
+    assert_eq!(replica_state(&databases), wanted);
     let copies = copies.borrow();
     for name in [
         "file made",
@@ -75,17 +75,17 @@ fn a_kill_at_any_moment_loses_nothing() {
     for n in 0..copies.count {
         let databases = open(&copies.to.join(n.to_string()));
         replay(&databases, &log, 48);
-        assert_eq!(truth(&databases), wanted, "copy {n}");
+        assert_eq!(replica_state(&databases), wanted, "copy {n}");
         databases.raise_floor(&floor(48)).unwrap();
         databases.close();
     }
-    // After an orderly end nothing has to be opened to know the state.
+    // After a clean shutdown, the state is known without opening any database.
     let databases = open(&copies.to.join("0"));
     assert!(!databases.unclean);
     assert_eq!(databases.hash(), wanted.hash);
     assert_eq!(databases.handles.count(), 0);
     assert_eq!(databases.floor(), Some(floor(48)));
-    assert_eq!(truth(&databases), wanted);
+    assert_eq!(replica_state(&databases), wanted);
 }
 
 /// Cuts the end of a file off, or fills it with zeros.
@@ -101,7 +101,7 @@ fn tear(path: &Path, from: u64, pick: u64) {
 }
 
 #[test]
-fn a_power_cut_loses_at_most_what_is_after_the_floor() {
+fn power_loss_loses_only_entries_after_the_floor() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let log = workload(5, 60);
@@ -114,9 +114,9 @@ fn a_power_cut_loses_at_most_what_is_after_the_floor() {
         apply_entry(&databases, index, &log[index as usize - 1]);
     }
     let wanted = expected(&log, 60);
-    assert_eq!(truth(&databases), wanted);
+    assert_eq!(replica_state(&databases), wanted);
     for cut in 0..24_u64 {
-        // Each file has what was synced at least, and any part of the rest.
+        // Each file keeps its synced bytes and a random part of the rest.
         let left = dir.path().join(format!("cut{cut}"));
         copy_dir(&live, &left);
         let size = |path: &Path| fs::metadata(path).map_or(0, |m| m.len());
@@ -133,7 +133,7 @@ fn a_power_cut_loses_at_most_what_is_after_the_floor() {
                 // Never checkpointed since: only its log grew.
                 true if name.ends_with("-wal") => tear(&path, size(&before), pick),
                 true => {}
-                // Nobody synced a directory since: new names may be missing.
+                // The directory was not synced, so new files may be missing.
                 false if pick.is_multiple_of(4) => fs::remove_file(&path).unwrap(),
                 false => tear(&path, 0, pick),
             }
@@ -166,21 +166,21 @@ fn a_power_cut_loses_at_most_what_is_after_the_floor() {
                 entry => apply_entry(&databases, index, entry),
             }
         }
-        assert_eq!(truth(&databases), wanted, "cut {cut}");
+        assert_eq!(replica_state(&databases), wanted, "cut {cut}");
     }
 }
 
 #[test]
-fn what_a_rebuild_left_half_done_is_fenced() {
+fn interrupted_rebuild_leaves_the_database_fenced() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
     let one = id("aa");
-    wrote(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
     let copy = dir.path().join("copy.db");
     databases.backup(&one, &copy).unwrap().unwrap();
     for index in 2..=9 {
-        wrote(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
     }
     databases.fence(&one, "it differs").unwrap();
     let fenced = write(&databases, &one, 10, &["INSERT INTO t VALUES (1)"]).unwrap();
@@ -188,9 +188,9 @@ fn what_a_rebuild_left_half_done_is_fenced() {
     databases.raise_floor(&floor(10)).unwrap();
     assert_eq!(databases.replace(&one, Some(&copy)).unwrap().applied, 1);
     for index in 2..=6 {
-        wrote(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
     }
-    // The floor rises meanwhile: what is missing will not be replayed.
+    // The floor rises meanwhile, so the missing entries will not be replayed.
     databases.raise_floor(&floor(12)).unwrap();
     let manifest = databases.save().unwrap();
     let error = databases.saved(&manifest, &one).unwrap_err().to_string();
@@ -198,32 +198,32 @@ fn what_a_rebuild_left_half_done_is_fenced() {
     let half = dir.path().join("half");
     copy_dir(&live, &half);
     for index in 7..=10 {
-        wrote(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
     }
     let done = dir.path().join("done");
     copy_dir(&live, &done);
 
     let databases = open(&half);
-    let why = ask(&databases, &one, "SELECT 1").unwrap_err();
+    let why = run_read(&databases, &one, "SELECT 1").unwrap_err();
     assert!(why.contains("at entry 6, and was at 10"), "{why}");
-    // From nothing, with a young log.
+    // Rebuild from scratch with the full log.
     assert_eq!(databases.replace(&one, None).unwrap(), Mark::default());
     for sql in ["CREATE TABLE t (n)"]
         .into_iter()
         .chain(["INSERT INTO t VALUES (1)"; 9])
     {
         let index = databases.list()[0].mark.applied + 1;
-        wrote(&databases, &one, index, &[sql]);
+        write_ok(&databases, &one, index, &[sql]);
     }
     assert_eq!(
-        ask(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":9}]"
     );
-    assert_eq!(layout::aside(&half), 2);
+    assert_eq!(layout::quarantined_count(&half), 2);
 
     let databases = open(&done);
     assert_eq!(
-        ask(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":9}]"
     );
 }

@@ -1,4 +1,4 @@
-//! What the files of a group must survive: kills, power cuts, damage, exchange, many of them.
+//! A group's files under crashes, power loss, corruption, file swaps and load.
 
 mod bounds;
 mod damage;
@@ -101,12 +101,12 @@ fn write(
     databases.apply(id, &[item])
 }
 
-fn wrote(databases: &Databases, id: &DatabaseId, index: u64, sql: &[&str]) {
+fn write_ok(databases: &Databases, id: &DatabaseId, index: u64, sql: &[&str]) {
     let done = write(databases, id, index, sql).unwrap().unwrap();
     assert!(done[0].outcome.is_some(), "it was there already");
 }
 
-fn ask(databases: &Databases, id: &DatabaseId, sql: &str) -> Result<String, String> {
+fn run_read(databases: &Databases, id: &DatabaseId, sql: &str) -> Result<String, String> {
     let query = Query {
         sql: sql.to_owned(),
         args: Vec::new(),
@@ -114,15 +114,15 @@ fn ask(databases: &Databases, id: &DatabaseId, sql: &str) -> Result<String, Stri
     };
     let deadline = Instant::now() + Duration::from_secs(20);
     let cancelled = Arc::new(AtomicBool::new(false));
-    let answers = databases
+    let results = databases
         .read(id, &[query], 10_000, 1 << 20, deadline, &cancelled)
         .map_err(|e| e.to_string())?
         .map_err(|e| e.to_string())?;
-    let rows = answers[0].clone().map_err(|e| e.to_string())?;
+    let rows = results[0].clone().map_err(|e| e.to_string())?;
     Ok(String::from_utf8(rows.json).unwrap())
 }
 
-/// What a group's log holds.
+/// An entry of a group's log.
 #[derive(Debug, Clone)]
 enum Entry {
     Write(DatabaseId, Vec<String>),
@@ -130,7 +130,7 @@ enum Entry {
     Register(String, String),
 }
 
-/// A log whose entry `n` is at place `n - 1`; the same for the same seed.
+/// A deterministic random log. Entry `n` is at position `n - 1`.
 fn workload(seed: u64, entries: usize) -> Vec<Entry> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = move |n: u64| {
@@ -191,22 +191,22 @@ fn replay(databases: &Databases, log: &[Entry], to: u64) {
 
 /// Everything that replicas must agree on.
 #[derive(Debug, PartialEq, Eq)]
-struct Truth {
+struct ReplicaState {
     hash: u128,
     marks: Vec<(DatabaseId, Mark)>,
     rows: Vec<String>,
     registers: Vec<Option<String>>,
 }
 
-fn truth(databases: &Databases) -> Truth {
+fn replica_state(databases: &Databases) -> ReplicaState {
     let listed = databases.list();
     assert!(listed.iter().all(|d| d.fenced.is_none()), "{listed:?}");
     let sql = "SELECT count(*) AS n, sum(n) AS s, group_concat(r) AS r, max(at) AS at FROM t";
-    Truth {
+    ReplicaState {
         hash: databases.hash(),
         rows: listed
             .iter()
-            .map(|d| ask(databases, &d.id, sql).unwrap())
+            .map(|d| run_read(databases, &d.id, sql).unwrap())
             .collect(),
         marks: listed.into_iter().map(|d| (d.id, d.mark)).collect(),
         registers: (0..4)
@@ -215,15 +215,15 @@ fn truth(databases: &Databases) -> Truth {
     }
 }
 
-/// What it is without any mishap.
-fn expected(log: &[Entry], to: u64) -> Truth {
+/// The state after a run without failures.
+fn expected(log: &[Entry], to: u64) -> ReplicaState {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("g"));
     replay(&databases, log, to);
-    truth(&databases)
+    replica_state(&databases)
 }
 
-/// Copies a directory as a kill would leave it: what was written is there, nobody has it open.
+/// Copies a directory as a killed process would leave it.
 fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
@@ -237,7 +237,7 @@ fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-/// Files below a directory whose name ends so.
+/// The files in a directory with this suffix.
 fn files_ending(dir: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found: Vec<PathBuf> = layout::names(dir)
         .unwrap()

@@ -15,10 +15,10 @@ fn old_pages_are_erased_after_a_kill_and_without_waiting_for_other_databases() {
     let (dir, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let databases = open(dir.path());
     let (busy, shop) = (id("busy"), id("shop"));
-    wrote(&databases, &busy, 1, &["CREATE TABLE t(a)"]);
+    write_ok(&databases, &busy, 1, &["CREATE TABLE t(a)"]);
     let insert = format!("INSERT INTO t VALUES ('{MARKER}')");
-    wrote(&databases, &shop, 2, &["CREATE TABLE t(a)", &insert]);
-    wrote(&databases, &shop, 3, &["DELETE FROM t"]);
+    write_ok(&databases, &shop, 2, &["CREATE TABLE t(a)", &insert]);
+    write_ok(&databases, &shop, 3, &["DELETE FROM t"]);
     let mut scrub = transaction(&shop, &[crate::SCRUB.to_owned()]);
     scrub.ops[0].kind = OpKind::Own;
     let item = Item {

@@ -1,4 +1,4 @@
-//! Snapshots for other replicas, from friends and from whoever else.
+//! Sending snapshots to other replicas, and receiving malformed streams.
 
 use proptest::prelude::*;
 
@@ -8,7 +8,7 @@ use crate::databases::manifest::Pairs;
 fn full(dir: &Path) -> (Databases, Pairs) {
     let databases = open(dir);
     for (n, name) in ["aa", "bb"].into_iter().enumerate() {
-        wrote(
+        write_ok(
             &databases,
             &id(name),
             n as u64 + 1,
@@ -29,7 +29,7 @@ fn body(databases: &Databases, manifest: &[manifest::Pair]) -> Vec<u8> {
 }
 
 #[test]
-fn a_snapshot_goes_to_another_replica_whole() {
+fn snapshot_round_trips_to_another_replica() {
     let dir = tempfile::tempdir().unwrap();
     let (databases, mut manifest) = full(&dir.path().join("a"));
     databases.fence(&id("bb"), "it differs").unwrap();
@@ -44,21 +44,21 @@ fn a_snapshot_goes_to_another_replica_whole() {
     assert_eq!(databases.body_bytes(&manifest), sent.len() as u64);
 
     let other = open(&dir.path().join("b"));
-    wrote(&other, &id("cc"), 1, &["CREATE TABLE t (n)"]);
+    write_ok(&other, &id("cc"), 1, &["CREATE TABLE t (n)"]);
     let unpacked = other.unpack(&mut &sent[..]).unwrap();
     assert_eq!(
-        ask(&other, &id("cc"), "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&other, &id("cc"), "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":0}]"
     );
-    // A save of its own meanwhile does not delete what was unpacked.
+    // A local save in between keeps the unpacked files.
     let own = other.save().unwrap();
     other.keep(&[own]).unwrap();
     other.reset(&unpacked, Some(&floor(3))).unwrap();
     assert_eq!(
-        ask(&other, &id("aa"), "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&other, &id("aa"), "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":1}]"
     );
-    let fenced = ask(&other, &id("bb"), "SELECT 1").unwrap_err();
+    let fenced = run_read(&other, &id("bb"), "SELECT 1").unwrap_err();
     assert!(fenced.contains("it differs"), "{fenced}");
     assert_eq!(other.list().len(), 2);
     assert_eq!(
@@ -82,27 +82,27 @@ fn a_damaged_backup_is_named_and_not_sent() {
     let (databases, manifest) = full(&live);
     let path = files_ending(&layout::backups(&live), ".db").remove(1);
     let name = path.file_name().unwrap().to_string_lossy().into_owned();
-    let sound = fs::read(&path).unwrap();
-    for (what, bytes) in [
+    let intact = fs::read(&path).unwrap();
+    for (case, bytes) in [
         ("flipped", {
-            let mut b = sound.clone();
+            let mut b = intact.clone();
             b[4100] ^= 1;
             b
         }),
-        ("cut", sound[..4096].to_vec()),
-        ("longer", [&sound[..], &[0; 10]].concat()),
+        ("cut", intact[..4096].to_vec()),
+        ("longer", [&intact[..], &[0; 10]].concat()),
     ] {
         fs::write(&path, bytes).unwrap();
         let error = databases
             .write_body(&manifest, &mut Vec::new())
             .unwrap_err();
-        assert!(error.to_string().contains(&name), "{what}: {error}");
-        assert_eq!(error.kind(), ErrorKind::InvalidData, "{what}");
+        assert!(error.to_string().contains(&name), "{case}: {error}");
+        assert_eq!(error.kind(), ErrorKind::InvalidData, "{case}");
         let error = databases.saved(&manifest, &id("bb")).unwrap_err();
-        assert!(error.to_string().contains(&name), "{what}: {error}");
+        assert!(error.to_string().contains(&name), "{case}: {error}");
         assert!(databases.saved(&manifest, &id("aa")).unwrap().is_some());
         let error = databases.reset(&manifest, None).unwrap_err();
-        assert!(error.to_string().contains(&name), "{what}: {error}");
+        assert!(error.to_string().contains(&name), "{case}: {error}");
     }
     fs::remove_file(&path).unwrap();
     let error = databases
@@ -110,12 +110,12 @@ fn a_damaged_backup_is_named_and_not_sent() {
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
     assert_eq!(databases.list().len(), 2, "the live ones stay");
-    assert!(ask(&databases, &id("bb"), "SELECT * FROM t").is_ok());
+    assert!(run_read(&databases, &id("bb"), "SELECT * FROM t").is_ok());
 }
 
-/// Else no replica could ever have a snapshot again, as long as nobody writes to that database.
+/// Otherwise no snapshot could be sent until the database is written again.
 #[test]
-fn a_backup_that_proved_damaged_is_made_anew() {
+fn damaged_backup_is_replaced_by_the_next_save() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("a");
     let (databases, manifest) = full(&live);
@@ -126,9 +126,9 @@ fn a_backup_that_proved_damaged_is_made_anew() {
     assert!(!body(&databases, &next).is_empty());
 }
 
-/// What a group remembers of dropped databases is far longer than any register of a client.
+/// The tombstone register is far longer than any client's register.
 #[test]
-fn a_long_register_goes_with_the_others() {
+fn snapshot_includes_long_registers() {
     let dir = tempfile::tempdir().unwrap();
     let (databases, _) = full(&dir.path().join("a"));
     let long = "d".repeat(100 << 10);
@@ -142,8 +142,8 @@ fn a_long_register_goes_with_the_others() {
     assert_eq!(other.register("long"), Some(long));
 }
 
-/// Unpacks what must not be accepted, and leaves nothing behind.
-fn refused(databases: &Databases, live: &Path, body: &[u8]) -> String {
+/// Asserts that a stream is rejected and leaves no files.
+fn rejected(databases: &Databases, live: &Path, body: &[u8]) -> String {
     let error = databases.unpack(&mut &body[..]).unwrap_err();
     assert!(
         files_ending(&layout::backups(live), "").is_empty(),
@@ -153,27 +153,27 @@ fn refused(databases: &Databases, live: &Path, body: &[u8]) -> String {
 }
 
 #[test]
-fn hostile_bodies_are_refused_and_leave_nothing() {
+fn hostile_bodies_are_rejected_and_leave_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let (databases, manifest) = full(&dir.path().join("a"));
     let good = body(&databases, &manifest);
     let live = dir.path().join("b");
     let other = open(&live);
     for cut in (0..good.len()).step_by(211).chain([good.len() - 1]) {
-        refused(&other, &live, &good[..cut]);
+        rejected(&other, &live, &good[..cut]);
     }
     let longer = [&good[..], &[0]].concat();
-    assert!(refused(&other, &live, &longer).contains("after its end"));
+    assert!(rejected(&other, &live, &longer).contains("after its end"));
     let mut huge = good.clone();
     huge[17..21].fill(0xff);
-    assert!(refused(&other, &live, &huge).contains("at most"));
+    assert!(rejected(&other, &live, &huge).contains("at most"));
     let mut version = good.clone();
     version[8] = 9;
-    assert!(refused(&other, &live, &version).contains("version 9"));
+    assert!(rejected(&other, &live, &version).contains("version 9"));
     let mut changed = good;
     let at = changed.len() - 5000;
     changed[at] ^= 1;
-    assert!(refused(&other, &live, &changed).contains("arrived damaged"));
+    assert!(rejected(&other, &live, &changed).contains("arrived damaged"));
     // A file of more bytes than any disk has.
     let theirs = group_db::Saved {
         serial: 1,
@@ -182,11 +182,11 @@ fn hostile_bodies_are_refused_and_leave_nothing() {
         bytes: u64::MAX,
         sum: 1,
     };
-    let said = (id("aa"), manifest::Entry::Saved(theirs));
-    let said = orama_proto::record::encode(1, &said).unwrap();
+    let record = (id("aa"), manifest::Entry::Saved(theirs));
+    let record = orama_proto::record::encode(1, &record).unwrap();
     let mut endless = [&b"ORAMASQL\x01"[..], &[0; 8], &[0; 4], &1_u32.to_be_bytes()].concat();
-    endless.extend((said.len() as u32).to_be_bytes());
-    endless.extend(said);
+    endless.extend((record.len() as u32).to_be_bytes());
+    endless.extend(record);
     endless.resize(endless.len() + 100_000, 7);
     let error = other.unpack(&mut &endless[..]).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::StorageFull);
@@ -196,7 +196,7 @@ fn hostile_bodies_are_refused_and_leave_nothing() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn no_body_breaks_anything(
+    fn random_or_corrupt_streams_are_rejected(
         noise in proptest::collection::vec(any::<u8>(), 0..2000),
         flips in proptest::collection::vec((0.0..1.0_f64, 1..=255_u8), 0..4),
         begin in any::<bool>(),

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::*;
 
 #[test]
-fn a_save_is_at_least_as_far_as_its_call_and_consistent() {
+fn save_during_writes_is_current_and_consistent() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("g"));
     let one = id("aa");
-    wrote(
+    write_ok(
         &databases,
         &one,
         1,
@@ -22,7 +22,7 @@ fn a_save_is_at_least_as_far_as_its_call_and_consistent() {
             while running.load(Ordering::Relaxed) {
                 index += 1;
                 // One row for each entry: a copy in the middle of one would have another number.
-                wrote(
+                write_ok(
                     &databases,
                     &one,
                     index,
@@ -54,12 +54,12 @@ fn a_save_is_at_least_as_far_as_its_call_and_consistent() {
 }
 
 #[test]
-fn what_did_not_change_is_not_copied_again_and_old_copies_go() {
+fn unchanged_backups_are_reused_and_old_backups_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
-    wrote(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
-    wrote(&databases, &id("bb"), 2, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &id("bb"), 2, &["CREATE TABLE t (n)"]);
     assert!(databases.unsaved_bytes() > 0);
     let first = databases.save().unwrap();
     assert_eq!(
@@ -67,7 +67,7 @@ fn what_did_not_change_is_not_copied_again_and_old_copies_go() {
         (0, 2)
     );
     assert_eq!(databases.save().unwrap(), first);
-    wrote(&databases, &id("aa"), 3, &["INSERT INTO t VALUES (1)"]);
+    write_ok(&databases, &id("aa"), 3, &["INSERT INTO t VALUES (1)"]);
     let second = databases.save().unwrap();
     assert_eq!(databases.metrics.backups.get(), 3);
     let count = || files_ending(&layout::backups(&live), "").len();
@@ -99,7 +99,7 @@ fn what_did_not_change_is_not_copied_again_and_old_copies_go() {
 }
 
 #[test]
-fn a_reset_is_all_old_or_all_new() {
+fn reset_is_atomic() {
     use crate::databases::points;
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
@@ -108,22 +108,22 @@ fn a_reset_is_all_old_or_all_new() {
     replay(&databases, &log, 20);
     databases.raise_floor(&floor(20)).unwrap();
     let manifest = databases.save().unwrap();
-    let saved = truth(&databases);
+    let saved = replica_state(&databases);
     for index in 21..=30 {
         apply_entry(&databases, index, &log[index as usize - 1]);
     }
     databases.raise_floor(&floor(30)).unwrap();
-    let before = truth(&databases);
+    let before = replica_state(&databases);
     let (from, copies) = (live.clone(), dir.path().join("copies"));
     let to = copies.clone();
     points::watch(move |name| copy_dir(&from, &to.join(name)));
     databases.reset(&manifest, Some(&floor(20))).unwrap();
     points::ignore();
-    assert_eq!(truth(&databases), saved);
+    assert_eq!(replica_state(&databases), saved);
     assert_eq!(databases.floor(), Some(floor(20)));
     for (name, wanted) in [("copies placed", &before), ("copies named", &saved)] {
         let databases = open(&copies.join(name));
-        assert_eq!(&truth(&databases), wanted, "{name}");
+        assert_eq!(&replica_state(&databases), wanted, "{name}");
         let named = databases.list().len();
         assert_eq!(
             files_ending(&layout::live(&copies.join(name)), ".db").len(),
@@ -131,7 +131,7 @@ fn a_reset_is_all_old_or_all_new() {
             "swept"
         );
     }
-    // It goes on from there, also after a kill.
+    // Applying continues from there, even after a kill.
     for index in 21..=25 {
         apply_entry(&databases, index, &log[index as usize - 1]);
     }
@@ -139,7 +139,7 @@ fn a_reset_is_all_old_or_all_new() {
     copy_dir(&live, &killed);
     let databases = open(&killed);
     replay(&databases, &log, 30);
-    assert_eq!(truth(&databases), before);
+    assert_eq!(replica_state(&databases), before);
     databases.reset(&[], None).unwrap();
     assert_eq!((databases.hash(), databases.list().len()), (0, 0));
     assert!(files_ending(&layout::live(&killed), "").is_empty());
@@ -150,7 +150,7 @@ fn a_replaced_file_is_not_read_any_more() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("g"));
     let one = id("aa");
-    wrote(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
     let copy = dir.path().join("copy.db");
     let backup = databases.backup(&one, &copy).unwrap().unwrap();
     assert_eq!((backup.bytes, backup.sum), files::sum(&copy).unwrap());
@@ -160,17 +160,17 @@ fn a_replaced_file_is_not_read_any_more() {
             .unwrap()
             .is_none()
     );
-    wrote(&databases, &one, 2, &["INSERT INTO t VALUES (1)"]);
-    let count = || ask(&databases, &one, "SELECT count(*) AS n FROM t");
+    write_ok(&databases, &one, 2, &["INSERT INTO t VALUES (1)"]);
+    let count = || run_read(&databases, &one, "SELECT count(*) AS n FROM t");
     assert_eq!(count().unwrap(), "[{\"n\":1}]");
     databases.fence(&one, "it differs").unwrap();
     assert!(count().unwrap_err().contains("it differs"));
     assert!(databases.backup(&one, &dir.path().join("no")).is_err());
     assert_eq!(databases.replace(&one, Some(&copy)).unwrap(), backup.mark);
-    // The copy is older than what was read before: nobody sees it before the rest is applied.
+    // The copy is stale, so it cannot be read until it has caught up.
     assert!(count().unwrap_err().contains("rebuilt"));
     assert!(databases.backup(&one, &dir.path().join("no")).is_err());
-    wrote(&databases, &one, 2, &["DELETE FROM t"]);
+    write_ok(&databases, &one, 2, &["DELETE FROM t"]);
     assert_eq!(count().unwrap(), "[{\"n\":0}]");
     assert_eq!(databases.metrics.replaced.get(), 1);
     assert_eq!(databases.metrics.quarantined.get(), 1);
@@ -181,33 +181,33 @@ fn a_replaced_file_is_not_read_any_more() {
 }
 
 #[test]
-fn nobody_reads_an_old_file_once_the_new_ones_are_named() {
+fn reads_use_the_new_files_once_a_reset_commits() {
     let dir = tempfile::tempdir().unwrap();
     let databases = Arc::new(open(&dir.path().join("g")));
     let one = id("aa");
-    wrote(
+    write_ok(
         &databases,
         &one,
         1,
         &["CREATE TABLE t (n)", "INSERT INTO t VALUES (1)"],
     );
     let manifest = databases.save().unwrap();
-    wrote(&databases, &one, 2, &["UPDATE t SET n = 2"]);
+    write_ok(&databases, &one, 2, &["UPDATE t SET n = 2"]);
     let sql = "SELECT n FROM t";
     // A connection to the old file is idle.
-    assert_eq!(ask(&databases, &one, sql).unwrap(), "[{\"n\":2}]");
+    assert_eq!(run_read(&databases, &one, sql).unwrap(), "[{\"n\":2}]");
     let old = databases.table.get(&one).unwrap();
     let seen = Arc::new(AtomicBool::new(false));
     let (looked, looking) = (Arc::clone(&seen), Arc::clone(&databases));
     points::watch(move |name| {
         if name == "copies named" {
-            assert!(old.gone());
-            assert_eq!(ask(&looking, &id("aa"), sql).unwrap(), "[{\"n\":1}]");
+            assert!(old.retired());
+            assert_eq!(run_read(&looking, &id("aa"), sql).unwrap(), "[{\"n\":1}]");
             looked.store(true, Ordering::Relaxed);
         }
     });
     databases.reset(&manifest, None).unwrap();
     points::ignore();
     assert!(seen.load(Ordering::Relaxed));
-    assert_eq!(ask(&databases, &one, sql).unwrap(), "[{\"n\":1}]");
+    assert_eq!(run_read(&databases, &one, sql).unwrap(), "[{\"n\":1}]");
 }

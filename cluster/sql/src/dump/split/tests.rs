@@ -1,4 +1,4 @@
-//! Texts of every kind, cut where SQLite would.
+//! Texts are split where SQLite would split them.
 
 use super::*;
 
@@ -39,13 +39,13 @@ fn a_trigger_is_one_statement() {
     );
     let explained = format!("EXPLAIN QUERY PLAN {trigger}");
     assert_eq!(cut(&format!("{explained};SELECT 1"))[0].1, explained);
-    // A table of that name is none.
+    // A table named `trigger` is not a trigger.
     assert_eq!(cut("CREATE TABLE trigger(a); SELECT 1;").len(), 2);
     assert_eq!(cut("INSERT INTO a SELECT create trigger; END;").len(), 1);
 }
 
 #[test]
-fn says_what_is_unfinished() {
+fn unterminated_statements_are_marked_incomplete() {
     for text in [
         "SELECT 1",
         "SELECT ';",
@@ -55,16 +55,16 @@ fn says_what_is_unfinished() {
         "CREATE TRIGGER a AFTER INSERT ON b BEGIN SELECT 1;",
         "CREATE TRIGGER a AFTER INSERT ON b BEGIN SELECT 1; END",
     ] {
-        let pieces: Vec<_> = sql_pieces(text).collect();
-        assert_eq!(pieces.len(), 1, "{text}");
-        assert!(!pieces[0].complete, "{text}");
-        assert_eq!(pieces[0].sql, text);
+        let statements: Vec<_> = sql_pieces(text).collect();
+        assert_eq!(statements.len(), 1, "{text}");
+        assert!(!statements[0].complete, "{text}");
+        assert_eq!(statements[0].sql, text);
     }
     assert!(sql_pieces("SELECT 1;").all(|p| p.complete));
 }
 
 #[test]
-fn leaves_out_the_frame_of_a_dump() {
+fn dump_boilerplate_is_omitted() {
     let text = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nCREATE TABLE a(b);\n\
              ANALYZE sqlite_schema;\nINSERT INTO sqlite_stat1 VALUES('a',NULL,'7');\n\
              /* x */ commit;\nPRAGMA user_version=3;\nROLLBACK; -- due to errors\n";
@@ -80,7 +80,7 @@ fn leaves_out_the_frame_of_a_dump() {
 }
 
 #[test]
-fn foreign_keys_are_turned_off_in_many_words() {
+fn foreign_key_pragmas_are_parsed_in_every_spelling() {
     for sql in [
         "PRAGMA foreign_keys=OFF",
         " /* a */ pragma FOREIGN_KEYS = off ; -- b",
@@ -121,7 +121,7 @@ fn foreign_keys_are_turned_off_in_many_words() {
 }
 
 #[test]
-fn a_last_comment_is_ended() {
+fn trailing_comment_is_terminated() {
     for (sql, end) in [
         ("SELECT 1", ""),
         ("SELECT '--'", ""),
@@ -164,19 +164,19 @@ fn finds_the_first_word() {
 
 proptest::proptest! {
     #[test]
-    fn pieces_are_the_text_in_order(
+    fn statements_cover_the_text_in_order(
         text in "([a-z;'\"`\\[\\] \n/*é-]|create |trigger |end|;){0,60}"
     ) {
         let mut end = 0;
-        for piece in sql_pieces(&text) {
-            // By address: the same words may also stand in a comment before the piece.
-            let start = piece.sql.as_ptr() as usize - text.as_ptr() as usize;
+        for statement in sql_pieces(&text) {
+            // Compare addresses, because the same text may also occur in a comment.
+            let start = statement.sql.as_ptr() as usize - text.as_ptr() as usize;
             proptest::prop_assert!(start >= end);
-            proptest::prop_assert!(!piece.sql.trim().is_empty());
-            // What lies between is space, comments and semicolons.
+            proptest::prop_assert!(!statement.sql.trim().is_empty());
+            // Only whitespace, comments and semicolons lie between statements.
             proptest::prop_assert!(sql_pieces(&text[end..start]).count() == 0);
-            proptest::prop_assert_eq!(piece.line, 1 + lines(&text[..start]));
-            end = start + piece.sql.len();
+            proptest::prop_assert_eq!(statement.line, 1 + lines(&text[..start]));
+            end = start + statement.sql.len();
         }
         proptest::prop_assert!(sql_pieces(&text[end..]).count() == 0);
     }

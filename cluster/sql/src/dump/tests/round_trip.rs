@@ -1,5 +1,4 @@
-//! What goes out as statements comes in again, whole: by the engine that applies entries, within the
-//! limits of one.
+//! A dump imports without loss through the writer, within the limits of an entry.
 
 use std::collections::BTreeMap;
 
@@ -184,7 +183,7 @@ fn check(conn: Connection, path: &Path) {
     assert_eq!(sorted(statements(&by_ops)), sorted(all));
 }
 
-/// Says what differs, not all there is.
+/// Asserts equality, and reports only the part that differs.
 fn same(after: &BTreeMap<String, Vec<String>>, before: &BTreeMap<String, Vec<String>>) {
     assert!(after.keys().eq(before.keys()));
     for (what, rows) in before {
@@ -221,9 +220,9 @@ const SCHEMA: &str = r#"
 "#;
 
 #[test]
-fn everything_comes_back() {
+fn all_schema_objects_and_values_round_trip() {
     let dir = tempfile::tempdir().unwrap();
-    // A trigger of a view wants the view; the file's order is another.
+    // A view must be created before its trigger.
     let (view, trigger) = (
         "CREATE VIEW shown AS SELECT id, ';' AS s FROM parent;",
         "CREATE TRIGGER \"before\"",
@@ -260,7 +259,7 @@ fn everything_comes_back() {
 }
 
 #[test]
-fn rows_of_a_megabyte_come_back() {
+fn megabyte_rows_round_trip() {
     let dir = tempfile::tempdir().unwrap();
     let (conn, path) = source(
         &dir,
@@ -309,7 +308,7 @@ fn rows_of_a_megabyte_come_back() {
 }
 
 #[test]
-fn a_value_too_long_for_any_database_is_named() {
+fn oversized_value_error_names_the_table() {
     let dir = tempfile::tempdir().unwrap();
     let (conn, path) = source(
         &dir,
@@ -364,7 +363,7 @@ fn value() -> impl Strategy<Value = Value> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::test_size(4, 12)))]
     #[test]
-    fn any_rows_come_back(
+    fn random_rows_round_trip(
         rows in proptest::collection::vec((0..4usize, value(), value(), any::<Option<i64>>()), 0..40)
     ) {
         let dir = tempfile::tempdir().unwrap();
@@ -380,7 +379,7 @@ proptest! {
             let mut statement = conn.prepare(sql).unwrap();
             let args = [a, b, id];
             let count = statement.parameter_count();
-            // A key of the wrong type or a row too long for an index is none of this test.
+            // Ignore keys of the wrong type and rows too long for an index.
             let _ = statement.execute(rusqlite::params_from_iter(&args[..count]));
         }
         check(conn, &path);

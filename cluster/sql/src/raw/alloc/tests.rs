@@ -1,4 +1,4 @@
-//! The account beside SQLite's allocator.
+//! The memory accounting of the allocator.
 
 use super::*;
 
@@ -32,7 +32,7 @@ fn large_blocks_are_counted_until_they_are_freed() {
     let (kept, denied) = watched(WRITE, || {
         let blocks: Vec<_> = (0..5).map(|_| malloc(20 * KIB)).collect();
         assert!(blocks.iter().all(|block| !block.is_null()));
-        // A small one is nothing; one that was there before gives nothing back.
+        // Neither a small block nor an older block is counted.
         free(malloc(7 * KIB));
         free(before);
         for block in &blocks[1..] {
@@ -47,7 +47,7 @@ fn large_blocks_are_counted_until_they_are_freed() {
 }
 
 #[test]
-fn after_one_refusal_nothing_is_given() {
+fn large_allocations_fail_after_the_first_denial() {
     meter::begin(u64::MAX);
     let ((), denied) = watched(WRITE, || {
         let one = malloc(60 * KIB);
@@ -67,7 +67,7 @@ fn after_one_refusal_nothing_is_given() {
 }
 
 #[test]
-fn what_grows_and_shrinks_is_counted_as_it_is() {
+fn realloc_is_counted_at_the_current_size() {
     meter::begin(u64::MAX);
     let ((), denied) = watched(WRITE, || {
         let mut block = malloc(KIB);
@@ -81,8 +81,8 @@ fn what_grows_and_shrinks_is_counted_as_it_is() {
 }
 
 #[test]
-fn filling_costs_steps_and_ends_with_them() {
-    let steps = u64::from(20_u32 << 10) / meter::BYTES_A_STEP;
+fn allocation_beyond_the_step_budget_is_denied() {
+    let steps = u64::from(20_u32 << 10) / meter::BYTES_PER_STEP;
     for (steps, given) in [(steps, true), (steps - 1, false)] {
         meter::begin(steps);
         let (block, denied) = watched(WRITE, || malloc(20 * KIB));
@@ -102,10 +102,10 @@ fn filling_costs_steps_and_ends_with_them() {
 }
 
 #[test]
-fn what_sqlite_can_do_without_is_left_out() {
+fn benign_allocations_are_not_counted() {
     meter::begin(0);
     let (block, denied) = watched(WRITE, || {
-        // SAFETY: they count.
+        // SAFETY: both functions only change a counter.
         unsafe { begin_benign() };
         let block = malloc(500 * KIB);
         unsafe { end_benign() };
@@ -117,7 +117,7 @@ fn what_sqlite_can_do_without_is_left_out() {
 }
 
 #[test]
-fn settings_that_come_too_late_are_a_fault() {
+fn installing_after_first_use_fails() {
     super::super::register().unwrap();
     // SAFETY: SQLite is in use, so it refuses the first setting and changes none.
     let fault = unsafe { install() }.unwrap_err();
@@ -125,10 +125,10 @@ fn settings_that_come_too_late_are_a_fault() {
 }
 
 #[test]
-fn a_pool_ends_and_fills_again() {
+fn pool_enforces_its_limit_and_reuses_freed_bytes() {
     let pool = Pool::new(10);
     assert!(pool.take(6) && !pool.take(5) && pool.take(4) && !pool.take(1));
     assert!(!pool.take(u64::MAX));
-    pool.give_back(5);
+    pool.credit(5);
     assert!(pool.take(5));
 }

@@ -25,10 +25,10 @@ const CALLS: [&str; 4] = [
 ];
 
 /// What a call gives: its type, its value as hexadecimal digits, or its error.
-fn call(conn: &Connection, expression: &str, args: &[Given; 3]) -> Result<String, String> {
+fn call(conn: &Connection, expression: &str, args: &[Argument; 3]) -> Result<String, String> {
     let mut sql = expression.to_owned();
-    for (n, given) in (1..).zip(args) {
-        if let Given::Text(_) = given {
+    for (n, argument) in (1..).zip(args) {
+        if let Argument::Text(_) = argument {
             // The only way to a text that is not UTF-8.
             sql = sql.replace(&format!("?{n}"), &format!("CAST(?{n} AS TEXT)"));
         }
@@ -40,10 +40,10 @@ fn call(conn: &Connection, expression: &str, args: &[Given; 3]) -> Result<String
         .unwrap();
     for n in 1..=statement.parameter_count() {
         let value = match &args[n - 1] {
-            Given::Text(bytes) | Given::Blob(bytes) => Any::Blob(bytes.clone()),
-            Given::Number(number) => Any::Integer(*number),
-            Given::Real(real) => Any::Real(*real),
-            Given::Null => Any::Null,
+            Argument::Text(bytes) | Argument::Blob(bytes) => Any::Blob(bytes.clone()),
+            Argument::Number(number) => Any::Integer(*number),
+            Argument::Real(real) => Any::Real(*real),
+            Argument::Null => Any::Null,
         };
         statement.raw_bind_parameter(n, value).unwrap();
     }
@@ -56,7 +56,7 @@ fn call(conn: &Connection, expression: &str, args: &[Given; 3]) -> Result<String
 }
 
 #[derive(Debug, Clone)]
-enum Given {
+enum Argument {
     Text(Vec<u8>),
     Blob(Vec<u8>),
     Number(i64),
@@ -65,7 +65,7 @@ enum Given {
 }
 
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
-    // Few different ones, so that much matches; pieces of characters among them.
+    // A small alphabet, so that many patterns match. It includes partial characters.
     let byte = prop::sample::select(vec![
         b'a', b'b', b'A', b'%', b'_', b'*', b'?', b'[', b']', b'^', b'-', b' ', b'\\', 0, 0x80,
         0xa4, 0xc3, 0xe2, 0x82, 0xac, 0xf0,
@@ -77,31 +77,31 @@ fn whole() -> impl Strategy<Value = Vec<u8>> {
     "[abA%_ ä€😀]{0,10}".prop_map(String::into_bytes)
 }
 
-fn given() -> impl Strategy<Value = Given> {
+fn argument() -> impl Strategy<Value = Argument> {
     prop_oneof![
-        6 => whole().prop_map(Given::Text),
-        4 => bytes().prop_map(Given::Text),
-        2 => bytes().prop_map(Given::Blob),
-        1 => (-20i64..2000).prop_map(Given::Number),
-        1 => prop::sample::select(vec![0.5, 1e21, -1.0, 12.25]).prop_map(Given::Real),
-        1 => Just(Given::Null),
+        6 => whole().prop_map(Argument::Text),
+        4 => bytes().prop_map(Argument::Text),
+        2 => bytes().prop_map(Argument::Blob),
+        1 => (-20i64..2000).prop_map(Argument::Number),
+        1 => prop::sample::select(vec![0.5, 1e21, -1.0, 12.25]).prop_map(Argument::Real),
+        1 => Just(Argument::Null),
     ]
 }
 
 #[test]
-fn answers_are_those_of_sqlite() {
+fn like_and_glob_match_sqlite() {
     let (theirs, ours) = both();
     let mut runner = proptest::test_runner::TestRunner::new(ProptestConfig {
         failure_persistence: None,
         ..ProptestConfig::with_cases(3000)
     });
     runner
-        .run(&[given(), given(), given()], |args| {
+        .run(&[argument(), argument(), argument()], |args| {
             for expression in CALLS {
                 let expected = call(&theirs, expression, &args);
                 let found = call(&ours, expression, &args);
                 match &found {
-                    // The exceptions that the head names.
+                    // The documented exceptions.
                     Err(why) if why.contains("UTF-8") || why.contains("% or _") => continue,
                     _ => prop_assert_eq!(&expected, &found, "{} {:?}", expression, args),
                 }
@@ -109,13 +109,13 @@ fn answers_are_those_of_sqlite() {
             Ok(())
         })
         .unwrap();
-    let args = ["Abc", "a%C", ""].map(|text| Given::Text(text.into()));
+    let args = ["Abc", "a%C", ""].map(|text| Argument::Text(text.into()));
     assert_eq!(call(&ours, CALLS[0], &args).unwrap(), "integer:31");
 }
 
-/// What is hostile costs steps, what is not costs few.
+/// Pathological patterns cost many steps, and ordinary patterns few.
 #[test]
-fn matching_is_counted() {
+fn pattern_matching_costs_steps() {
     crate::raw::register().unwrap();
     let conn = Connection::open_in_memory().unwrap();
     assert!(install(&conn));

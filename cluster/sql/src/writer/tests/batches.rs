@@ -1,5 +1,4 @@
-//! The property that replicas rest on: what entries do does not depend on how they are
-//! cut into batches, nor on restarts and replays in between.
+//! The effects of entries do not depend on batching, restarts or replays. Replication relies on this.
 
 use proptest::prelude::*;
 
@@ -127,7 +126,7 @@ proptest! {
     })]
 
     #[test]
-    fn batches_do_not_show(
+    fn batching_does_not_affect_results(
         entries in proptest::collection::vec(any_transaction(), 1..40),
         cuts in proptest::collection::vec(0..12usize, 1..6),
     ) {
@@ -148,9 +147,9 @@ proptest! {
     }
 }
 
-/// The property is worth nothing if its statements never get anywhere.
+/// The property test is meaningful only if its statements reach every kind of outcome.
 #[test]
-fn the_statements_end_in_every_way() {
+fn sample_statements_reach_every_outcome() {
     let mut db = Db::new();
     db.done(setup().ops);
     let mut codes = std::collections::HashSet::new();
@@ -206,9 +205,9 @@ fn the_hash_tells_different_effects_apart() {
     }
 }
 
-/// A batch may have gigabytes of rows that nobody waits for. They count all the same.
+/// Rows without a waiting caller are discarded, but still hashed.
 #[test]
-fn rows_that_nobody_gets_are_not_kept() {
+fn rows_without_a_caller_are_discarded() {
     let run = |asked| {
         let mut db = Db::new();
         let tx = transaction(vec![query("SELECT random() AS r")]);
@@ -225,10 +224,9 @@ fn rows_that_nobody_gets_are_not_kept() {
     assert_eq!(run(false), (false, hash));
 }
 
-/// What SQLite has in memory of statistics that were rolled back with an entry must not plan the
-/// entries before it when they are applied again.
+/// Rolled-back statistics must not affect the plans of earlier entries when those are applied again.
 #[test]
-fn what_is_applied_again_knows_nothing_of_what_was_rolled_back() {
+fn reapplied_entries_ignore_rolled_back_statistics() {
     let rows = |a: &str, b: &str| {
         format!(
             "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 2000)

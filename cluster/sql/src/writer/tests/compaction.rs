@@ -1,4 +1,4 @@
-//! A compacted database is smaller, and otherwise what it was, on every replica.
+//! Compaction shrinks a database without changing its contents, identically on every replica.
 
 use super::*;
 use crate::COMPACT;
@@ -10,7 +10,7 @@ fn pages(db: &Db) -> i64 {
 }
 
 #[test]
-fn space_comes_back_and_rows_keep_their_numbers() {
+fn compaction_frees_space_and_keeps_rowids() {
     let rows = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 2000)
          INSERT INTO t SELECT hex(randomblob(400)) FROM c";
     let steps = [
@@ -65,7 +65,7 @@ fn space_comes_back_and_rows_keep_their_numbers() {
             .any(|n| n.to_string_lossy().contains("compact")),
         "{names:?}"
     );
-    // What a file has is what its mark says.
+    // The mark survives reopening.
     let (path, last) = (one.path(), one.next - 1);
     drop(one.writer);
     let again = Writer::open(&path, true).unwrap();

@@ -26,7 +26,7 @@ fn rows_after(applied: u64) -> u64 {
 }
 
 #[test]
-fn every_prefix_of_the_log_is_a_state() {
+fn every_wal_prefix_is_a_consistent_state() {
     let entries = entries();
     let items: Vec<_> = (1..).zip(&entries).map(|(i, t)| item(i, t)).collect();
     let mut db = Db::new();
@@ -73,7 +73,7 @@ fn every_prefix_of_the_log_is_a_state() {
 }
 
 #[test]
-fn a_generated_column_without_a_value_is_no_damage() {
+fn failing_generated_column_is_not_corruption() {
     let mut db = Db::new();
     db.done(vec![
         exec("CREATE TABLE t(a)"),

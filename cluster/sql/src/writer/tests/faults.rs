@@ -1,4 +1,4 @@
-//! The replica's own trouble: nothing of the batch happens, and it is no outcome.
+//! A replica fault rolls back the whole batch, and is not an entry's outcome.
 
 use super::*;
 use crate::raw;

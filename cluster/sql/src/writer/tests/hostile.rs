@@ -5,7 +5,7 @@ use orama_proto::limits::{SQL_ROWS_MAX, SQL_TRANSACTION_RESULT_MAX_BYTES};
 use super::*;
 
 /// Applies it in a batch between two good entries.
-fn refused(ops: Vec<SqlOp>) -> (u32, SqlError) {
+fn rejected(ops: Vec<SqlOp>) -> (u32, SqlError) {
     let mut db = Db::new();
     db.done(vec![
         exec("CREATE TABLE t(a)"),
@@ -31,7 +31,7 @@ fn refused(ops: Vec<SqlOp>) -> (u32, SqlError) {
 }
 
 #[test]
-fn what_is_not_allowed() {
+fn forbidden_statements_roll_back_the_entry() {
     for sql in [
         "SELEKT 1",
         "",
@@ -65,7 +65,7 @@ fn what_is_not_allowed() {
         "CREATE VIRTUAL TABLE v USING fts4(a)",
         "CREATE TEMP TABLE x(a)",
     ] {
-        let (failed, error) = refused(vec![exec("INSERT INTO t VALUES(1)"), exec(sql)]);
+        let (failed, error) = rejected(vec![exec("INSERT INTO t VALUES(1)"), exec(sql)]);
         assert_eq!(failed, 1, "{sql}");
         assert_eq!(error.code, SqlCode::InvalidArgument, "{sql}: {error}");
     }
@@ -73,7 +73,7 @@ fn what_is_not_allowed() {
 
 /// SQLite asks about a trigger's body when a statement that fires it is prepared.
 #[test]
-fn a_trigger_reaches_no_farther_than_a_statement() {
+fn triggers_cannot_access_platform_tables() {
     for body in [
         "UPDATE _orama_state SET applied = 0",
         "SELECT hash FROM _orama_state",
@@ -89,23 +89,23 @@ fn a_trigger_reaches_no_farther_than_a_statement() {
 }
 
 #[test]
-fn two_statements_in_one_op() {
-    let (_, error) = refused(vec![exec(
+fn two_statements_in_one_op_are_rejected() {
+    let (_, error) = rejected(vec![exec(
         "INSERT INTO t VALUES(1); INSERT INTO t VALUES(2)",
     )]);
     assert_eq!(error.code, SqlCode::TooManyStatements);
 }
 
 #[test]
-fn a_statement_that_is_too_long() {
+fn oversized_statement_is_rejected() {
     let sql = format!("INSERT INTO t VALUES('{}')", "x".repeat(1 << 20));
-    let (_, error) = refused(vec![exec(&sql)]);
+    let (_, error) = rejected(vec![exec(&sql)]);
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
     assert!(error.message.len() < 300);
 }
 
 #[test]
-fn what_never_ends() {
+fn endless_statements_exceed_the_budget() {
     let endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)";
     for ops in [
         vec![exec(&format!("INSERT INTO t {endless} SELECT x FROM c"))],
@@ -117,7 +117,7 @@ fn what_never_ends() {
         ],
     ] {
         let last = ops.len() as u32 - 1;
-        let (failed, error) = refused(ops);
+        let (failed, error) = rejected(ops);
         assert_eq!(failed, last);
         assert_eq!(error.code, SqlCode::DeadlineExceeded, "{error}");
     }
@@ -136,11 +136,11 @@ fn a_trigger_that_calls_itself_does_so_once() {
 }
 
 #[test]
-fn answers_over_their_caps_undo_the_transaction() {
+fn oversized_results_roll_back_the_transaction() {
     let numbers = |n: usize| {
         format!("WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT {n})")
     };
-    let (_, error) = refused(vec![
+    let (_, error) = rejected(vec![
         exec("INSERT INTO t VALUES(1)"),
         query(&format!("{} SELECT x FROM c", numbers(1_000_000))),
     ]);
@@ -149,7 +149,7 @@ fn answers_over_their_caps_undo_the_transaction() {
         error.message,
         format!("the statement returns more than {SQL_ROWS_MAX} rows")
     );
-    let (_, error) = refused(vec![exec(&format!(
+    let (_, error) = rejected(vec![exec(&format!(
         "INSERT INTO t {} SELECT x FROM c RETURNING a",
         numbers(SQL_ROWS_MAX + 1)
     ))]);
@@ -158,7 +158,7 @@ fn answers_over_their_caps_undo_the_transaction() {
     let wide = "SELECT printf('%.*c', 600000, 'x') AS x";
     let mut db = Db::new();
     db.done(vec![query(wide); 6]);
-    let (failed, error) = refused(vec![query(wide); 8]);
+    let (failed, error) = rejected(vec![query(wide); 8]);
     assert_eq!((failed, error.code), (6, SqlCode::PayloadTooLarge));
     assert_eq!(
         error.message,
@@ -169,7 +169,7 @@ fn answers_over_their_caps_undo_the_transaction() {
 }
 
 #[test]
-fn a_database_over_its_quota() {
+fn full_database_rejects_inserts_until_rows_are_deleted() {
     let mut db = Db::new();
     let mut tx = transaction(vec![exec("CREATE TABLE t(a)")]);
     tx.limits.pages = 50;
@@ -195,7 +195,7 @@ fn a_database_over_its_quota() {
 }
 
 #[test]
-fn errors_do_not_say_arguments() {
+fn errors_do_not_contain_arguments() {
     let mut db = Db::new();
     db.done(vec![exec(
         "CREATE TABLE t(a UNIQUE, b CHECK(b < 5), c INTEGER) STRICT"

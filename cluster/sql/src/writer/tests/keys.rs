@@ -1,5 +1,4 @@
-//! Foreign keys that are not enforced, or at the end of an entry only: which entries share a transaction
-//! must not show.
+//! Disabled and deferred foreign keys must not leak between the entries of a batch.
 
 use super::*;
 
@@ -21,9 +20,8 @@ fn entries(all: &[&[&str]]) -> Vec<SqlTransaction> {
         .collect()
 }
 
-/// What becomes of the entries, each as its failing op: alike in one batch, one by one on a
-/// connection that stays, and one by one on connections that do not.
-fn fates(all: &[&[&str]]) -> Vec<Option<(u32, SqlCode)>> {
+/// The failed op and error code of each entry. Asserts that batching and reopening do not change them.
+fn failures(all: &[&[&str]]) -> Vec<Option<(u32, SqlCode)>> {
     let entries = entries(all);
     let mut seen: Vec<(Vec<Applied>, Mark)> = Vec::new();
     for (together, reopened) in [(entries.len(), false), (1, false), (1, true), (2, false)] {
@@ -42,28 +40,28 @@ fn fates(all: &[&[&str]]) -> Vec<Option<(u32, SqlCode)>> {
         assert_eq!(other, &seen[0]);
     }
     let (applied, _) = seen.remove(0);
-    let fates = applied
+    let failures = applied
         .into_iter()
         .skip(1)
         .map(|applied| match applied.outcome {
             Some(SqlOutcome::RolledBack { failed, error, .. }) => Some((failed, error.code)),
             _ => None,
         });
-    fates.collect()
+    failures.collect()
 }
 
 const VIOLATED: SqlCode = SqlCode::ConstraintViolation;
 
 #[test]
-fn a_transaction_may_leave_foreign_keys() {
+fn foreign_keys_can_be_disabled_for_one_transaction() {
     assert_eq!(
-        fates(&[
+        failures(&[
             &[
                 OFF,
                 "INSERT INTO child VALUES(1, 7)",
                 "INSERT INTO late VALUES(1, 7), (2, 8)"
             ],
-            // Only there.
+            // The next entry enforces them again.
             &["INSERT INTO child VALUES(2, 7)"],
             &["INSERT INTO late VALUES(3, 7)"],
             &[
@@ -78,7 +76,7 @@ fn a_transaction_may_leave_foreign_keys() {
                 "CREATE TABLE parent(id INTEGER PRIMARY KEY)"
             ],
             &["INSERT INTO child VALUES(4, 9)"],
-            // When it fails, the next one is held to them again.
+            // That also holds after a failed entry.
             &[OFF, "INSERT INTO child VALUES(5, 1)", "SELECT nonsense"],
             &["INSERT INTO child VALUES(5, 1)"],
             &[OFF, "INSERT OR ROLLBACK INTO child VALUES(1, 1)"],
@@ -101,7 +99,7 @@ fn a_transaction_may_leave_foreign_keys() {
 }
 
 #[test]
-fn under_older_rules_only_the_first_of_several_ops_turns_them_off() {
+fn older_rules_disable_foreign_keys_only_in_the_first_op() {
     let mut db = Db::new();
     db.done(TABLES.map(exec).to_vec());
     let insert = "INSERT INTO child VALUES(1, 7)";
@@ -134,7 +132,7 @@ fn under_older_rules_only_the_first_of_several_ops_turns_them_off() {
 }
 
 #[test]
-fn they_are_turned_off_at_any_position_that_a_tenants_statement_follows() {
+fn foreign_keys_can_be_disabled_before_any_tenant_statement() {
     let mut db = Db::new();
     db.done(TABLES.map(exec).to_vec());
     let insert = "INSERT INTO child VALUES(1, 7)";
@@ -143,7 +141,7 @@ fn they_are_turned_off_at_any_position_that_a_tenants_statement_follows() {
         (vec![exec("SELECT 1"), exec(OFF)], 1),
         (vec![exec(OFF), own], 0),
         (vec![exec(OFF), exec(ON), exec(insert)], 2),
-        // What was violated before still counts.
+        // Earlier violations still count.
         (
             vec![exec(DEFER), exec(insert), exec(OFF), exec("SELECT 1")],
             3,
@@ -166,7 +164,7 @@ fn they_are_turned_off_at_any_position_that_a_tenants_statement_follows() {
 #[test]
 fn deferring_ends_with_the_entry() {
     assert_eq!(
-        fates(&[
+        failures(&[
             &[
                 DEFER,
                 "INSERT INTO child VALUES(1, 7)",
@@ -213,12 +211,12 @@ fn deferring_ends_with_the_entry() {
     );
 }
 
-/// Rows without their parent count SQLite's violations down; below zero, COMMIT would refuse the
-/// batch, and the next entry would have some to its credit.
+/// Deleting orphan rows decrements SQLite's violation count. A negative count would fail the batch's COMMIT, or hide
+/// violations of the next entry.
 #[test]
-fn violations_below_zero_are_nobodys() {
+fn negative_violation_count_does_not_carry_over() {
     assert_eq!(
-        fates(&[
+        failures(&[
             &[OFF, "INSERT INTO late VALUES(1, 1), (2, 2), (3, 3), (4, 4)"],
             &[
                 "INSERT INTO late VALUES(5, 5)",
@@ -236,10 +234,10 @@ fn violations_below_zero_are_nobodys() {
 }
 
 #[test]
-fn pragmas_that_change_nothing_are_answered() {
+fn redundant_foreign_key_pragmas_succeed() {
     let insert = "INSERT INTO child VALUES(1, 7)";
     assert_eq!(
-        fates(&[
+        failures(&[
             &[ON],
             &[NO_DEFER],
             &[ON, NO_DEFER, "INSERT INTO parent VALUES(1)", ON],
@@ -258,7 +256,7 @@ fn pragmas_that_change_nothing_are_answered() {
             &[OFF, insert, ON, "INSERT INTO child VALUES(2, 7)"],
             &[OFF, insert, ON, NO_DEFER],
             &["INSERT INTO child VALUES(2, 7)"],
-            // What was deferred is asked for at the end, whatever was said.
+            // Deferred checks run at the end, even after OFF.
             &[DEFER, "INSERT INTO child VALUES(2, 7)", NO_DEFER],
             &[
                 DEFER,
@@ -298,7 +296,7 @@ fn migrates(before: &[&str], migration: &str) -> Db {
     db
 }
 
-/// As the tools cut their scripts.
+/// Splits a script as migration tools do.
 fn split(script: &str) -> Vec<String> {
     let pieces = crate::sql_pieces(script);
     pieces.map(|piece| piece.sql.to_owned()).collect()
@@ -338,7 +336,7 @@ PRAGMA defer_foreign_keys=OFF;
     assert_eq!(user, r#"[{"role":"USER"}]"#);
     let (_, error) = db.fails(vec![exec("INSERT INTO Post VALUES (3, 9)")]);
     assert_eq!(error.code, VIOLATED);
-    // As earlier versions of it had it.
+    // The form of earlier Prisma versions.
     migrates(
         &before,
         r#"PRAGMA foreign_keys=OFF;

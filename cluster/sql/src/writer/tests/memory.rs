@@ -1,4 +1,4 @@
-//! Statements that hold or move more than they may: alike in every batch, and gone without a trace.
+//! Statements over their memory or work limits fail identically in every batch, and change nothing.
 
 use super::*;
 
@@ -49,7 +49,7 @@ fn log() -> Vec<SqlTransaction> {
 }
 
 #[test]
-fn batches_do_not_matter() {
+fn memory_limits_do_not_depend_on_batching() {
     let log = log();
     let items: Vec<Item<'_>> = log.iter().zip(1..).map(|(tx, at)| item(at, tx)).collect();
     let mut alone = Db::new();
@@ -81,8 +81,7 @@ fn batches_do_not_matter() {
     assert_eq!(codes.iter().flatten().count(), 4, "{codes:?}");
 }
 
-/// Work and steps are charged to the last one alike, whatever the transaction did before the entry: what
-/// was enough alone is enough in a batch, and one less is not.
+/// A budget that is exactly enough for an entry alone is enough in any batch, and one step less is not.
 #[test]
 fn budgets_are_exact_in_every_batch() {
     let mut log = log();
@@ -133,10 +132,9 @@ fn budgets_are_exact_in_every_batch() {
     }
 }
 
-/// Whether a connection knows a view's columns already is no difference: neither to an ALTER that goes through
-/// all views, nor to anything else that may.
+/// An ALTER visits all views. Its cost must not depend on whether their columns are cached.
 #[test]
-fn views_that_are_known_cost_what_new_ones_cost() {
+fn cached_views_cost_the_same_steps() {
     let columns: Vec<String> = (0..900).map(|n| format!("a + {n} AS c{n}")).collect();
     let schema = large(vec![
         exec("CREATE TABLE t(id INTEGER PRIMARY KEY, a)"),
@@ -193,9 +191,9 @@ fn scratch_files_without_memory_are_a_fault() {
         query("SELECT a FROM t ORDER BY a LIMIT 1 OFFSET 3999"),
         exec("UPDATE t SET a = a || 1 WHERE a > ''"),
     ] {
-        crate::raw::refuse_scratch_memory(true);
+        crate::raw::deny_scratch_memory(true);
         let fault = db.apply(&large(vec![op.clone()]));
-        crate::raw::refuse_scratch_memory(false);
+        crate::raw::deny_scratch_memory(false);
         assert!(fault.is_err(), "{fault:?}");
         db.writer = Writer::open(&db.path(), false).unwrap();
         let outcome = db.apply(&large(vec![op])).unwrap();
@@ -205,7 +203,7 @@ fn scratch_files_without_memory_are_a_fault() {
 
 /// Each IN (SELECT …) has a table of its own until the statement ends.
 #[test]
-fn tables_in_between_are_bounded_together() {
+fn ephemeral_tables_share_one_limit() {
     let mut db = Db::new();
     let rows = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 190)
          INSERT INTO t(a) SELECT hex(randomblob(3500)) FROM c";
@@ -221,7 +219,7 @@ fn tables_in_between_are_bounded_together() {
             .collect();
         large(vec![query(&format!("SELECT {} AS n", sums.join(" + ")))])
     };
-    // By earlier rules, which give all of them as much as fits into memory.
+    // Under older rules, they must all fit in memory.
     let mut outcome = |times| {
         let entry = sum(times);
         let mut item = item(db.next, &entry);
@@ -239,7 +237,7 @@ fn tables_in_between_are_bounded_together() {
     }
 }
 
-/// SQLite looks at the rows itself where a new column has to suit them.
+/// SQLite checks existing rows against a new column itself.
 #[test]
 fn columns_with_checks_can_be_added() {
     let mut db = Db::new();
@@ -254,19 +252,18 @@ fn columns_with_checks_can_be_added() {
         matches!(outcome, Ok(SqlOutcome::Committed(_))),
         "{outcome:?}"
     );
-    let refused = db.apply(&large(vec![exec(
+    let rejected = db.apply(&large(vec![exec(
         "ALTER TABLE t ADD COLUMN d INTEGER DEFAULT 5 CHECK (d < 3)",
     )]));
-    let Ok(SqlOutcome::RolledBack { error, .. }) = refused else {
-        panic!("{refused:?}");
+    let Ok(SqlOutcome::RolledBack { error, .. }) = rejected else {
+        panic!("{rejected:?}");
     };
     assert!(error.message.contains("CHECK"), "{error}");
 }
 
-/// Pages that an entry before it changed may have to leave the cache in this one, and are then kept for the way back
-/// beside its own.
+/// An earlier entry's dirty pages may spill during this entry, and then share its rollback journal.
 #[test]
-fn what_an_entry_may_undo_does_not_depend_on_those_before_it() {
+fn rollback_limit_does_not_depend_on_earlier_entries() {
     let rows = |table: &str, count: u32| {
         large(vec![exec(&format!(
             "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT {count})

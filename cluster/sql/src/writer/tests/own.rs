@@ -1,4 +1,4 @@
-//! The platform's own tables: there when they are needed, never the tenant's.
+//! The platform's tables are created on demand, and hidden from tenants.
 
 use super::*;
 use crate::exports;
@@ -20,7 +20,7 @@ fn waiting(db: &mut Db) -> String {
 }
 
 #[test]
-fn they_come_with_the_first_entry_that_needs_them_and_count_events() {
+fn platform_tables_are_created_on_demand_and_count_events() {
     let mut db = Db::new();
     db.done(vec![exec("CREATE TABLE t(a)")]);
     let names = "SELECT count(*) AS n FROM sqlite_schema WHERE name LIKE '%event%'";
@@ -34,13 +34,13 @@ fn they_come_with_the_first_entry_that_needs_them_and_count_events() {
     let (failed, _) = db.fails(vec![add("c"), exec("INSERT INTO nowhere VALUES (1)")]);
     assert_eq!(failed, 1);
     assert_eq!(waiting(&mut db), "[{\"waiting\":1}]");
-    // Others that change the schema do not mind them.
+    // They do not hinder a tenant's schema changes.
     db.done(vec![exec("CREATE TABLE u(a)"), add("d")]);
     assert_eq!(waiting(&mut db), "[{\"waiting\":2}]");
 }
 
 #[test]
-fn tenants_neither_see_them_nor_take_their_names() {
+fn tenants_cannot_use_platform_tables_or_their_names() {
     for there in [false, true] {
         let mut db = Db::new();
         db.done(vec![exec("CREATE TABLE t(id INTEGER PRIMARY KEY, a)")]);
@@ -75,7 +75,7 @@ fn tenants_neither_see_them_nor_take_their_names() {
 }
 
 #[test]
-fn a_database_without_room_for_them_refuses_the_entry() {
+fn entry_fails_if_platform_tables_exceed_the_quota() {
     let mut db = Db::new();
     let mut small = transaction(vec![exec("CREATE TABLE t(a)")]);
     small.limits.pages = 4;
@@ -90,7 +90,7 @@ fn a_database_without_room_for_them_refuses_the_entry() {
 }
 
 #[test]
-fn they_are_the_same_however_entries_are_cut_into_batches() {
+fn platform_tables_do_not_depend_on_batching() {
     let entries = [
         transaction(vec![add("a"), exec("CREATE TABLE t(a)")]),
         transaction(vec![exec("INSERT INTO nowhere VALUES (1)"), add("b")]),
@@ -145,12 +145,12 @@ fn a_phone_that_two_users_registered_stays_with_the_later_one() {
         let expected = format!("[{{\"ids\":\"{ids}\"}}]");
         assert_eq!(String::from_utf8_lossy(rows), expected);
     }
-    // A tenant still changes his schema: the index is known as ours.
+    // The tenant can still change the schema, because the index is recognized as the platform's.
     db.done(vec![exec("CREATE TABLE t(a)")]);
 }
 
 #[test]
-fn those_of_a_later_release_come_to_a_database_that_has_the_earlier_ones() {
+fn newer_rules_add_their_platform_tables() {
     let mut db = Db::new();
     let file = "INSERT INTO _orama_files VALUES ('c', 'n', 5, 1, NULL, '')";
     let before = under(&mut db, SqlRules::OwnTables, vec![add("a")]);
@@ -165,7 +165,7 @@ fn those_of_a_later_release_come_to_a_database_that_has_the_earlier_ones() {
 }
 
 #[test]
-fn events_of_each_function_are_counted_also_those_of_earlier_releases() {
+fn event_counts_include_rows_of_earlier_releases() {
     let mut db = Db::new();
     let letter = "INSERT INTO _orama_dead_letters VALUES (1, 'd', 'f', 2, 'cron', 't', '', 1, 0, '', 1, 1, 2, 'no', x'00')";
     let earlier = under(&mut db, SqlRules::PushTokens, vec![add("abc"), own(letter)]);

@@ -46,8 +46,8 @@ fn read_within(reader: &mut Reader, sql: &str, time: Duration) -> Result<String,
         own: false,
     };
     let deadline = Instant::now() + time;
-    let answers = reader.run(&[query], 10_000, 4 << 20, deadline, &Arc::default());
-    let rows = answers.unwrap().remove(0)?;
+    let results = reader.run(&[query], 10_000, 4 << 20, deadline, &Arc::default());
+    let rows = results.unwrap().remove(0)?;
     Ok(String::from_utf8(rows.json).unwrap())
 }
 
@@ -95,7 +95,7 @@ fn writes_may_match_and_count_their_own_changes() {
 }
 
 #[test]
-fn what_is_rejected_changes_nothing() {
+fn rejected_search_statements_change_nothing() {
     let mut db = database();
     db.done(execs(&[
         // A trigger from before its target was a shadow table, which a statement of FTS5 would fire.
@@ -162,7 +162,7 @@ fn older_rules_create_no_table_but_keep_one_up_to_date() {
 }
 
 #[test]
-fn an_inconsistent_index_is_no_damaged_file() {
+fn inconsistent_index_is_not_file_corruption() {
     let mut db = database();
     db.done(execs(&[
         "INSERT INTO ext(rowid, body) VALUES (7, 'ghost')",
@@ -253,7 +253,7 @@ fn a_content_view_counts_wherever_its_index_is_named() {
 }
 
 #[test]
-fn a_document_of_a_mebibyte_is_indexed_and_reads_of_it_end() {
+fn large_document_is_indexed_and_its_queries_are_bounded() {
     let mut db = database();
     let mut insert = |table: &str, text: &str| {
         let sql = format!("INSERT INTO {table}(rowid, a) VALUES (?, ?)");

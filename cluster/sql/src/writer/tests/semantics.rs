@@ -1,4 +1,4 @@
-//! What statements answer.
+//! The results of statements.
 
 use super::*;
 
@@ -45,7 +45,7 @@ fn counts_rows_and_ids() {
 }
 
 #[test]
-fn triggers_do_not_count() {
+fn rows_affected_excludes_trigger_changes() {
     let mut db = Db::new();
     db.done(vec![
         exec("CREATE TABLE a(x)"),
@@ -65,7 +65,7 @@ fn triggers_do_not_count() {
 }
 
 #[test]
-fn all_or_nothing_and_the_failed_op_is_named() {
+fn failed_op_is_reported_and_rolls_back_the_entry() {
     let mut db = Db::new();
     db.done(vec![exec("CREATE TABLE t(a UNIQUE)")]);
     let outcome = db.run(vec![
@@ -139,7 +139,7 @@ fn arguments_must_be_as_many_as_parameters() {
 }
 
 #[test]
-fn values_come_back_as_they_went_in() {
+fn values_round_trip() {
     let mut db = Db::new();
     db.done(vec![exec("CREATE TABLE t(id INTEGER PRIMARY KEY, v)")]);
     let values = vec![
@@ -163,7 +163,7 @@ fn values_come_back_as_they_went_in() {
     for (value, json) in values {
         let sql = "INSERT INTO t(v) VALUES(?) RETURNING v, typeof(v) AS t";
         let done = db.done(vec![op(OpKind::Exec, sql, vec![value.clone()])]);
-        let answer = String::from_utf8(done[0].rows.clone().unwrap().json).unwrap();
+        let result = String::from_utf8(done[0].rows.clone().unwrap().json).unwrap();
         let kind = match value {
             SqlValue::Integer(_) => "integer",
             SqlValue::Real(r) if !r.is_nan() => "real",
@@ -171,7 +171,7 @@ fn values_come_back_as_they_went_in() {
             SqlValue::Blob(_) => "blob",
             _ => "null",
         };
-        assert_eq!(answer, format!("[{{\"v\":{json},\"t\":\"{kind}\"}}]"));
+        assert_eq!(result, format!("[{{\"v\":{json},\"t\":\"{kind}\"}}]"));
     }
     assert_eq!(
         db.json("SELECT CAST(x'61ff62' AS TEXT) AS t"),
@@ -234,7 +234,7 @@ fn a_cached_statement_sees_new_columns() {
 }
 
 #[test]
-fn entries_that_the_file_has_are_skipped() {
+fn applied_entries_are_skipped() {
     let mut db = Db::new();
     let entries = [
         transaction(vec![exec("CREATE TABLE t(a)")]),
@@ -291,16 +291,16 @@ fn a_dump_can_be_applied() {
     );
 }
 
-/// From the sixth equal name on SQLite draws a number, on each replica another one.
+/// From the sixth duplicate name, SQLite appends a random number.
 #[test]
-fn names_that_sqlite_draws_are_refused() {
+fn random_column_names_are_rejected() {
     let mut db = Db::new();
     let equal = "SELECT 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a";
     let (failed, error) = db.fails(vec![exec(&format!("CREATE TABLE t AS {equal}"))]);
     assert!(failed == 0 && error.message.contains("AS"), "{error}");
     let (_, error) = db.fails(vec![query(&format!("SELECT * FROM ({equal})"))]);
     assert!(error.message.contains("AS"), "{error}");
-    // A few equal ones, and names that look alike, are nobody's business.
+    // A few duplicates and similar-looking names are allowed.
     db.done(vec![
         exec("CREATE TABLE t AS SELECT 1 a, 1 a, 1 a"),
         query("SELECT * FROM t"),

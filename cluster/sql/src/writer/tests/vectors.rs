@@ -25,7 +25,7 @@ fn error_of(outcome: SqlOutcome) -> String {
 }
 
 #[test]
-fn results_are_those_in_the_reference_of_sqlite_vec() {
+fn results_match_the_sqlite_vec_reference() {
     let mut db = Db::new();
     for claim in [
         "vec_f32(' [.1, .2,.3 , 4] ') = x'CDCCCC3DCDCC4C3E9A99993E00008040'",

@@ -6,41 +6,41 @@ use crate::data::rebuild;
 #[test]
 fn snapshots_wait_for_fenced_databases_but_not_for_ever() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = Bench::open(dir.path(), &Log::default());
+    let mut fixture = Fixture::open(dir.path(), &Log::default());
     let one = id("one");
-    bench.apply(&[sql(&one, "CREATE TABLE t (n)")]);
-    let keeper = &bench.keeper;
-    keeper.fence(&one, "for a test").unwrap();
-    assert_eq!(keeper.put_off_for(), Duration::ZERO, "none is due yet");
-    assert!(!keeper.due(99, 0, 0) && !keeper.due(100, 0, 0) && !keeper.due(1, 1 << 30, 900));
-    while keeper.put_off_for() == Duration::ZERO {
+    fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
+    let machine = &fixture.machine;
+    machine.fence(&one, "for a test").unwrap();
+    assert_eq!(machine.postponed_for(), Duration::ZERO, "none is due yet");
+    assert!(!machine.due(99, 0, 0) && !machine.due(100, 0, 0) && !machine.due(1, 1 << 30, 900));
+    while machine.postponed_for() == Duration::ZERO {
         std::thread::yield_now();
     }
-    assert!(keeper.due(1000, 0, 0) && keeper.due(100, 4 << 30, 0));
-    assert!(!keeper.due(100, 0, 0));
-    rebuild::locally(keeper, &keeper.databases().unwrap(), &one).unwrap();
-    assert_eq!(keeper.put_off_for(), Duration::ZERO);
-    assert!(keeper.due(100, 0, 0));
-    keeper.close();
+    assert!(machine.due(1000, 0, 0) && machine.due(100, 4 << 30, 0));
+    assert!(!machine.due(100, 0, 0));
+    rebuild::locally(machine, &machine.databases().unwrap(), &one).unwrap();
+    assert_eq!(machine.postponed_for(), Duration::ZERO);
+    assert!(machine.due(100, 0, 0));
+    machine.close();
 }
 
 #[test]
 fn snapshots_do_not_wait_for_fenced_databases_on_a_disk_that_is_nearly_full() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = Bench::open_leaving(dir.path(), &Log::default(), u64::MAX);
+    let mut fixture = Fixture::open_leaving(dir.path(), &Log::default(), u64::MAX);
     let one = id("one");
-    bench.apply(&[sql(&one, "CREATE TABLE t (n)")]);
-    bench.keeper.fence(&one, "for a test").unwrap();
-    assert!(!bench.keeper.due(99, 0, 0), "only what is due");
-    assert!(bench.keeper.due(100, 0, 0));
-    assert_eq!(bench.keeper.put_off_for(), Duration::ZERO);
-    bench.keeper.close();
+    fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
+    fixture.machine.fence(&one, "for a test").unwrap();
+    assert!(!fixture.machine.due(99, 0, 0), "only what is due");
+    assert!(fixture.machine.due(100, 0, 0));
+    assert_eq!(fixture.machine.postponed_for(), Duration::ZERO);
+    fixture.machine.close();
 }
 
 #[test]
 fn the_last_copy_of_a_fenced_database_outlives_snapshots_without_it() {
     let (dir, log) = (tempfile::tempdir().unwrap(), Log::default());
-    let mut bench = Bench::open(dir.path(), &log);
+    let mut fixture = Fixture::open(dir.path(), &log);
     let (one, two) = (id("one"), id("two"));
     let backups = || {
         let dir = dir.path().join("00000001").join("backups");
@@ -49,174 +49,177 @@ fn the_last_copy_of_a_fenced_database_outlives_snapshots_without_it() {
         names.filter(|name| name.starts_with("one-")).count()
     };
     for id in [&one, &two] {
-        bench.apply(&[
+        fixture.apply(&[
             sql(id, "CREATE TABLE t (n)"),
             sql(id, "INSERT INTO t VALUES (1)"),
         ]);
     }
-    bench.snapshot();
-    bench.keeper.fence(&one, "for a test").unwrap();
+    fixture.snapshot();
+    fixture.machine.fence(&one, "for a test").unwrap();
     for _ in 0..3 {
-        bench.apply(&[sql(&two, "INSERT INTO t VALUES (2)")]);
-        bench.snapshot();
+        fixture.apply(&[sql(&two, "INSERT INTO t VALUES (2)")]);
+        fixture.snapshot();
     }
     assert_eq!(backups(), 1, "no manifest names it any more");
-    // What the snapshots have is not in the log any more.
-    log.purge(bench.next - 2);
-    let databases = bench.keeper.databases().unwrap();
+    // Purge the entries that the snapshots contain.
+    log.purge(fixture.next - 2);
+    let databases = fixture.machine.databases().unwrap();
     // A restart knows of it too.
-    bench.keeper.close();
-    drop((bench, databases));
-    let mut bench = Bench::open(dir.path(), &log);
-    let databases = bench.keeper.databases().unwrap();
-    rebuild::locally(&bench.keeper, &databases, &one).unwrap();
-    assert_eq!(bench.count(&one), r#"[{"c":1}]"#);
-    // Sound again, it is saved again, and the old copy goes.
-    bench.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
-    bench.snapshot();
-    assert_eq!((backups(), bench.count(&one).as_str()), (1, r#"[{"c":2}]"#));
-    // One that lacks entries which nobody has any more is not put in its place.
-    bench.keeper.fence(&one, "for a test").unwrap();
-    bench.apply(&[sql(&one, "INSERT INTO t VALUES (3)")]);
-    bench.snapshot();
-    log.purge(bench.next - 1);
-    assert!(rebuild::locally(&bench.keeper, &databases, &one).is_err());
-    assert!(bench.keeper.is_fenced(&one));
-    assert_eq!(backups(), 1, "a person may still look at it");
-    bench.apply(&[Command::Drop(one.clone())]);
-    bench.snapshot();
+    fixture.machine.close();
+    drop((fixture, databases));
+    let mut fixture = Fixture::open(dir.path(), &log);
+    let databases = fixture.machine.databases().unwrap();
+    rebuild::locally(&fixture.machine, &databases, &one).unwrap();
+    assert_eq!(fixture.count(&one), r#"[{"c":1}]"#);
+    // Once rebuilt, it is saved again, and the old copy is deleted.
+    fixture.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
+    fixture.snapshot();
+    assert_eq!(
+        (backups(), fixture.count(&one).as_str()),
+        (1, r#"[{"c":2}]"#)
+    );
+    // A copy that lacks purged entries is not installed.
+    fixture.machine.fence(&one, "for a test").unwrap();
+    fixture.apply(&[sql(&one, "INSERT INTO t VALUES (3)")]);
+    fixture.snapshot();
+    log.purge(fixture.next - 1);
+    assert!(rebuild::locally(&fixture.machine, &databases, &one).is_err());
+    assert!(fixture.machine.is_fenced(&one));
+    assert_eq!(backups(), 1, "it is kept for inspection");
+    fixture.apply(&[Command::Drop(one.clone())]);
+    fixture.snapshot();
     assert_eq!(backups(), 0);
-    bench.keeper.close();
+    fixture.machine.close();
 }
 
 #[test]
-fn what_the_log_has_to_add_on_the_spot_is_bounded_in_bytes() {
+fn immediate_rebuild_limits_replayed_bytes() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = Bench::open(dir.path(), &Log::default());
+    let mut fixture = Fixture::open(dir.path(), &Log::default());
     let (one, two) = (id("one"), id("two"));
-    bench.apply(&[
+    fixture.apply(&[
         sql(&one, "CREATE TABLE t (n)"),
         sql(&one, "INSERT INTO t VALUES (1)"),
     ]);
-    // Of others, and large; that they are applied does not matter here.
+    // Large entries of another database, which need not be applied.
     let large = SqlValue::Blob(vec![7; 1_000_000]);
     let large = Command::Transaction(transaction(&two, vec![op("SELECT ?", vec![large])]));
     let mut bytes = large.encode().unwrap();
-    bench.keeper.stamp(&mut bytes).unwrap();
+    fixture.machine.stamp(&mut bytes).unwrap();
     for _ in 0..70 {
-        bench.log.0.lock().insert(bench.next, bytes.clone());
-        bench.next += 1;
+        fixture.log.0.lock().insert(fixture.next, bytes.clone());
+        fixture.next += 1;
     }
-    bench.apply(&[sql(&two, "CREATE TABLE t (n)")]);
-    let databases = bench.keeper.databases().unwrap();
+    fixture.apply(&[sql(&two, "CREATE TABLE t (n)")]);
+    let databases = fixture.machine.databases().unwrap();
     databases.fence(&one, "for a test").unwrap();
-    let to = bench.next - 1;
-    let error = rebuild::on_the_spot(&bench.keeper, &databases, &one, to).unwrap_err();
+    let to = fixture.next - 1;
+    let error = rebuild::immediately(&fixture.machine, &databases, &one, to).unwrap_err();
     assert!(error.to_string().contains("too many bytes"), "{error}");
-    bench.keeper.noticed(&one);
-    // Beside, nobody waits for it.
-    rebuild::locally(&bench.keeper, &databases, &one).unwrap();
-    assert_eq!(bench.count(&one), r#"[{"c":1}]"#);
+    fixture.machine.queue_repair(&one);
+    // A background rebuild has no such limit.
+    rebuild::locally(&fixture.machine, &databases, &one).unwrap();
+    assert_eq!(fixture.count(&one), r#"[{"c":1}]"#);
     databases.fence(&one, "for a test").unwrap();
-    bench.log.purge(0);
-    let few = bench.log.0.lock().split_off(&10);
-    rebuild::on_the_spot(&bench.keeper, &databases, &one, 9).unwrap();
+    fixture.log.purge(0);
+    let few = fixture.log.0.lock().split_off(&10);
+    rebuild::immediately(&fixture.machine, &databases, &one, 9).unwrap();
     assert!(!databases.is_fenced(&one) && few.len() > 60);
-    bench.keeper.close();
+    fixture.machine.close();
 }
 
 #[test]
-fn applying_goes_on_while_an_exchange_waits_for_the_floor() {
+fn applying_continues_while_a_file_swap_waits() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = Bench::open(dir.path(), &Log::default());
+    let mut fixture = Fixture::open(dir.path(), &Log::default());
     let (one, two) = (id("one"), id("two"));
-    bench.apply(&[
+    fixture.apply(&[
         sql(&one, "CREATE TABLE t (n)"),
         sql(&one, "INSERT INTO t VALUES (1)"),
         sql(&two, "CREATE TABLE t (n)"),
     ]);
-    bench.keeper.fence(&one, "for a test").unwrap();
-    let databases = bench.keeper.databases().unwrap();
-    let raising = databases.raising();
+    fixture.machine.fence(&one, "for a test").unwrap();
+    let databases = fixture.machine.databases().unwrap();
+    let lock_floor = databases.lock_floor();
     let (ended, done) = std::sync::mpsc::channel();
-    let keeper = &bench.keeper;
+    let machine = &fixture.machine;
     std::thread::scope(|scope| {
         let (databases, one) = (&databases, &one);
         scope.spawn(move || {
             ended
-                .send(rebuild::locally(keeper, databases, one))
+                .send(rebuild::locally(machine, databases, one))
                 .unwrap();
         });
         let waits = || done.recv_timeout(Duration::from_millis(300)).is_err();
         assert!(waits(), "somebody raises the floor");
         let deadline = soon(5);
-        while keeper.locks.is_locked(one) {
+        while machine.locks.is_locked(one) {
             assert!(Instant::now() < deadline, "applying is held up");
             std::thread::yield_now();
         }
-        drop(raising);
+        drop(lock_floor);
         let done = done.recv_timeout(Duration::from_secs(20)).unwrap();
         assert_eq!(done.unwrap(), 0);
     });
-    assert_eq!(bench.count(&one), r#"[{"c":1}]"#);
+    assert_eq!(fixture.count(&one), r#"[{"c":1}]"#);
     // The files that were replaced are kept, but not all of them.
     for _ in 0..6 {
-        bench.keeper.fence(&one, "for a test").unwrap();
-        rebuild::locally(&bench.keeper, &databases, &one).unwrap();
+        fixture.machine.fence(&one, "for a test").unwrap();
+        rebuild::locally(&fixture.machine, &databases, &one).unwrap();
     }
     let aside = std::fs::read_dir(dir.path().join("00000001").join("damaged")).unwrap();
     assert_eq!(aside.count(), 4);
-    // On the spot it does not wait for long.
+    // An immediate rebuild waits only briefly.
     databases.fence(&one, "for a test").unwrap();
-    let raising = databases.raising();
-    let error = rebuild::on_the_spot(&bench.keeper, &databases, &one, 3).unwrap_err();
+    let lock_floor = databases.lock_floor();
+    let error = rebuild::immediately(&fixture.machine, &databases, &one, 3).unwrap_err();
     assert!(error.to_string().contains("group checkpoint"), "{error}");
-    drop(raising);
+    drop(lock_floor);
     assert!(databases.is_fenced(&one));
-    bench.keeper.close();
+    fixture.machine.close();
 }
 
 #[test]
 fn a_database_is_rebuilt_while_others_are_written_to() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bench = Bench::open(dir.path(), &Log::default());
+    let mut fixture = Fixture::open(dir.path(), &Log::default());
     let (one, two) = (id("one"), id("two"));
-    bench.apply(&[
+    fixture.apply(&[
         sql(&one, "CREATE TABLE t (n)"),
         sql(&one, "INSERT INTO t VALUES (1)"),
         sql(&two, "CREATE TABLE t (n)"),
     ]);
-    let databases = bench.keeper.databases().unwrap();
+    let databases = fixture.machine.databases().unwrap();
     let copy = dir.path().join("copy.db");
     databases.backup(&one, &copy).unwrap().unwrap();
-    bench.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
-    bench.keeper.fence(&one, "for a test").unwrap();
-    // A copy that comes slowly: nothing comes out of it before it is written to.
+    fixture.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
+    fixture.machine.fence(&one, "for a test").unwrap();
+    // A FIFO simulates a slow copy.
     let slow = dir.path().join("slow");
     let made = std::process::Command::new("mkfifo").arg(&slow).status();
     assert!(made.unwrap().success());
     let (done, ended) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
-        let (keeper, one_again) = (&bench.keeper, one.clone());
+        let (machine, one_again) = (&fixture.machine, one.clone());
         let databases = &databases;
         let from = slow.clone();
         scope.spawn(move || {
-            let done_now = rebuild::beside(keeper, databases, &one_again, Some(&from), 3);
+            let done_now = rebuild::in_background(machine, databases, &one_again, Some(&from), 3);
             done.send(done_now).unwrap();
         });
         // It is opened only when somebody reads it.
         let mut end = std::fs::File::options().write(true).open(&slow).unwrap();
-        assert!(!keeper.locks.is_locked(&one));
+        assert!(!machine.locks.is_locked(&one));
         let mut bytes = sql(&two, "INSERT INTO t VALUES (3)").encode().unwrap();
-        keeper.stamp(&mut bytes).unwrap();
-        bench.log.0.lock().insert(bench.next, bytes.clone());
+        machine.stamp(&mut bytes).unwrap();
+        fixture.log.0.lock().insert(fixture.next, bytes.clone());
         let entry = CommittedEntry {
-            at: Bench::at(bench.next),
+            at: Fixture::at(fixture.next),
             membership: None,
             command: Some(bytes),
             asked: true,
         };
-        let replies = keeper.apply(vec![entry]).unwrap();
+        let replies = machine.apply(vec![entry]).unwrap();
         assert!(committed(&Reply::decode(&replies[0]).unwrap()));
         assert!(ended.try_recv().is_err());
         std::io::Write::write_all(&mut end, &std::fs::read(&copy).unwrap()).unwrap();
@@ -226,37 +229,37 @@ fn a_database_is_rebuilt_while_others_are_written_to() {
             .unwrap()
             .unwrap();
     });
-    assert_eq!(bench.count(&one), r#"[{"c":2}]"#);
-    assert_eq!(bench.count(&two), r#"[{"c":1}]"#);
-    assert!(bench.keeper.all_fenced().is_empty());
-    bench.next += 1;
+    assert_eq!(fixture.count(&one), r#"[{"c":2}]"#);
+    assert_eq!(fixture.count(&two), r#"[{"c":1}]"#);
+    assert!(fixture.machine.all_fenced().is_empty());
+    fixture.next += 1;
     assert!(committed(
-        &bench.apply(&[sql(&one, "INSERT INTO t VALUES (4)")])[0]
+        &fixture.apply(&[sql(&one, "INSERT INTO t VALUES (4)")])[0]
     ));
-    // What is not the same database any more is not replaced.
-    bench.keeper.fence(&one, "for a test").unwrap();
+    // A database that was dropped meanwhile is not replaced.
+    fixture.machine.fence(&one, "for a test").unwrap();
     let staged = databases.stage(&one, Some(&copy)).unwrap();
     assert!(staged.lacks().is_some());
-    bench.apply(&[Command::Drop(one.clone())]);
+    fixture.apply(&[Command::Drop(one.clone())]);
     assert!(databases.exchange(staged, Duration::ZERO).is_err());
     assert!(databases.list().iter().all(|d| d.id != one));
     let left = std::fs::read_dir(dir.path().join("00000001").join("staged"));
     assert_eq!(left.unwrap().count(), 0);
-    bench.keeper.close();
+    fixture.machine.close();
 }
 
 #[test]
 fn damage_that_a_read_finds_is_rebuilt() {
     let (dir, log) = (tempfile::tempdir().unwrap(), Log::default());
     let one = id("one");
-    let mut bench = Bench::open(dir.path(), &log);
+    let mut fixture = Fixture::open(dir.path(), &log);
     let fill = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 500)
         INSERT INTO t SELECT printf('%0500d', n) FROM c";
-    bench.apply(&[sql(&one, "CREATE TABLE t (n)"), sql(&one, fill)]);
-    bench.keeper.close();
-    drop(bench);
-    let mut bench = Bench::open(dir.path(), &log);
-    bench.next = 3;
+    fixture.apply(&[sql(&one, "CREATE TABLE t (n)"), sql(&one, fill)]);
+    fixture.machine.close();
+    drop(fixture);
+    let mut fixture = Fixture::open(dir.path(), &log);
+    fixture.next = 3;
     let live = dir.path().join("00000001").join("live");
     for entry in std::fs::read_dir(live).unwrap() {
         let path = entry.unwrap().path();
@@ -265,7 +268,7 @@ fn damage_that_a_read_finds_is_rebuilt() {
         bytes[4096..].fill(7);
         std::fs::write(&path, bytes).unwrap();
     }
-    let databases = bench.keeper.databases().unwrap();
+    let databases = fixture.machine.databases().unwrap();
     let query = Query {
         sql: "SELECT count(*) FROM t".into(),
         args: Vec::new(),
@@ -273,12 +276,12 @@ fn damage_that_a_read_finds_is_rebuilt() {
     };
     let read = databases.read(&one, &[query], 10, 1000, soon(5), &Arc::default());
     let fenced = read.unwrap().unwrap_err();
-    bench.keeper.noticed(&fenced.id);
-    assert!(bench.keeper.is_fenced(&one));
-    rebuild::locally(&bench.keeper, &databases, &one).unwrap();
-    assert_eq!(bench.count(&one), r#"[{"c":500}]"#);
-    // A read that was on its way says it once more: it is sound, and stays so.
-    bench.keeper.noticed(&fenced.id);
-    assert!(!bench.keeper.is_fenced(&one));
-    bench.keeper.close();
+    fixture.machine.queue_repair(&fenced.id);
+    assert!(fixture.machine.is_fenced(&one));
+    rebuild::locally(&fixture.machine, &databases, &one).unwrap();
+    assert_eq!(fixture.count(&one), r#"[{"c":500}]"#);
+    // A late report from an earlier read does not fence it again.
+    fixture.machine.queue_repair(&fenced.id);
+    assert!(!fixture.machine.is_fenced(&one));
+    fixture.machine.close();
 }

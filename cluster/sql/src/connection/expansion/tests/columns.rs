@@ -1,4 +1,4 @@
-//! Columns that are copied to where they are named.
+//! The expansion of column expressions.
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn chain(levels: usize, first: &str, text: &str) -> Views {
 }
 
 #[test]
-fn columns_that_double_grow_beyond_the_bound() {
+fn exponential_columns_exceed_the_limit() {
     for (text, query) in [
         (" AS SELECT a + a AS a FROM {p}", "a"),
         (" AS SELECT a + a a FROM {p}", "a"),
@@ -89,9 +89,9 @@ fn columns_that_double_grow_beyond_the_bound() {
 
 const DEEP: usize = 5000;
 
-/// A SELECT is copied for each part of a UNION ALL that it is about.
+/// An outer SELECT is copied for each arm of a UNION ALL.
 #[test]
-fn parts_copy_what_is_around_them() {
+fn union_arms_multiply_the_outer_select() {
     let parts = vec!["SELECT a FROM t"; 100].join(" UNION ALL ");
     let view = format!("CREATE VIEW v AS {parts}");
     let long = vec!["a"; 10_000].join("+");
@@ -100,13 +100,13 @@ fn parts_copy_what_is_around_them() {
     assert!(weight(&views, &format!("SELECT {long} FROM ({parts})")) > EXPANDED_MAX);
     assert!(weight(&views, &format!("SELECT {long} FROM t")) < 2 * long.len() as u64);
     assert!(weight(&views, "SELECT a FROM v WHERE a > 1 ORDER BY a") < 10_000);
-    // Joined, each with each.
+    // A join multiplies the arms.
     assert!(weight(&views, "SELECT 1 FROM v a, v b, v c") > EXPANDED_MAX);
 }
 
 /// The weight of typical SQL is close to its length.
 #[test]
-fn honest_statements_stay_far_below_the_bound() {
+fn typical_statements_stay_far_below_the_limit() {
     let users = "CREATE VIEW active_users AS SELECT u.id, u.email, u.first || ' ' || u.last AS name,
         CASE WHEN u.deleted IS NULL THEN 'active' ELSE 'gone' END AS status,
         (SELECT count(*) FROM orders o WHERE o.user_id = u.id) AS orders FROM users u WHERE u.id > 0";
@@ -143,9 +143,9 @@ fn honest_statements_stay_far_below_the_bound() {
     assert!(weight(&views, &values) < 3 * values.len() as u64);
 }
 
-/// Columns that are named in a subquery are written out there, not everywhere in it.
+/// A column is expanded only where a subquery refers to it.
 #[test]
-fn a_report_is_no_bomb() {
+fn report_with_subqueries_is_not_overestimated() {
     let report = "with months as (select strftime('%Y-%m', created_at) as month, sum(amount) as revenue
             from orders group by 1),
         growth as (select month, revenue, lag(revenue) over (order by month) as before from months),

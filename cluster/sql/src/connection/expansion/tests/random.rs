@@ -1,4 +1,4 @@
-//! Whatever SQLite takes for a view is found, in any quotes and beside whatever else.
+//! The scanner finds every view reference that SQLite finds in random statements.
 
 use super::times;
 use crate::connection::Connection;
@@ -14,7 +14,7 @@ impl Random {
         self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % bound
     }
-    fn of<'a>(&mut self, words: &[&'a str]) -> &'a str {
+    fn choose<'a>(&mut self, words: &[&'a str]) -> &'a str {
         words[self.below(words.len())]
     }
     fn space(&mut self) -> &'static str {
@@ -28,7 +28,7 @@ impl Random {
             "\t",
         ];
         match self.below(3) {
-            0 => self.of(&SPACES),
+            0 => self.choose(&SPACES),
             _ => " ",
         }
     }
@@ -55,7 +55,7 @@ impl Random {
         ];
         let space = self.space();
         match self.below(if depth == 0 { 4 } else { 10 }) {
-            0..=3 => self.of(&VALUES).to_owned(),
+            0..=3 => self.choose(&VALUES).to_owned(),
             4 => format!("({})", self.query(depth - 1)),
             5 => format!("x IN{space}{TABLE}"),
             6 => format!("x NOT IN (1,{})", self.value(depth - 1)),
@@ -73,14 +73,14 @@ impl Random {
             5 => format!("json_each({}, {})", self.value(0), self.value(depth - 1)),
             _ => format!("(({}))", self.list(depth - 1)),
         };
-        let alias = self.of(&["", "", " AS b", " 'values'", " \"where\"", " [set]"]);
+        let alias = self.choose(&["", "", " AS b", " 'values'", " \"where\"", " [set]"]);
         format!("{table}{alias}")
     }
     fn list(&mut self, depth: usize) -> String {
         const JOINS: [&str; 5] = [",", " JOIN", " NATURAL JOIN", " LEFT OUTER JOIN", ","];
         let mut list = self.table(depth);
         for _ in 0..self.below(3) {
-            let join = self.of(&JOINS);
+            let join = self.choose(&JOINS);
             list = format!("{list}{join}{}{}", self.space(), self.table(depth));
             if join.contains("JOIN") && !join.contains("NAT") && self.below(2) == 0 {
                 list = format!("{list} ON {}", self.value(depth));
@@ -91,8 +91,8 @@ impl Random {
     fn query(&mut self, depth: usize) -> String {
         let mut sql = String::new();
         if depth > 0 && self.below(4) == 0 {
-            let name = self.of(&["c", "'c'", "\"c\"", "c(y)"]);
-            let hint = self.of(&["", " NOT MATERIALIZED", " MATERIALIZED"]);
+            let name = self.choose(&["c", "'c'", "\"c\"", "c(y)"]);
+            let hint = self.choose(&["", " NOT MATERIALIZED", " MATERIALIZED"]);
             let query = self.query(depth - 1);
             sql = format!("WITH {name} AS{hint}{}({query}) ", self.space());
         }
@@ -121,7 +121,7 @@ impl Random {
             2 => format!("DELETE FROM{space}{TABLE} WHERE {}", self.value(2)),
             3 => format!(
                 "UPDATE {}{TABLE} SET x = {} FROM {} WHERE {}",
-                self.of(&["", "OR IGNORE ", "OR ROLLBACK "]),
+                self.choose(&["", "OR IGNORE ", "OR ROLLBACK "]),
                 self.value(1),
                 self.list(1),
                 self.value(1)
@@ -133,8 +133,8 @@ impl Random {
 
 #[test]
 fn no_name_that_sqlite_sees_is_missed() {
-    let place = tempfile::tempdir().unwrap();
-    let conn = Connection::writer(&place.path().join("t.db")).unwrap();
+    let db = tempfile::tempdir().unwrap();
+    let conn = Connection::writer(&db.path().join("t.db")).unwrap();
     conn.sql().execute_batch("CREATE TABLE a(x)").unwrap();
     let mut random = Random(7);
     let mut seen = 0;
@@ -142,17 +142,17 @@ fn no_name_that_sqlite_sees_is_missed() {
         let shape = random.statement();
         let view = random.below(shape.matches(TABLE).count().max(1));
         let mut sql = String::new();
-        for (n, piece) in shape.split(TABLE).enumerate() {
+        for (n, part) in shape.split(TABLE).enumerate() {
             if n > 0 {
                 let names = match n - 1 == view {
                     true => ["v", "'v'", "\"V\"", "[v]", "`v`", "'V'"],
                     false => ["a", "'a'", "\"a\"", "[A]", "`a`", "A"],
                 };
-                sql.push_str(random.of(&names));
+                sql.push_str(random.choose(&names));
             }
-            sql.push_str(piece);
+            sql.push_str(part);
         }
-        // There is no such view: SQLite says so where it would have looked for one.
+        // The view does not exist, so SQLite fails if it looks it up.
         if let Err(error) = conn.sql().prepare(&sql)
             && error.to_string().contains("no such table: ")
         {

@@ -97,7 +97,7 @@ fn pages(db: &Db) -> String {
 
 /// `ORAMA_SEARCH_SEEDS` sets the number of logs.
 #[test]
-fn batches_and_connections_do_not_show() {
+fn search_does_not_depend_on_batching_or_reopening() {
     let seeds = std::env::var("ORAMA_SEARCH_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     let mut endings = HashSet::new();
     for seed in 0..seeds {

@@ -1,6 +1,10 @@
 //! Reads a database's history and its past states. Replicas record their histories independently, so a request tries
 //! them in turn until one reaches back far enough.
 
+pub(super) mod past;
+pub(super) mod restore;
+mod shim;
+
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, ReadOptions, SqlError, SqlLimits};
@@ -39,15 +43,28 @@ pub struct Restored {
     pub undo_at: Timestamp,
 }
 
+/// Point-in-time reads and restores of databases, on any replica.
+#[derive(Clone, Copy)]
+pub struct Histories<'a> {
+    groups: &'a DataGroups,
+}
+
 impl DataGroups {
+    /// The point-in-time histories of the databases.
+    pub fn histories(&self) -> Histories<'_> {
+        Histories { groups: self }
+    }
+}
+
+impl Histories<'_> {
     /// The history of the replica that reaches back furthest.
-    pub async fn history(
-        &self,
+    pub async fn describe(
+        self,
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<DatabaseHistory, HistoryError> {
         self.check_history_supported()?;
-        let group = self.group_of(database)?;
+        let group = self.groups.group_of(database)?;
         let request = Request::History {
             group,
             database: database.clone(),
@@ -55,7 +72,8 @@ impl DataGroups {
         let wait = deadline.saturating_duration_since(Instant::now());
         let (here, others) = tokio::join!(
             self.history_here(group, database, deadline),
-            self.ask_all(group, &request, wait.min(CATCH_UP_TIMEOUT)),
+            self.groups
+                .call_replicas(group, &request, wait.min(CATCH_UP_TIMEOUT)),
         );
         let responses = here.into_iter().chain(others);
         let histories = responses.filter_map(|response| match response {
@@ -66,23 +84,25 @@ impl DataGroups {
         longest.ok_or(HistoryError::Data(DataError::Unavailable(group)))
     }
 
-    /// Like [`Self::export`], as of the time `at`.
+    /// Like [`DataGroups::export`], as of the time `at`.
     pub async fn export_at(
-        &self,
+        self,
         database: &DatabaseId,
         at: Timestamp,
         deadline: Instant,
     ) -> Result<Export, HistoryError> {
-        let group = self.group_of(database)?;
+        let group = self.groups.group_of(database)?;
         match self.past(database, at, PastFor::Export, deadline).await? {
-            (Response::Copied(copy), node) => Ok(self.parcel(group, node, copy.token, copy.bytes)),
+            (Response::Copied(copy), node) => Ok(self
+                .groups
+                .export_transfer(group, node, copy.token, copy.bytes)),
             _ => Err(DataError::Unavailable(group).into()),
         }
     }
 
-    /// Like [`Self::query`], as of the time `at`.
+    /// Like [`DataGroups::query`], as of the time `at`.
     pub async fn query_at(
-        &self,
+        self,
         database: &DatabaseId,
         at: Timestamp,
         queries: Vec<SqlQuery>,
@@ -91,14 +111,14 @@ impl DataGroups {
         let purpose = PastFor::Query(queries);
         match self.past(database, at, purpose, deadline).await? {
             (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
-            _ => Err(DataError::Unavailable(self.group_of(database)?).into()),
+            _ => Err(DataError::Unavailable(self.groups.group_of(database)?).into()),
         }
     }
 
     /// Atomically returns `tables`, or the whole database if there are none, to their state at the time `at`. The
     /// platform's tables stay current.
     pub async fn restore(
-        &self,
+        self,
         database: &DatabaseId,
         at: Timestamp,
         tables: Vec<String>,
@@ -108,20 +128,26 @@ impl DataGroups {
         let purpose = PastFor::Restore { tables, limits };
         match self.past(database, at, purpose, deadline).await? {
             (Response::Restored(undo_at), _) => Ok(Restored { undo_at }),
-            _ => Err(DataError::Unknown(self.group_of(database)?).into()),
+            _ => Err(DataError::Unknown(self.groups.group_of(database)?).into()),
         }
     }
 
-    fn check_history_supported(&self) -> Result<(), HistoryError> {
-        match self.0.meta.topology().all_know(Release::DATABASE_HISTORY) {
+    fn check_history_supported(self) -> Result<(), HistoryError> {
+        match self
+            .groups
+            .0
+            .meta
+            .topology()
+            .all_know(Release::DATABASE_HISTORY)
+        {
             true => Ok(()),
             false => Err(HistoryError::Unsupported),
         }
     }
 
-    /// Has the first replica that can build the past copy use it, starting with this node's.
+    /// Sends the request to the first replica that can build the past copy, starting with this node.
     async fn past(
-        &self,
+        self,
         database: &DatabaseId,
         at: Timestamp,
         purpose: PastFor,
@@ -131,7 +157,7 @@ impl DataGroups {
         if at > Timestamp::now() {
             return Err(HistoryError::Future);
         }
-        let (group, here) = (self.group_of(database)?, self.0.node);
+        let (group, here) = (self.groups.group_of(database)?, self.groups.0.node);
         let restores = matches!(purpose, PastFor::Restore { .. });
         let request = Request::Past {
             group,
@@ -140,9 +166,9 @@ impl DataGroups {
             purpose: purpose.clone(),
         };
         let body = wire::encode(&request).map_err(|why| DataError::Stopped { group, why })?;
-        let local = self.replica(group).map(|_| here);
+        let local = self.groups.replica(group).map(|_| here);
         let (mut failed, mut reaches) = (None, Vec::new());
-        for node in local.into_iter().chain(self.others_with(group)) {
+        for node in local.into_iter().chain(self.groups.others_with(group)) {
             if Instant::now() >= deadline {
                 break;
             }
@@ -150,10 +176,10 @@ impl DataGroups {
                 self.past_here(group, database, at, &purpose, here, deadline)
                     .await
             } else {
-                match self.ask_node(node, body.clone(), deadline).await {
+                match self.groups.call_node(node, body.clone(), deadline).await {
                     Ok(Response::Unknown) => Err(DataError::Unknown(group)),
                     Ok(Response::Full) => Err(DataError::Full(group)),
-                    Ok(Response::Busy(again)) => Err(DataError::Busy(again)),
+                    Ok(Response::Busy(retry_after)) => Err(DataError::Busy(retry_after)),
                     Ok(Response::Stale(why)) => Err(DataError::Stale(why)),
                     Ok(Response::Fenced(why)) => Err(DataError::Fenced(why)),
                     Ok(response) => Ok(response),
@@ -184,16 +210,20 @@ impl DataGroups {
 
     /// This node's replica, once it has applied all acknowledged writes to a database that is not fenced.
     pub(super) async fn caught_up(
-        &self,
+        self,
         group: GroupId,
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Replica, DataError> {
-        let replica = self.replica(group).ok_or(DataError::Unavailable(group))?;
+        let replica = self
+            .groups
+            .replica(group)
+            .ok_or(DataError::Unavailable(group))?;
         let until = deadline.min(Instant::now() + CATCH_UP_TIMEOUT);
-        self.freshen(group, &replica, database, ReadOptions::default(), until)
+        self.groups
+            .wait_until_fresh(group, &replica, database, ReadOptions::default(), until)
             .await?;
-        let databases = replica.keeper.databases();
+        let databases = replica.machine.databases();
         match databases.is_some_and(|databases| databases.is_fenced(database)) {
             true => Err(DataError::Fenced("its history is incomplete here".into())),
             false => Ok(replica),
@@ -201,15 +231,17 @@ impl DataGroups {
     }
 
     pub(super) async fn history_here(
-        &self,
+        self,
         group: GroupId,
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Response, DataError> {
         let replica = self.caught_up(group, database, deadline).await?;
         let id = database.clone();
-        self.on_files(&replica, database, move |databases| databases.history(&id))
-            .await
-            .map(Response::History)
+        self.on_files(&replica, database, move |databases| {
+            databases.histories().describe(&id)
+        })
+        .await
+        .map(Response::History)
     }
 }

@@ -10,21 +10,22 @@ use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use orama_sql::{Databases, PastError, Query, disk, make_plain, make_readable, read_copy};
 use parking_lot::Mutex;
 
-use super::copies::TempCopy;
-use super::limiter::Permit;
-use super::reads::CancelOnDrop;
-use super::transfers::Source;
-use super::wire::{Copied, PastFor, Response};
-use super::{DataError, DataGroups, Replica, SqlQuery};
+use super::Histories;
+use crate::data::copies::TempCopy;
+use crate::data::limiter::Permit;
+use crate::data::reads::CancelOnDrop;
+use crate::data::transfers::Source;
+use crate::data::wire::{Copied, PastFor, Response};
+use crate::data::{DataError, Replica, SqlQuery};
 
 /// How long a past copy is kept for further queries.
 const CACHE_TTL: Duration = Duration::from_secs(30);
 
 /// The past copy that was queried last on this node.
-pub(super) type PastCache = Mutex<Option<CachedCopy>>;
+pub(in crate::data) type PastCache = Mutex<Option<CachedCopy>>;
 
 #[derive(Clone)]
-pub(super) struct CachedCopy {
+pub(in crate::data) struct CachedCopy {
     group: GroupId,
     database: DatabaseId,
     at: Timestamp,
@@ -33,12 +34,12 @@ pub(super) struct CachedCopy {
 }
 
 /// A copy, or the earliest time of a history that is too short for it.
-type Built = Result<TempCopy, Option<Timestamp>>;
+type BuildResult = Result<TempCopy, Option<Timestamp>>;
 
-impl DataGroups {
-    /// Serves a request for the past from this node's replica. `to` is the node that asked.
-    pub(super) async fn past_here(
-        &self,
+impl Histories<'_> {
+    /// Serves a point-in-time request of the node `to` from the local replica.
+    pub(in crate::data) async fn past_here(
+        self,
         group: GroupId,
         id: &DatabaseId,
         at: Timestamp,
@@ -49,7 +50,12 @@ impl DataGroups {
         let unavailable = || DataError::Unavailable(group);
         let serve = async {
             let replica = self.caught_up(group, id, deadline).await?;
-            let slot = self.0.copies.for_clients.turn(&id.namespace, deadline);
+            let slot = self
+                .groups
+                .0
+                .copies
+                .for_clients
+                .acquire(&id.namespace, deadline);
             let slot = Arc::new(slot.await.map_err(|_| unavailable())?);
             if let PastFor::Query(queries) = purpose
                 && let Some(copy) = self.cached_copy(id, at).await
@@ -63,7 +69,7 @@ impl DataGroups {
             match purpose {
                 PastFor::Query(queries) => {
                     let copy = Arc::new(copy);
-                    *self.0.past_cache.lock() = Some(CachedCopy {
+                    *self.groups.0.past_cache.lock() = Some(CachedCopy {
                         group,
                         database: id.clone(),
                         at,
@@ -73,12 +79,14 @@ impl DataGroups {
                     self.query_copy(&replica, id, copy, queries, slot).await
                 }
                 PastFor::Export => {
-                    copy.room = Arc::into_inner(slot);
+                    copy.permit = Arc::into_inner(slot);
                     self.export_copy(&replica, id, copy, to).await
                 }
                 PastFor::Restore { tables, limits } => {
-                    copy.room = Arc::into_inner(slot);
-                    self.restore_from(&replica, id, copy, tables, *limits, deadline)
+                    copy.permit = Arc::into_inner(slot);
+                    self.groups
+                        .restores()
+                        .restore_from(&replica, id, copy, tables, *limits, deadline)
                         .await
                 }
             }
@@ -92,22 +100,22 @@ impl DataGroups {
 
     /// Runs blocking work for a database on a thread with SQLite's stack size, and bills its time.
     pub(super) async fn on_files<T: Send + 'static>(
-        &self,
+        self,
         replica: &Replica,
         database: &DatabaseId,
         work: impl FnOnce(&Databases) -> io::Result<T> + Send + 'static,
     ) -> Result<T, DataError> {
-        let group = replica.keeper.group;
+        let group = replica.machine.group;
         let unavailable = || DataError::Unavailable(group);
-        let databases = replica.keeper.databases().ok_or_else(unavailable)?;
-        let (groups, id) = (self.clone(), database.clone());
+        let databases = replica.machine.databases().ok_or_else(unavailable)?;
+        let (groups, id) = (self.groups.clone(), database.clone());
         let billed = move || {
             let began = Instant::now();
             let result = work(&databases);
             groups.bill(&id, began);
             result
         };
-        let done = self.0.threads.run(billed).await;
+        let done = self.groups.0.threads.run(billed).await;
         done.ok_or_else(unavailable)?.map_err(|error| {
             tracing::warn!(%group, %database, %error, "cannot use the history of a database");
             match error.kind() {
@@ -119,23 +127,26 @@ impl DataGroups {
 
     /// Dropping the future cancels the work, which holds the concurrency slot until it has stopped.
     async fn build_past(
-        &self,
+        self,
         replica: &Replica,
         database: &DatabaseId,
         at: Timestamp,
         slot: &Arc<Permit>,
-    ) -> Result<Built, DataError> {
+    ) -> Result<BuildResult, DataError> {
         let cancelled = Arc::new(AtomicBool::new(false));
         let _cancel = CancelOnDrop(Arc::clone(&cancelled));
-        let (groups, id, slot) = (self.clone(), database.clone(), Arc::clone(slot));
+        let (groups, id, slot) = (self.groups.clone(), database.clone(), Arc::clone(slot));
         let build = move |databases: &Databases| {
             let _slot = slot;
             // An export needs two copies. Less free space than this would evict histories.
             if !disk::has_space_for_files(&groups.0.options.dir, 2 * databases.bytes_of(&id)) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
-            let copy = groups.0.copies.place(None)?;
-            match databases.past(&id, at, copy.path(), &cancelled) {
+            let copy = groups.0.copies.new_file(None)?;
+            match databases
+                .histories()
+                .write_past(&id, at, copy.path(), &cancelled)
+            {
                 Ok(_) => make_readable(copy.path()).map(|_| Ok(copy)),
                 Err(PastError::Before(since)) => Ok(Err(since)),
                 Err(PastError::Io(error)) => Err(error),
@@ -146,7 +157,7 @@ impl DataGroups {
     }
 
     async fn export_copy(
-        &self,
+        self,
         replica: &Replica,
         id: &DatabaseId,
         copy: TempCopy,
@@ -154,10 +165,14 @@ impl DataGroups {
     ) -> Result<Response, DataError> {
         let strip = move |_: &Databases| make_plain(copy.path()).map(|bytes| (copy, bytes));
         let (copy, bytes) = self.on_files(replica, id, strip).await?;
-        let token = self.0.transfers.put(Source::File(Arc::new(copy)), to);
-        self.0.metrics.exports.inc();
+        let token = self
+            .groups
+            .0
+            .transfers
+            .put(Source::File(Arc::new(copy)), to);
+        self.groups.0.metrics.exports.inc();
         Ok(Response::Copied(Copied {
-            token: token.ok_or(DataError::Unavailable(replica.keeper.group))?,
+            token: token.ok_or(DataError::Unavailable(replica.machine.group))?,
             bytes,
             sum: 0,
             at: 0,
@@ -165,19 +180,19 @@ impl DataGroups {
     }
 
     async fn query_copy(
-        &self,
+        self,
         replica: &Replica,
         id: &DatabaseId,
         copy: Arc<TempCopy>,
         queries: &[SqlQuery],
         slot: Arc<Permit>,
     ) -> Result<Response, DataError> {
-        let of_tenant = |query: &SqlQuery| Query {
+        let tenant_query = |query: &SqlQuery| Query {
             sql: query.sql.clone(),
             args: query.args.clone(),
             own: false,
         };
-        let queries: Vec<Query> = queries.iter().map(of_tenant).collect();
+        let queries: Vec<Query> = queries.iter().map(tenant_query).collect();
         let rows = match queries.len() {
             1 => limits::SQL_ROWS_ALONE_MAX,
             _ => limits::SQL_ROWS_MAX,
@@ -193,21 +208,21 @@ impl DataGroups {
         self.on_files(replica, id, read).await.map(Response::Rows)
     }
 
-    async fn cached_copy(&self, id: &DatabaseId, at: Timestamp) -> Option<Arc<TempCopy>> {
+    async fn cached_copy(self, id: &DatabaseId, at: Timestamp) -> Option<Arc<TempCopy>> {
         let cached = self.evict_past_copy().await?;
         (cached.database == *id && cached.at == at).then_some(cached.copy)
     }
 
     /// Deletes the cached copy if it has expired, or if a drop or a scrub has removed its time from the history.
     /// Returns it otherwise.
-    pub(super) async fn evict_past_copy(&self) -> Option<CachedCopy> {
-        let cached = self.0.past_cache.lock().clone()?;
+    pub(in crate::data) async fn evict_past_copy(self) -> Option<CachedCopy> {
+        let cached = self.groups.0.past_cache.lock().clone()?;
         let (id, at) = (cached.database.clone(), cached.at);
         if Instant::now() < cached.expires
-            && let Some(replica) = self.replica(cached.group)
+            && let Some(replica) = self.groups.replica(cached.group)
         {
             let since = move |databases: &Databases| match databases.find(&id) {
-                Some(_) => Ok(databases.history(&id)?.since),
+                Some(_) => Ok(databases.histories().describe(&id)?.since),
                 None => Ok(None),
             };
             let since = self.on_files(&replica, &cached.database, since).await;
@@ -216,7 +231,7 @@ impl DataGroups {
             }
         }
         let same = |now: &mut CachedCopy| Arc::ptr_eq(&now.copy, &cached.copy);
-        self.0.past_cache.lock().take_if(same);
+        self.groups.0.past_cache.lock().take_if(same);
         None
     }
 }

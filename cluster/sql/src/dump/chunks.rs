@@ -9,33 +9,33 @@ use super::{DumpError, DumpStatement, plain};
 
 /// The name of the table, unless the database has something of that name.
 const NAME: &str = "orama_import_pieces";
-/// Bytes of a piece; as text it takes twice that.
-const PIECE_BYTES: usize = 112 << 10;
+/// The size of a chunk. It doubles as hexadecimal text.
+const CHUNK_BYTES: usize = 112 << 10;
 /// Bytes of an INSERT as text.
 const INSERT_MAX_BYTES: usize = SQL_STATEMENT_MAX_BYTES - (8 << 10);
-/// Values whose text is shorter stay in the INSERT: naming a piece takes about as much.
+/// Shorter values stay in the INSERT, because a reference to a chunk is about as long.
 const LONG_BYTES: usize = 256;
 
-/// The table of pieces, if one was needed.
-pub(super) struct Pieces {
+/// The helper table, which is created on first use.
+pub(super) struct ChunkTable {
     table: String,
-    made: bool,
+    created: bool,
 }
 
-impl Pieces {
-    /// `taken`: names that the database has, in lower case.
-    pub(super) fn beside(taken: &std::collections::HashSet<String>) -> Self {
+impl ChunkTable {
+    /// Chooses a table name that is not among the lowercase names in `taken`.
+    pub(super) fn new(taken: &std::collections::HashSet<String>) -> Self {
         let names = std::iter::once(NAME.to_owned());
         let mut names = names.chain((2..).map(|number: u64| format!("{NAME}_{number}")));
         Self {
             table: names
                 .find(|name| !taken.contains(name))
                 .unwrap_or_else(|| NAME.to_owned()),
-            made: false,
+            created: false,
         }
     }
 
-    /// Hands over the statements that insert a row.
+    /// Emits the statements that insert a row.
     pub(super) fn insert<E: From<DumpError>>(
         &mut self,
         table: &str,
@@ -43,17 +43,16 @@ impl Pieces {
         mut cells: Vec<Cell>,
         take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
-        let in_pieces = self.take_long(table, insert, &mut cells, take)?;
+        let is_chunked = self.emit_chunks(table, insert, &mut cells, take)?;
         take(row::insert(insert, cells))?;
-        if in_pieces {
+        if is_chunked {
             take(plain(format!("DELETE FROM {}", self.table)))?;
         }
         Ok(())
     }
 
-    /// Hands over pieces of a row's longest values until the rest fits into a statement. Answers
-    /// whether there are any.
-    fn take_long<E: From<DumpError>>(
+    /// Emits a row's longest values as chunks until the rest fits into a statement. Returns whether it emitted any.
+    fn emit_chunks<E: From<DumpError>>(
         &mut self,
         table: &str,
         insert: &str,
@@ -69,49 +68,51 @@ impl Pieces {
             let longest = cells.iter_mut().zip(sizes).max_by_key(|(_, size)| *size);
             let long = longest.filter(|(cell, size)| *size > LONG_BYTES && cell.bytes().is_some());
             let Some((cell, _)) = long else {
-                return Err(refused(table, "has too many columns for one statement").into());
+                return Err(
+                    unsupported_row(table, "has too many columns for one statement").into(),
+                );
             };
             let Some((bytes, kind)) = cell.bytes() else {
                 continue;
             };
             if bytes.len() > SQL_VALUE_MAX_BYTES {
                 let why = format!("has a value of more than {SQL_VALUE_MAX_BYTES} bytes");
-                return Err(refused(table, &why).into());
+                return Err(unsupported_row(table, &why).into());
             }
-            if !self.made {
+            if !self.created {
                 let name = &self.table;
                 let sql = format!("CREATE TABLE {name}(id INTEGER PRIMARY KEY, piece BLOB)");
                 take(plain(sql))?;
-                self.made = true;
+                self.created = true;
             }
-            let mut whole = Vec::new();
-            for piece in bytes.chunks(PIECE_BYTES) {
+            let mut selects = Vec::new();
+            for chunk in bytes.chunks(CHUNK_BYTES) {
                 number += 1;
                 take(DumpStatement {
                     sql: format!("INSERT INTO {}(id, piece) VALUES(?, ?)", self.table),
-                    args: vec![SqlValue::Integer(number), SqlValue::Blob(piece.to_vec())],
+                    args: vec![SqlValue::Integer(number), SqlValue::Blob(chunk.to_vec())],
                 })?;
-                whole.push(format!(
+                selects.push(format!(
                     "(SELECT piece FROM {} WHERE id = {number})",
                     self.table
                 ));
             }
-            *cell = Cell::Written(format!("CAST({} AS {kind})", whole.join(" || ")));
+            *cell = Cell::Written(format!("CAST({} AS {kind})", selects.join(" || ")));
         }
     }
 
-    /// Drops the table of pieces after the last row.
+    /// Drops the helper table after the last row.
     pub(super) fn end<E>(
         &self,
         take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
-        if self.made {
+        if self.created {
             take(plain(format!("DROP TABLE {}", self.table)))?;
         }
         Ok(())
     }
 }
 
-fn refused(table: &str, why: &str) -> DumpError {
+fn unsupported_row(table: &str, why: &str) -> DumpError {
     DumpError::Unsupported(format!("a row of {table} {why}"))
 }

@@ -9,16 +9,16 @@ use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlLimits, SqlTransaction}
 use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
 use orama_sql::{Databases, Restore, RestoreError, RestoreFile, disk};
 
-use super::apply::fault;
-use super::copies::TempCopy;
-use super::transfers::Source;
-use super::wire::{self, Copied, Request, Response};
-use super::{DataError, DataGroups, Expect, Inner, Replica, share_of};
+use crate::data::apply::fault;
+use crate::data::copies::TempCopy;
+use crate::data::transfers::Source;
+use crate::data::wire::{self, Copied, Request, Response};
+use crate::data::{DataError, DataGroups, Expect, Inner, Replica, attempt_deadline};
 
 /// Tables that one restore may name.
 const TABLES_MAX: usize = 1000;
 /// Past copies of one database that a replica keeps for replay. Snapshots free them.
-pub(super) const FILES_MAX: usize = 32;
+pub(in crate::data) const FILES_MAX: usize = 32;
 /// The longest time from the rehearsal to the entry. An unused copy is kept that long.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// How far the leader's clock may be ahead of this node's.
@@ -26,32 +26,53 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Deletes unneeded past copies for as long as the node runs.
-pub(super) async fn sweep(inner: Weak<Inner>, every: Duration) {
+pub(in crate::data) async fn sweep(inner: Weak<Inner>, every: Duration) {
     loop {
         tokio::time::sleep(every).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
-        groups.evict_past_copy().await;
-        let here: Vec<GroupId> = groups.0.keepers.read().keys().copied().collect();
+        groups.histories().evict_past_copy().await;
+        let here: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
         let mut kept = 0;
         for group in here {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            match groups.delete_restore_files(group, 0, deadline).await {
+            match groups
+                .restores()
+                .delete_restore_files(group, 0, deadline)
+                .await
+            {
                 Err(error) if error.kind() != io::ErrorKind::TimedOut => {
                     tracing::warn!(%group, %error, "cannot delete the past copies of restores; will retry");
                 }
                 _ => {}
             }
-            kept += groups.advance_snapshots(group).await.unwrap_or(0);
+            kept += groups
+                .restores()
+                .advance_snapshots(group)
+                .await
+                .unwrap_or(0);
         }
         let kept = i64::try_from(kept).unwrap_or(i64::MAX);
         groups.0.metrics.restore_copies.set(kept);
     }
 }
 
+/// This node's part in restores: it proposes them, and receives and deletes their past copies.
+#[derive(Clone, Copy)]
+pub(in crate::data) struct Restores<'a> {
+    groups: &'a DataGroups,
+}
+
 impl DataGroups {
+    /// The restores on this node's replicas.
+    pub(in crate::data) fn restores(&self) -> Restores<'_> {
+        Restores { groups: self }
+    }
+}
+
+impl Restores<'_> {
     pub(super) async fn restore_from(
-        &self,
+        self,
         replica: &Replica,
         id: &DatabaseId,
         copy: TempCopy,
@@ -59,12 +80,16 @@ impl DataGroups {
         limits: SqlLimits,
         deadline: Instant,
     ) -> Result<Response, DataError> {
-        let group = replica.keeper.group;
+        let group = replica.machine.group;
         if tables.len() > TABLES_MAX {
             let message = format!("a restore may name at most {TABLES_MAX} tables");
             return Ok(Response::Rejected(SqlError::invalid(message)));
         }
-        let kept = self.on_files(replica, id, Databases::restore_files).await?;
+        let kept = self
+            .groups
+            .histories()
+            .on_files(replica, id, |databases| databases.restore_files().owners())
+            .await?;
         if kept.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
             let message = format!(
                 "the database has had {FILES_MAX} restores since its oldest Raft snapshot; nothing was restored; \
@@ -89,11 +114,12 @@ impl DataGroups {
             version,
         };
 
-        let until = share_of(deadline, 2);
+        let until = attempt_deadline(deadline, 2);
         let send = |node| self.send_restore_file(node, (group, id), file, &copy, bytes, until);
-        let sent = futures::future::join_all(self.others_with(group).into_iter().map(send)).await;
+        let sent =
+            futures::future::join_all(self.groups.others_with(group).into_iter().map(send)).await;
         let mut holders: Vec<NodeId> = sent.into_iter().flatten().collect();
-        holders.push(self.0.node);
+        holders.push(self.groups.0.node);
         // The other replicas rebuild the database from these. Only a leader with the copy can report the outcome.
         let view = replica.group.view();
         let voters = view.voters.iter().filter(|voter| holders.contains(voter));
@@ -110,7 +136,11 @@ impl DataGroups {
             limits,
             ops: vec![Restore { file, tables }.op()],
         };
-        match self.execute_here(group, &transaction, deadline).await {
+        match self
+            .groups
+            .execute_here(group, &transaction, deadline)
+            .await
+        {
             Some(Ok(written)) => {
                 let undo_at = Restore::undo_at(written.outcome);
                 Ok(undo_at.map_or_else(Response::Rejected, Response::Restored))
@@ -127,33 +157,41 @@ impl DataGroups {
 
     /// Finds errors before anything is sent. Returns the copy's length, checksum and version.
     async fn rehearse(
-        &self,
+        self,
         replica: &Replica,
         database: &DatabaseId,
         copy: &Arc<TempCopy>,
         tables: &[String],
         limits: SqlLimits,
     ) -> Result<Result<(u64, u128, u32), SqlError>, DataError> {
-        let (groups, id) = (self.clone(), database.clone());
+        let (groups, id) = (self.groups.clone(), database.clone());
         let (copy, tables) = (Arc::clone(copy), tables.to_vec());
         let rehearse = move |databases: &Databases| {
-            groups.check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
-            let scratch = groups.0.copies.place(None)?;
+            groups
+                .restores()
+                .check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
+            let scratch = groups.0.copies.new_file(None)?;
             let (past, scratch) = (copy.path(), scratch.path());
-            match databases.rehearse_restore(&id, past, &tables, limits.pages, scratch) {
+            match databases
+                .restore_files()
+                .rehearse(&id, past, &tables, limits.pages, scratch)
+            {
                 Ok(rehearsed) => Ok(Ok(rehearsed)),
                 Err(RestoreError::Rejected(error)) => Ok(Err(error)),
                 Err(RestoreError::Fault(error)) => Err(fault(error)),
             }
         };
-        self.on_files(replica, database, rehearse).await
+        self.groups
+            .histories()
+            .on_files(replica, database, rehearse)
+            .await
     }
 
     /// A full disk while applying would stop the group. The merged database is written twice: to a new file, and to
     /// the write-ahead log.
-    fn check_room(&self, databases: &Databases, id: &DatabaseId, past: u64) -> io::Result<()> {
+    fn check_room(self, databases: &Databases, id: &DatabaseId, past: u64) -> io::Result<()> {
         let merged = past + databases.bytes_of(id);
-        match disk::has_space_for_files(&self.0.options.dir, 2 * merged) {
+        match disk::has_space_for_files(&self.groups.0.options.dir, 2 * merged) {
             true => Ok(()),
             false => Err(io::ErrorKind::StorageFull.into()),
         }
@@ -161,7 +199,7 @@ impl DataGroups {
 
     /// Returns `node` once it has the copy durably.
     async fn send_restore_file(
-        &self,
+        self,
         node: NodeId,
         (group, id): (GroupId, &DatabaseId),
         file: RestoreFile,
@@ -169,7 +207,11 @@ impl DataGroups {
         bytes: u64,
         deadline: Instant,
     ) -> Option<NodeId> {
-        let token = self.0.transfers.put(Source::File(Arc::clone(copy)), node)?;
+        let token = self
+            .groups
+            .0
+            .transfers
+            .put(Source::File(Arc::clone(copy)), node)?;
         let request = wire::encode(&Request::FetchRestoreFile {
             group,
             database: id.clone(),
@@ -177,8 +219,8 @@ impl DataGroups {
             token,
             bytes,
         });
-        let response = self.ask_node(node, request.ok()?, deadline).await;
-        self.0.transfers.release(token, node);
+        let response = self.groups.call_node(node, request.ok()?, deadline).await;
+        self.groups.0.transfers.release(token, node);
         if !matches!(response, Ok(Response::Done)) {
             tracing::warn!(%node, database = %id, ?response, "a replica did not fetch the past copy for a restore");
             return None;
@@ -187,16 +229,19 @@ impl DataGroups {
     }
 
     /// The receiving side of [`Self::send_restore_file`].
-    pub(super) async fn fetch_restore_file(
-        &self,
+    pub(in crate::data) async fn fetch_restore_file(
+        self,
         group: GroupId,
         id: &DatabaseId,
         file: RestoreFile,
         from: NodeId,
         copied: Copied,
     ) -> Result<Response, DataError> {
-        let replica = self.replica(group).ok_or(DataError::Unavailable(group))?;
-        let copy = self.fetch_copy(from, &copied).await;
+        let replica = self
+            .groups
+            .replica(group)
+            .ok_or(DataError::Unavailable(group))?;
+        let copy = self.groups.fetch_copy(from, &copied).await;
         let copy = copy.map_err(|why| {
             tracing::warn!(%group, database = %id, why, "cannot fetch the past copy for a restore");
             DataError::Unavailable(group)
@@ -207,54 +252,64 @@ impl DataGroups {
     }
 
     async fn keep_restore_file(
-        &self,
+        self,
         replica: &Replica,
         database: &DatabaseId,
         file: RestoreFile,
         copy: Arc<TempCopy>,
     ) -> Result<(), DataError> {
-        let (groups, id) = (self.clone(), database.clone());
+        let (groups, id) = (self.groups.clone(), database.clone());
         let keep = move |databases: &Databases| {
-            groups.check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
-            databases.keep_restore_file(&id, file, copy.path())
+            groups
+                .restores()
+                .check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
+            databases.restore_files().keep(&id, file, copy.path())
         };
-        self.on_files(replica, database, keep).await
+        self.groups
+            .histories()
+            .on_files(replica, database, keep)
+            .await
     }
 
     /// Returns how many copies a group keeps. Two snapshots must follow a restore before its copy is deleted, and an
     /// idle group would take only one, so it gets an entry that changes nothing.
-    async fn advance_snapshots(&self, group: GroupId) -> Option<usize> {
-        let replica = self.replica(group)?;
-        let databases = replica.keeper.databases()?;
-        let kept = tokio::task::spawn_blocking(move || databases.restore_files());
+    async fn advance_snapshots(self, group: GroupId) -> Option<usize> {
+        let replica = self.groups.replica(group)?;
+        let databases = replica.machine.databases()?;
+        let kept = tokio::task::spawn_blocking(move || databases.restore_files().owners());
         let kept = kept.await.ok()?.ok()?.len();
-        let newest = || replica.keeper.saved().first().map(|saved| saved.at);
+        let newest = || replica.machine.saved().first().map(|saved| saved.at);
         if kept > 0 && newest() >= Some(replica.group.applied_index()) {
             let never = Expect::Value(String::new());
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            let _ = self.set_register(group, "no-op", "", never, deadline).await;
+            let _ = self
+                .groups
+                .set_register(group, "no-op", "", never, deadline)
+                .await;
         }
         Some(kept)
     }
 
     /// Deletes the past copies that no entry can use. The log is known to be purged through `purged`.
-    pub(super) async fn delete_restore_files(
-        &self,
+    pub(in crate::data) async fn delete_restore_files(
+        self,
         group: GroupId,
         purged: u64,
         deadline: Instant,
     ) -> io::Result<()> {
-        let Some(replica) = self.replica(group) else {
+        let Some(replica) = self.groups.replica(group) else {
             return Ok(());
         };
         let now = Timestamp::now();
         let unneeded = || {
-            let keeper = Arc::clone(&replica.keeper);
+            let machine = Arc::clone(&replica.machine);
             tokio::task::spawn_blocking(move || {
                 // A rebuild replays the log from any snapshot that is kept.
-                let oldest = keeper.saved().iter().map(|saved| saved.at).min();
-                keeper.databases().map_or(Ok(Vec::new()), |databases| {
-                    databases.unneeded_restore_files(oldest.unwrap_or(0).max(purged), now)
+                let oldest = machine.saved().iter().map(|saved| saved.at).min();
+                machine.databases().map_or(Ok(Vec::new()), |databases| {
+                    databases
+                        .restore_files()
+                        .unneeded(oldest.unwrap_or(0).max(purged), now)
                 })
             })
         };

@@ -1,4 +1,4 @@
-//! Deletes what is left of dropped databases and scrubbed rows outside of snapshots.
+//! Deletes the traces of dropped databases and scrubbed rows outside of snapshots.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -48,15 +48,17 @@ impl Databases {
         let _floor = self.floor.lock();
         self.check_open()?;
         // Most pages are written before writes have to wait.
-        let copied = self.handles.opening(|| files::checkpoint(&slot.path));
+        let copied = self
+            .handles
+            .open_with_retry(|| files::checkpoint(&slot.path));
         // The group's checkpoints must not wait for a long entry.
         let work = slot.work.try_lock_for(BUSY_TIMEOUT);
-        if slot.gone() {
+        if slot.retired() {
             return Ok(());
         }
         copied?;
         let truncate = || files::truncate_log(&slot.path, BUSY_TIMEOUT);
-        if work.is_none() || !self.handles.opening(truncate)? {
+        if work.is_none() || !self.handles.open_with_retry(truncate)? {
             let why = format!("a long statement holds the write-ahead log of {}", slot.id);
             return Err(io::Error::other(why).into());
         }
