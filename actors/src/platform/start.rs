@@ -345,6 +345,10 @@ impl Platform {
 /// The size of the instance pool. It exceeds the concurrency slots, because nested calls and idle WebSocket instances
 /// hold no slot of their own. It is capped by the memory budget, since further instances would only take address space.
 fn instances(slots: usize, memory: usize) -> u32 {
+    // For the instruction benchmark: Valgrind lacks the address space for the smallest regular pool.
+    if let Ok(Ok(count)) = std::env::var("TEST_ORAMA_INSTANCES").map(|count| count.parse()) {
+        return count;
+    }
     let nested = (slots / 2).max(NESTED_INSTANCES_MIN);
     let all = slots + nested + socket_instances(slots);
     let fitting = memory / runtime::GUEST_BYTES + SNAPSHOT_INSTANCES;
