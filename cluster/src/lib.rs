@@ -18,9 +18,6 @@ pub mod meta;
 pub mod pubsub;
 pub mod recovery;
 
-// SHIM: in data/, replace `use crate::disk;` with `use orama_sql::disk;`, then delete this import.
-use orama_sql::disk;
-
 pub use blobs::{BlobError, BlobNet, BlobStore};
 pub use data::{
     DataError, DataGroups, DatabaseStatus, Export, HistoryError, QueryResponse, Restored, SqlQuery,

@@ -7,9 +7,6 @@
 
 mod force_new;
 
-// SHIM: in data/recovered.rs, import from `crate::data_dir::recovery_marker`, then delete this re-export.
-pub(crate) use crate::data_dir::recovery_marker as mark;
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -108,8 +108,6 @@ pub const LOGS_DEFAULT: usize = 50;
 pub const LOGS_MAX: usize = 500;
 /// Days for which an invocation record is kept, unless a setting says otherwise.
 pub const LOGS_KEPT_DAYS: u32 = 7;
-/// Bytes of invocation records that a node keeps, unless a setting says otherwise.
-pub const LOGS_MAX_BYTES: u64 = 1 << 30;
 /// Longest text that logs are searched for.
 pub const LOGS_TEXT_MAX_BYTES: usize = KIB;
 
@@ -266,8 +264,6 @@ pub const CACHE_SCAN_MAX: usize = 10_000;
 
 /// Largest file of a namespace.
 pub const FILE_MAX_BYTES: u64 = 1 << 30;
-/// The default limit of all files of a namespace together.
-pub const STORAGE_MAX_BYTES: u64 = 10 << 30;
 /// Longest name of a file.
 pub const FILE_NAME_MAX_BYTES: usize = 255;
 /// How many nodes store each file, if there are that many.

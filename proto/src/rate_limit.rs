@@ -130,25 +130,11 @@ fn unless_zero<'de, D: Deserializer<'de>>(from: D) -> Result<Option<RateLimitRul
     Ok(rule.filter(|rule| (rule.requests, rule.window_seconds) != (0, 0)))
 }
 
-/// Parses a window as Go writes durations, such as `30s`, `1h30m` or `1.5h`. It must be whole seconds and in range.
-pub(crate) fn parse_window(mut text: &str) -> Option<u32> {
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let mut seconds = 0.0;
-    while !text.is_empty() {
-        let (number, rest) = text.split_at(text.find(|c| !is_numeric(c))?);
-        let (unit, rest) = rest.split_at(rest.find(is_numeric).unwrap_or(rest.len()));
-        let scale = match unit {
-            "ms" => 0.001,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        seconds += number.parse::<f64>().ok()? * scale;
-        text = rest;
-    }
-    let is_whole = (seconds - seconds.round()).abs() < 1e-6;
-    Some(seconds.round() as u32).filter(|seconds| is_whole && WINDOW.contains(*seconds))
+/// Parses a window such as `30s`, `1h30m` or `1.5h`. It must be whole seconds and in range.
+pub(crate) fn parse_window(text: &str) -> Option<u32> {
+    let window = crate::quantities::parse_duration_with_unit(text)?;
+    let seconds = u32::try_from(window.as_secs()).ok()?;
+    (window.subsec_nanos() == 0 && WINDOW.contains(seconds)).then_some(seconds)
 }
 
 #[cfg(test)]

@@ -24,7 +24,12 @@ impl Admin {
     ) -> Result<DatabaseHistory, ApiError> {
         let deadline = Instant::now() + LIST_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
-        let history = self.cluster.data().history(&database, deadline).await;
+        let history = self
+            .cluster
+            .data()
+            .histories()
+            .describe(&database, deadline)
+            .await;
         history.map_err(|error| history_error(error, Timestamp::now(), read_failed))
     }
 
@@ -39,7 +44,10 @@ impl Admin {
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let data = self.cluster.data();
-        let response = data.query_at(&database, at, vec![query], deadline).await;
+        let response = data
+            .histories()
+            .query_at(&database, at, vec![query], deadline)
+            .await;
         let mut response = response.map_err(|error| history_error(error, at, read_failed))?;
         response.results.pop().ok_or_else(internal)
     }
@@ -52,7 +60,12 @@ impl Admin {
     ) -> Result<Export, ApiError> {
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
-        let export = self.cluster.data().export_at(&database, at, deadline).await;
+        let export = self
+            .cluster
+            .data()
+            .histories()
+            .export_at(&database, at, deadline)
+            .await;
         export.map_err(|error| history_error(error, at, read_failed))
     }
 
@@ -69,7 +82,11 @@ impl Admin {
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let (data, limits) = (self.cluster.data(), self.sql.limits_of(namespace));
-        match data.restore(&database, at, tables, limits, deadline).await {
+        match data
+            .histories()
+            .restore(&database, at, tables, limits, deadline)
+            .await
+        {
             Ok(restored) => Ok(restored.undo_at),
             Err(error) => Err(history_error(error, at, write_failed)),
         }

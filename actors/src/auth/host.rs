@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use orama_proto::Namespace;
-use orama_proto::api::{CreateTokenRequest, TokenResponse};
+use orama_proto::api::TokenResponse;
 use orama_proto::limits::{JSON_BODY_MAX_BYTES, PASSWORD_MAX_BYTES};
 use orama_proto::topology::Release;
 use orama_web::Request;
@@ -12,6 +11,7 @@ use orama_web::crypto::PasswordHash;
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
+use super::EndUsers;
 use crate::hostfn::bytes::{or_warn, return_bytes, text, warn};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
@@ -20,40 +20,9 @@ use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
 /// A computation that takes too long for the thread of a function.
-pub(super) type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
+type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
 
-/// Issues tokens and hashes passwords. Errors are messages for the function's author.
-// SHIM: delete this trait and its impl in tokens.rs, and use `NodeEndUsers` (`issue`, `.passwords`) directly.
-pub trait EndUsers: Send + Sync + 'static {
-    /// Signs a token for an end user of the namespace.
-    fn issue(
-        &self,
-        namespace: &Namespace,
-        request: CreateTokenRequest,
-    ) -> Result<TokenResponse, String>;
-
-    fn hash<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        password: Zeroizing<String>,
-    ) -> BoxFuture<'a, Result<String, String>>;
-
-    fn check<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        password: Zeroizing<String>,
-        hash: String,
-    ) -> BoxFuture<'a, Result<bool, String>>;
-
-    /// Runs the work in the same queue as `hash` and `check`.
-    fn derive<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        work: SlowHash,
-    ) -> BoxFuture<'a, Result<Vec<u8>, String>>;
-}
-
-pub(crate) const FAMILY: &[Import<Arc<dyn EndUsers>>] = &[
+pub(crate) const FAMILY: &[Import<Arc<EndUsers>>] = &[
     // Issues a JWT. Takes `{"subject","custom","expires_in"}` and returns `{"access_token",…}`, as in the [HTTP
     // API](http-api.md), or `{"error"}`.
     import!(bytes issue_token(request: Slice) = issue(end_users)),
@@ -70,12 +39,12 @@ pub(crate) const FAMILY: &[Import<Arc<dyn EndUsers>>] = &[
 /// Returns the same JSON as `POST /v1/auth/tokens`, or `{"error": …}`.
 async fn issue(
     mut caller: Caller<'_, Guest>,
-    end_users: Arc<dyn EndUsers>,
+    end_users: Arc<EndUsers>,
     request: Slice,
 ) -> HostResult {
     let request = text(&mut caller, "the request", request, JSON_BODY_MAX_BYTES);
     let namespace = &caller.data().function.namespace;
-    let issued = request.and_then(|request| issued(&*end_users, namespace, &request));
+    let issued = request.and_then(|request| issued(&end_users, namespace, &request));
     // Both can always be serialized.
     let response = match issued {
         Ok(token) => serde_json::to_vec(&token),
@@ -90,7 +59,7 @@ async fn issue(
 
 /// Parses a JSON request and issues its token.
 fn issued(
-    end_users: &dyn EndUsers,
+    end_users: &EndUsers,
     namespace: &Namespace,
     request: &str,
 ) -> Result<TokenResponse, String> {
@@ -103,13 +72,13 @@ fn issued(
 /// Returns the hash to store. On failure, logs a warning and returns 0.
 async fn hash(
     mut caller: Caller<'_, Guest>,
-    end_users: Arc<dyn EndUsers>,
+    end_users: Arc<EndUsers>,
     password: Slice,
 ) -> HostResult {
     let function = Arc::clone(&caller.data().function);
     let hashed = match read(&mut caller, password) {
         Ok(password) => {
-            let hashed = end_users.hash(&function.namespace, password);
+            let hashed = end_users.passwords.hash(&function.namespace, password);
             slices::wait(&mut caller, hashed).await
         }
         Err(problem) => Err(problem),
@@ -121,7 +90,7 @@ async fn hash(
 /// Returns 1 if the password matches.
 async fn check(
     mut caller: Caller<'_, Guest>,
-    end_users: Arc<dyn EndUsers>,
+    end_users: Arc<EndUsers>,
     password: Slice,
     hash: Slice,
 ) -> HostResult<u32> {
@@ -130,7 +99,9 @@ async fn check(
     let hash = text(&mut caller, "the hash", hash, PASSWORD_MAX_BYTES);
     let checked = match password.and_then(|password| Ok((password, hash?))) {
         Ok((password, hash)) => {
-            let checked = end_users.check(&function.namespace, password, hash);
+            let checked = end_users
+                .passwords
+                .check(&function.namespace, password, hash);
             slices::wait(&mut caller, checked).await
         }
         Err(problem) => Err(problem),
@@ -141,7 +112,7 @@ async fn check(
 /// Computes PBKDF2, scrypt or bcrypt. Returns the byte 0 and the hash, or the byte 1 and an error message.
 async fn derive(
     mut caller: Caller<'_, Guest>,
-    end_users: Arc<dyn EndUsers>,
+    end_users: Arc<EndUsers>,
     options: Slice,
     password: Slice,
     salt: Slice,
@@ -149,7 +120,12 @@ async fn derive(
     let function = Arc::clone(&caller.data().function);
     let ranges = [options, password, salt];
     let derived = match slow_hash(&mut caller, ranges) {
-        Ok(work) => slices::wait(&mut caller, end_users.derive(&function.namespace, work)).await,
+        Ok(work) => slices::wait(
+            &mut caller,
+            end_users.passwords.compute(&function.namespace, work),
+        )
+        .await
+        .flatten(),
         Err(problem) => Err(problem),
     };
     let result = Zeroizing::new(match derived.map(Zeroizing::new) {
@@ -192,7 +168,7 @@ fn read(caller: &mut Caller<'_, Guest>, password: Slice) -> Result<Zeroizing<Str
 }
 
 /// Serves the calls that the SDKs forward from native tests.
-pub(crate) async fn call_natively(end_users: &dyn EndUsers, call: NativeCall<'_>) -> NativeResult {
+pub(crate) async fn call_natively(end_users: &EndUsers, call: NativeCall<'_>) -> NativeResult {
     let namespace = call.context.namespace();
     match (call.function, call.bytes, call.numbers) {
         ("issue_token", [request], []) => {
@@ -204,11 +180,12 @@ pub(crate) async fn call_natively(end_users: &dyn EndUsers, call: NativeCall<'_>
             })))
         }
         ("hash_password", [password], []) => end_users
+            .passwords
             .hash(namespace, native_password(password)?)
             .await
             .map(native::bytes),
         ("check_password", [password, hash], []) => {
-            let checked = end_users.check(
+            let checked = end_users.passwords.check(
                 namespace,
                 native_password(password)?,
                 native::text(hash)?.to_owned(),

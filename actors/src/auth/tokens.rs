@@ -3,60 +3,32 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use orama_cluster::MetaStore;
 use orama_proto::api::{CreateTokenRequest, TokenResponse};
 use orama_proto::{ApiError, Namespace};
-use zeroize::Zeroizing;
 
-use super::EndUsers;
 use super::credentials::Credentials;
-use super::host::SlowHash;
 use super::identity::{Passwords, TokenBinding};
 use crate::errors;
 
 /// The lifetime of a token whose request does not set one.
 const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(15 * 60);
 
-pub(crate) struct NodeEndUsers {
+/// Issues tokens and hashes passwords for functions. Errors are messages for the function's author.
+pub struct EndUsers {
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) meta: MetaStore,
     pub(crate) passwords: Passwords,
 }
 
-impl EndUsers for NodeEndUsers {
-    fn issue(
+impl EndUsers {
+    pub(super) fn issue(
         &self,
         namespace: &Namespace,
         request: CreateTokenRequest,
     ) -> Result<TokenResponse, String> {
         let issued = issue(&self.credentials, &self.meta, namespace, request);
         issued.map_err(|error| error.message)
-    }
-
-    fn hash<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        password: Zeroizing<String>,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(self.passwords.hash(namespace, password))
-    }
-
-    fn check<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        password: Zeroizing<String>,
-        hash: String,
-    ) -> BoxFuture<'a, Result<bool, String>> {
-        Box::pin(self.passwords.check(namespace, password, hash))
-    }
-
-    fn derive<'a>(
-        &'a self,
-        namespace: &'a Namespace,
-        work: SlowHash,
-    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        Box::pin(async move { self.passwords.compute(namespace, work).await? })
     }
 }
 

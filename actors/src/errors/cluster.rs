@@ -95,8 +95,8 @@ pub(crate) fn live(error: &LiveError) -> ApiError {
 
 #[cfg(test)]
 mod tests {
-use orama_cluster::data::LimitCause;
     use super::*;
+    use orama_cluster::data::LimitCause;
     use orama_proto::{ContentId, GroupId};
 
     #[test]
@@ -112,7 +112,10 @@ use orama_cluster::data::LimitCause;
         let unknown = data(DataError::Unknown(group));
         assert!(unknown.message.contains("not known") && unknown.retryable);
         let limit = |what| status(data(DataError::Limit { what, limit: 1 }));
-        assert_eq!((limit(LimitCause::ValueSize), limit(LimitCause::KeySize)), (413, 400));
+        assert_eq!(
+            (limit(LimitCause::ValueSize), limit(LimitCause::KeySize)),
+            (413, 400)
+        );
         assert_eq!(status(data(DataError::Full(group))), 507);
         let stopped = data(DataError::Stopped {
             group,

@@ -9,8 +9,6 @@ mod options;
 mod publish;
 mod queue;
 mod schedules;
-// SHIM: delete this module once its callers use the accessors.
-mod shims;
 mod time;
 mod triggers;
 mod workflows;
@@ -31,8 +29,6 @@ use dispatcher::{Dispatcher, Sources};
 use metrics::Metrics;
 use schedules::Schedules;
 
-pub use host::calls::Functions;
-pub use host::pubsub::Messages;
 pub use host::transaction::Published;
 pub(crate) use invocations::AsyncCall;
 pub use invocations::AsyncInvocations;

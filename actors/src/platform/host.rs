@@ -20,13 +20,11 @@ use crate::{hostfn, invoke};
 pub struct HostServices {
     pub secrets: Arc<dyn SecretStore>,
     pub sql: Arc<dyn SqlStore>,
-    // SHIM: merge `messages` and `functions` into one field `events`, here and in start.rs.
-    pub messages: Arc<Events>,
-    pub functions: Arc<Events>,
+    pub events: Arc<Events>,
     pub cache: Arc<dyn CacheStore>,
     pub files: Arc<Storage>,
     pub outbound: Arc<Outbound>,
-    pub end_users: Arc<dyn EndUsers>,
+    pub end_users: Arc<EndUsers>,
     pub push: Arc<dyn PushSender>,
     pub clients: Arc<Clients>,
 }
@@ -48,10 +46,10 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with_optional(auth::host::FAMILY, node.map(|n| n.end_users.clone()))
         .with_optional(cache::host::FAMILY, node.map(|n| n.cache.clone()))
         .with_optional(database::host::FAMILY, node.map(|n| n.sql.clone()))
-        .with_optional(calls::FAMILY, node.map(|n| n.functions.clone()))
-        .with_optional(durable::FAMILY, node.map(|n| n.functions.clone()))
-        .with_optional(pubsub::FAMILY, node.map(|n| n.messages.clone()))
-        .with_optional(transaction::FAMILY, node.map(|n| n.messages.clone()))
+        .with_optional(calls::FAMILY, node.map(|n| n.events.clone()))
+        .with_optional(durable::FAMILY, node.map(|n| n.events.clone()))
+        .with_optional(pubsub::FAMILY, node.map(|n| n.events.clone()))
+        .with_optional(transaction::FAMILY, node.map(|n| n.events.clone()))
         .with(hostfn::context::FAMILY, ())
         .with(hostfn::crypto::FAMILY, ())
         .with(hostfn::log::FAMILY, ())

@@ -21,7 +21,7 @@ use crate::admission::rate_limit::RateLimiter;
 use crate::auth::Auth;
 use crate::auth::credentials::Credentials;
 use crate::auth::identity::{Passwords, PlatformKeys};
-use crate::auth::tokens::NodeEndUsers;
+use crate::auth::tokens::EndUsers;
 use crate::budget::MemoryBudget;
 use crate::cache::Cache;
 use crate::database::Sql;
@@ -172,11 +172,10 @@ impl Platform {
             cache: Arc::new(cache.clone()),
             secrets: secrets.clone(),
             sql: Arc::new(sql.clone()),
-            messages: Arc::new(events.clone()),
-            functions: Arc::new(events.clone()),
+            events: Arc::new(events.clone()),
             outbound: Arc::clone(&outbound),
             push: push.clone(),
-            end_users: Arc::new(NodeEndUsers {
+            end_users: Arc::new(EndUsers {
                 credentials: Arc::clone(&credentials),
                 meta: cluster.meta().clone(),
                 passwords: Passwords::new(metering.clone()),

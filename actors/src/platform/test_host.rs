@@ -87,9 +87,9 @@ impl HostForTests {
         } else if call.is_in(storage::host::FAMILY) {
             storage::host::call_natively(&self.0.files, call).await
         } else if call.is_in(pubsub::FAMILY) {
-            pubsub::call_natively(&self.0.messages, call).await
+            pubsub::call_natively(&self.0.events, call).await
         } else if call.is_in(transaction::FAMILY) {
-            transaction::call_natively(&self.0.messages, call).await
+            transaction::call_natively(&self.0.events, call).await
         } else {
             Err(native::not_offered())
         }

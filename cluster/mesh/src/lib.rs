@@ -50,12 +50,6 @@ use redial::Redialler;
 use shared::Shared;
 use transport::{Command, Driver};
 
-// SHIM: delete both constants together with `Mesh::find`.
-/// The error message of [`Mesh::find`] for this node's own address.
-pub const ITSELF: &str = "the address points at this node itself";
-/// The error message of [`Mesh::find`] for a node of another cluster.
-pub const FOREIGN: &str = "the peer belongs to another cluster";
-
 pub use key::NodeKey;
 pub use link_health::{LinkState, LinkStates};
 pub use secrets::ClusterSecrets;
@@ -188,12 +182,6 @@ impl Mesh {
             .links
             .peer(node)
             .ok_or_else(|| DialError::Failed(format!("the link to {address} broke")))
-    }
-    // SHIM: in membership/seed_search.rs, call `dial` and compare with `DialError::OwnAddress` and `OtherCluster`.
-    pub async fn find(&self, address: SocketAddr, deadline: Instant) -> Result<Peer, String> {
-        self.dial(address, deadline)
-            .await
-            .map_err(|e| e.to_string())
     }
     /// The directly connected peers, ordered by id.
     pub fn peers(&self) -> Vec<Peer> {

@@ -9,7 +9,7 @@ use std::path::Path;
 /// Writes are rejected when less than this is free. A write that hits a full disk stops its group until it is reopened,
 /// whereas a group that rejects writes resumes as soon as there is space. Half of the reserve is for the 16 MiB segment
 /// that sled allocates on open, so that a node can restart on a full disk.
-pub const RESERVED_BYTES: u64 = 32 << 20;
+pub const RESERVED_BYTES: u64 = orama_proto::cluster_health::DISK_RESERVED_BYTES;
 
 /// Bulk data (blobs, compiled modules, the journal) leaves this much free: the reserve, and as much again for metadata
 /// changes. Functions can therefore still be deleted on a full disk.

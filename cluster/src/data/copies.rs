@@ -18,7 +18,7 @@ use super::limiter::{ConcurrencyLimiter, Limits, Permit};
 use super::transfers::Source;
 use super::wire::{Copied, CopyFor, Request, Response};
 use super::{DataError, DataGroups, Replica, attempt_deadline};
-use crate::disk;
+use orama_sql::disk;
 use orama_sql::{Backup, empty_file, make_plain, make_readable};
 
 /// How many copies clients may have on a node; a copy counts until it was read.

@@ -20,7 +20,7 @@ use super::state_machine::{
     DataStateMachine, NodeShared, POSTPONE_MIN_FREE_BYTES, StateMachineOptions,
 };
 use super::{DataGroups, Expect};
-use crate::recovery::mark::orphan_cleanup_paused;
+use crate::data_dir::recovery_marker::orphan_cleanup_paused;
 use orama_raft::DiskMachine;
 use orama_sql::DatabasesOptions;
 

@@ -168,7 +168,7 @@ fn reject_foreign_seeds(seed_search: &SeedSearch, own: ClusterId) -> Result<(), 
     match seed_search.foreign(own) {
         None => Ok(()),
         Some((name, other)) => Err(ClusterError::Refused(format!(
-            "this data directory belongs to cluster {own}, but the seed {name} belongs to cluster \
+            "this data directory belongs to cluster {own}, but the seed {name} belongs to \
              {other}; use the seeds of its own cluster, or an empty directory"
         ))),
     }

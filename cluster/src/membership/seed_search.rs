@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::seeds::Seed;
-use orama_mesh::{FOREIGN, ITSELF, Mesh, Peer};
+use orama_mesh::{DialError, Mesh, Peer};
 
 /// How long connecting to one address may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -150,7 +150,7 @@ async fn round(mesh: &Mesh, seeds: &[Seed]) -> SearchResult {
     addresses.sort();
     addresses.dedup();
     let tries = futures::stream::iter(addresses.into_iter().map(|address| async move {
-        let found = mesh.find(address, Instant::now() + CONNECT_TIMEOUT).await;
+        let found = mesh.dial(address, Instant::now() + CONNECT_TIMEOUT).await;
         (address, found)
     }));
     let mut tries = tries.buffer_unordered(CONNECT_CONCURRENCY);
@@ -166,8 +166,8 @@ async fn round(mesh: &Mesh, seeds: &[Seed]) -> SearchResult {
                 seen.peers.push(peer);
             }
             Err(why) => {
-                seen.other_seeds += usize::from(why != ITSELF);
-                if why == FOREIGN {
+                seen.other_seeds += usize::from(why != DialError::OwnAddress);
+                if why == DialError::OtherCluster {
                     seen.foreign = Some(address.to_string());
                 }
                 seen.failures.push(format!("{address}: {why}"));

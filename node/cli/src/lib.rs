@@ -53,7 +53,6 @@ use clap::{CommandFactory, Parser};
 
 use args::{Cli, Command, GlobalArgs, NodeCommand};
 use client::Client;
-pub use cluster::warnings::{LastBackup, cluster_warnings};
 use error::{CliError, Exit};
 use files::Home;
 use node_settings::{DevArgs, NodeRecoverArgs, NodeRunArgs};

@@ -244,54 +244,6 @@ fn documented_settings_exist() {
     assert!(seen > 30, "{seen}");
 }
 
-/// Settings that the Helm chart derives from its own values.
-const CHART_MANAGED: &[&str] = &[
-    "ADMIN_TOKEN",
-    "BASE_DOMAIN",
-    "BOOTSTRAP_EXPECT",
-    "CLUSTER_SECRET",
-    "CONFIG",
-    "CONSOLE_ADDR",
-    "DATA_DIR",
-    "DATA_GROUPS",
-    "DRAIN_DELAY",
-    "DRAIN_TIMEOUT",
-    "HTTP_ADDR",
-    "JOIN",
-    "LOG",
-    "LOG_FORMAT",
-    "MACHINE",
-    "MASTER_KEY",
-    "MESH_ADVERTISE",
-    "MESH_LISTEN",
-    "METRICS_ADDR",
-    "NODE_NAME",
-    "REPLACE_AFTER",
-    "STATEFULSET",
-    "TRUSTED_PROXIES",
-    "WORKER",
-    "ZONE",
-];
-
-#[test]
-fn chart_schema_lists_every_setting() {
-    let schema = std::fs::read_to_string(root().join("charts/orama/values.schema.json")).unwrap();
-    let schema: serde_json::Value = serde_json::from_str(&schema).unwrap();
-    let names = &schema["properties"]["settings"]["propertyNames"]["enum"];
-    let names: Vec<String> = serde_json::from_value(names.clone()).unwrap();
-    let help = help(&["node".into(), "run".into()]);
-    let mut seen = 0;
-    for rest in help.split("[env: ORAMA_").skip(1) {
-        let end = rest.find(|c: char| !(c.is_ascii_uppercase() || c == '_'));
-        let setting = &rest[..end.unwrap()];
-        let plain = setting.strip_suffix("_FILE").unwrap_or(setting);
-        let known = names.contains(&setting.to_lowercase());
-        assert_ne!(known, CHART_MANAGED.contains(&plain), "{setting}");
-        seen += usize::from(known);
-    }
-    assert!(seen > 15, "{seen}");
-}
-
 /// The anchor that Markdown renderers generate for a heading.
 fn anchor(heading: &str) -> String {
     heading

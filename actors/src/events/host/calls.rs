@@ -24,9 +24,6 @@ const TEXT_MAX_BYTES: usize = 1024;
 const OUTPUT: u8 = 1;
 const ERROR: u8 = 2;
 
-// SHIM: delete this alias and its `pub use` in events/mod.rs.
-pub type Functions = Events;
-
 type Callees = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Callees>] = &[

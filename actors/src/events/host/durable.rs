@@ -120,7 +120,9 @@ async fn serve(
                 .enqueue_with(context, &function, payload, &options)
                 .await?
         ),
-        Request::CancelInvocation { id } => json!(events.cancel_invocation(namespace, &id).await?),
+        Request::CancelInvocation { id } => {
+            json!(events.invocations().cancel(namespace, &id).await?)
+        }
         Request::Start { function, id } => {
             let function = events.callee(context, &function)?;
             let new = NewRun {
@@ -131,13 +133,18 @@ async fn serve(
                 is_from_function: true,
                 input: &payload,
             };
-            json!(events.add_run(new).await?)
+            json!(events.workflows().add_run(new).await?)
         }
         Request::Signal { id, name } => {
-            json!(events.signal_run(namespace, &id, &name, &payload).await?)
+            json!(
+                events
+                    .workflows()
+                    .signal_run(namespace, &id, &name, &payload)
+                    .await?
+            )
         }
-        Request::Get { id } => json!(events.run_details(namespace, &id).await?),
-        Request::Cancel { id } => json!(events.cancel_run(namespace, &id).await?),
+        Request::Get { id } => json!(events.workflows().run_details(namespace, &id).await?),
+        Request::Cancel { id } => json!(events.workflows().cancel_run(namespace, &id).await?),
     })
 }
 
@@ -172,7 +179,9 @@ async fn run_step(
     execution.ends.get_or_insert(context.deadline);
     // The request has its own timeouts, and a checkpoint should not be cut off.
     guest.move_deadline(Instant::now() + REQUEST_TIMEOUT);
-    let step = events.step((&context, guest.trigger), &mut execution, request, payload);
+    let step = events
+        .workflows()
+        .step((&context, guest.trigger), &mut execution, request, payload);
     let (response, warning) = slices::wait(caller, Box::pin(step)).await;
     let guest = caller.data_mut();
     guest.move_deadline(execution.deadline().unwrap_or(context.deadline));
@@ -190,6 +199,7 @@ async fn run_step(
         extension.epilogue = Some(Box::new(move |host_state, outcome| {
             Box::pin(async move {
                 events
+                    .workflows()
                     .after_invocation(&context, host_state.get_or_default(), outcome)
                     .await
             })

@@ -78,7 +78,7 @@ impl Events {
         options: &InvokeOptions,
     ) -> Result<InvocationAccepted, ApiError> {
         self.callee(context, name)?;
-        let call = self.call(AsyncCall {
+        let call = self.invocations().enqueue(AsyncCall {
             id: context.request_id.cause(Some(&context.function.name)),
             namespace: context.namespace(),
             function: name,
@@ -106,7 +106,7 @@ impl Events {
     ) -> Result<(), String> {
         let admitted = self.await_messages(context, messages.len()).await;
         admitted.map_err(|error| error.message)?;
-        let published = self.publish(publisher(context), messages).await;
+        let published = self.topics().publish(publisher(context), messages).await;
         published.map_err(|error| error.message)
     }
 
@@ -121,7 +121,7 @@ impl Events {
         let admitted = self.await_messages(context, 1).await;
         admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
         let by = publisher(context);
-        let done = self.execute_and_publish(
+        let done = self.topics().execute_and_publish(
             by,
             ops,
             topic,

@@ -21,9 +21,6 @@ use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
-// SHIM: delete this alias and its `pub use` in events/mod.rs.
-pub type Messages = Events;
-
 type Topics = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Topics>] = &[

@@ -3,7 +3,6 @@
 
 pub(super) mod past;
 pub(super) mod restore;
-mod shim;
 
 use std::time::{Duration, Instant};
 

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use super::DataStateMachine;
-use crate::disk;
 use orama_raft::Manifest;
+use orama_sql::disk;
 
 /// The manifest key under which this module stores the group's applied index.
 pub(super) const AT: &[u8] = b"\0at";

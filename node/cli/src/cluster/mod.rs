@@ -4,13 +4,6 @@ mod check;
 mod leave;
 mod view;
 mod wait;
-// SHIM: delete this module, and `pub use cluster::warnings::…` in lib.rs.
-pub(crate) mod warnings {
-    pub use orama_proto::cluster_health::{LastBackup, cluster_warnings};
-}
-// SHIM: define `RESERVED_BYTES` in cluster/sql/src/disk.rs as the constant of proto, and delete this assertion.
-const _: () =
-    assert!(orama_sql::disk::RESERVED_BYTES == orama_proto::cluster_health::DISK_RESERVED_BYTES);
 
 use orama_proto::api::{ClusterStatus, DataGroupsRequest, TransferRequest};
 use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without};

@@ -193,7 +193,7 @@ impl Api {
         };
         if let Some(options) = queue_options {
             let (events, invoker) = (self.platform.events(), self.platform.invoker());
-            let accepted = Box::pin(events.invoke_async(invoker, invoke, &options)).await?;
+            let accepted = Box::pin(events.invocations().invoke(invoker, invoke, &options)).await?;
             return respond::json(StatusCode::ACCEPTED, &accepted);
         }
         let is_head = call.request.method() == Method::HEAD;

@@ -301,6 +301,7 @@ impl Publisher {
                 .check_topic(&principal, &self.topic, TopicUse::Publish)?;
             platform
                 .events()
+                .topics()
                 .publish_request(&self.request_id, &principal, namespace, published)
                 .await
         };
