@@ -30,7 +30,9 @@ pub use journal::{Found, JournalError, JournalStats, JournalStore};
 pub use live::{LiveError, LiveState};
 pub use membership::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError, Seed};
 pub use meta::{MetaOptions, MetaStore, NamespaceEntry, OpenError, ProposeError};
-pub use orama_mesh::{self as mesh, CallError, Declined, Handler, Incoming, Lane, Mesh, Service};
+pub use orama_mesh::{
+    self as mesh, CallError, Callers, Declined, Handler, Incoming, Lane, Mesh, Rpc, Service, rpc,
+};
 pub use orama_raft::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
 pub use orama_sql::HistoryOptions;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};

@@ -10,12 +10,11 @@
 //! A member that cannot prepare the module in time does not delay the others. The response names it, and it forwards
 //! invocations to other nodes until it has the module.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{CallError, Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{CallError, Callers, Declined, Incoming, Lane, Service, rpc};
 use orama_proto::api::LateNode;
 use orama_proto::command::MetaCommand;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
@@ -278,7 +277,9 @@ fn merge_results(first: Vec<NodeResult>, second: Vec<NodeResult>) -> Vec<NodeRes
 /// Explains to the author of a deploy why a member has not prepared the module.
 fn reason(error: CallError) -> String {
     match error {
-        CallError::NotSent(_) | CallError::Lost(_) => "it cannot be reached".to_owned(),
+        CallError::NotSent(_) | CallError::Lost(_) | CallError::Undecodable(_) => {
+            "it cannot be reached".to_owned()
+        }
         CallError::Busy(_) => "it is overloaded".to_owned(),
         CallError::Deadline(_) => format!(
             "it has not compiled the module within {} s",
@@ -292,30 +293,19 @@ fn reason(error: CallError) -> String {
 /// Handles requests from other nodes to prepare a module, or its snapshot.
 pub(super) fn serve(deployer: &Arc<Deployer>) {
     if let Some(mesh) = deployer.cluster.mesh() {
-        let handler = RequestHandler(Arc::downgrade(deployer));
-        mesh.serve(Service::Prepare, Arc::new(handler));
+        // A deploy through a new node must not fail on a member that does not know it yet.
+        let handler = rpc::handler(deployer, Callers::AnyPeer, respond);
+        mesh.serve(Service::Prepare, handler);
     }
 }
 
-struct RequestHandler(Weak<Deployer>);
-
-impl Handler for RequestHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let deployer = self.0.upgrade();
-        Box::pin(async move {
-            let deployer = deployer.ok_or_else(|| Declined("it is stopping".to_owned()))?;
-            let unreadable = |error: RecordError| Declined(error.to_string());
-            if incoming.body.first() == Some(&SNAPSHOT_VERSION) {
-                let program = record::decode(SNAPSHOT_VERSION, &incoming.body);
-                deployer
-                    .prepare_snapshot(program.map_err(unreadable)?)
-                    .await;
-                return Ok(Bytes::new());
-            }
-            let PrepareRequest { module } =
-                record::decode(GATHER_VERSION, &incoming.body).map_err(unreadable)?;
-            let loaded = deployer.load_module(module).await;
-            loaded.map(|()| Bytes::new()).map_err(Declined)
-        })
+async fn respond(deployer: Arc<Deployer>, call: Incoming) -> Result<Bytes, Declined> {
+    if call.body.first() == Some(&SNAPSHOT_VERSION) {
+        let program = record::decode(SNAPSHOT_VERSION, &call.body)?;
+        deployer.prepare_snapshot(program).await;
+    } else {
+        let PrepareRequest { module } = record::decode(GATHER_VERSION, &call.body)?;
+        deployer.load_module(module).await.map_err(Declined)?;
     }
+    Ok(Bytes::new())
 }

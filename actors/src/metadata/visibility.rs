@@ -3,17 +3,16 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{CallError, Cluster, Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{CallError, Callers, Cluster, Declined, Incoming, Rpc, Service};
+use orama_proto::NodeId;
 use orama_proto::gather::{GATHER_VERSION, VisibleRequest, VisibleResponse};
-use orama_proto::{NodeId, record};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, Registry};
 
+const VISIBLE: Rpc<VisibleRequest, VisibleResponse> = Rpc::new(Service::Visible, GATHER_VERSION);
 /// The longest time that this may delay a change.
 const VISIBLE_TIMEOUT: Duration = Duration::from_millis(300);
 /// A member that timed out is skipped for this long, so that a stalled member does not delay every change.
@@ -96,8 +95,8 @@ impl Visibility {
             metrics: Metrics::register(registry)?,
         });
         if let Some(mesh) = cluster.mesh() {
-            let handler = RequestHandler(Arc::downgrade(&visibility));
-            mesh.serve(Service::Visible, Arc::new(handler));
+            // The change that this node lacks may be the caller's own admission.
+            VISIBLE.serve(mesh, &visibility, Callers::AnyPeer, respond);
         }
         Ok(visibility)
     }
@@ -118,23 +117,12 @@ impl Visibility {
         }
         let since = Instant::now();
         let index = self.cluster.meta().applied_index();
-        let Ok(body) = record::encode(GATHER_VERSION, &VisibleRequest { index }) else {
-            return;
+        let request = &VisibleRequest { index };
+        let call = |node| async move {
+            let response = VISIBLE.call(mesh, node, request, since + VISIBLE_TIMEOUT);
+            member_state(response.await, index)
         };
-        let body = Bytes::from(body);
-        let late = self
-            .late
-            .settle(members, |node| {
-                let (mesh, body) = (mesh.clone(), body.clone());
-                async move {
-                    let (lane, service) = (Lane::Calls, Service::Visible);
-                    let response = mesh
-                        .call(node, lane, service, body, since + VISIBLE_TIMEOUT)
-                        .await;
-                    member_state(response, index)
-                }
-            })
-            .await;
+        let late = self.late.settle(members, call).await;
         let elapsed = since.elapsed().as_secs_f64();
         self.metrics.seconds.observe(elapsed);
         if late > 0 {
@@ -151,58 +139,37 @@ impl Visibility {
         let Some(mesh) = self.cluster.mesh() else {
             return false;
         };
-        let Ok(body) = record::encode(GATHER_VERSION, &VisibleRequest { index }) else {
-            return false;
-        };
-        let body = Bytes::from(body);
+        let request = &VisibleRequest { index };
         // The member responds after a short wait, whether it has applied the change or not.
         while Instant::now() < deadline {
-            let (lane, service) = (Lane::Calls, Service::Visible);
-            let response = mesh
-                .call(member, lane, service, body.clone(), deadline)
-                .await;
-            let reply =
-                response.map(|bytes| record::decode::<VisibleResponse>(GATHER_VERSION, &bytes));
-            match reply {
-                Ok(Ok(reply)) if reply.applied < index => {}
-                Ok(Ok(_)) => return true,
-                Ok(Err(_)) | Err(_) => return false,
+            match VISIBLE.call(mesh, member, request, deadline).await {
+                Ok(response) if response.applied < index => {}
+                response => return response.is_ok(),
             }
         }
         false
     }
 }
 
-fn member_state(response: Result<Bytes, CallError>, index: u64) -> MemberState {
+fn member_state(response: Result<VisibleResponse, CallError>, index: u64) -> MemberState {
     match response {
-        Ok(bytes) => match record::decode::<VisibleResponse>(GATHER_VERSION, &bytes) {
-            Ok(reply) if reply.applied < index => MemberState::Late,
-            _ => MemberState::Responded,
-        },
+        Ok(response) if response.applied < index => MemberState::Late,
         Err(CallError::Deadline(_)) => MemberState::Late,
-        Err(_) => MemberState::Responded,
+        _ => MemberState::Responded,
     }
 }
 
-struct RequestHandler(Weak<Visibility>);
-
-impl Handler for RequestHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let changes = self.0.upgrade().map(|node| node.cluster.meta().changes());
-        Box::pin(async move {
-            let mut changes = changes.ok_or_else(|| Declined("the node is stopping".to_owned()))?;
-            let request: VisibleRequest = record::decode(GATHER_VERSION, &incoming.body)
-                .map_err(|error| Declined(error.to_string()))?;
-            let until = incoming.deadline.min(Instant::now() + VISIBLE_TIMEOUT);
-            let applied = changes.wait_for(|applied| *applied >= request.index);
-            // After a timeout, the response still has this node's applied index.
-            let _ = tokio::time::timeout_at(until.into(), applied).await;
-            let applied = *changes.borrow();
-            record::encode(GATHER_VERSION, &VisibleResponse { applied })
-                .map(Bytes::from)
-                .map_err(|error| Declined(error.to_string()))
-        })
-    }
+async fn respond(
+    visibility: Arc<Visibility>,
+    call: Incoming<VisibleRequest>,
+) -> Result<VisibleResponse, Declined> {
+    let mut changes = visibility.cluster.meta().changes();
+    let until = call.deadline.min(Instant::now() + VISIBLE_TIMEOUT);
+    let applied = changes.wait_for(|applied| *applied >= call.body.index);
+    // After a timeout, the response still has this node's applied index.
+    let _ = tokio::time::timeout_at(until.into(), applied).await;
+    let applied = *changes.borrow();
+    Ok(VisibleResponse { applied })
 }
 
 #[cfg(test)]
@@ -239,14 +206,11 @@ mod tests {
     #[test]
     fn only_timeouts_and_lagging_members_count_as_late() {
         let node = NodeId(1);
-        let applied = |applied| {
-            let bytes = record::encode(GATHER_VERSION, &VisibleResponse { applied }).unwrap();
-            Ok(Bytes::from(bytes))
-        };
+        let applied = |applied| Ok(VisibleResponse { applied });
         let late = |response| matches!(member_state(response, 7), MemberState::Late);
         assert!(late(applied(6)) && late(Err(CallError::Deadline(node))));
         assert!(!late(applied(7)) && !late(applied(8)));
         assert!(!late(Err(CallError::NotSent(node))) && !late(Err(CallError::Busy(node))));
-        assert!(!late(Ok(Bytes::from_static(b"?"))));
+        assert!(!late(Err(CallError::Undecodable(node))));
     }
 }

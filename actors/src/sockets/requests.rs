@@ -1,18 +1,16 @@
 //! Sends requests for a client to the node that it is connected to.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{Callers, Rpc, Service};
 use orama_proto::client::{CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse};
-use orama_proto::record;
 use orama_proto::topology::Release;
 use tokio::time::timeout;
 
 use super::Inner;
 
+const CLIENTS: Rpc<ClientRequest, ClientResponse> = Rpc::new(Service::Clients, CLIENT_VERSION);
 /// How long a function waits while the client's queue is full.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of one request to another node, which may set an entry for the client.
@@ -90,12 +88,9 @@ impl Inner {
         let Some(mesh) = self.cluster.mesh().filter(|_| member) else {
             return Ok(disconnected_response(&request.order));
         };
-        let unknown = |error: String| format!("the client's node was not reached: {error}");
-        let body = record::encode(CLIENT_VERSION, request).map_err(|e| unknown(e.to_string()))?;
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
-        let call = mesh.call(node, Lane::Calls, Service::Clients, body.into(), deadline);
-        let response = call.await.map_err(|error| unknown(error.to_string()))?;
-        record::decode(CLIENT_VERSION, &response).map_err(|e| unknown(e.to_string()))
+        let call = CLIENTS.call(mesh, node, request, Instant::now() + REQUEST_TIMEOUT);
+        call.await
+            .map_err(|error| format!("the client's node was not reached: {error}"))
     }
 
     /// Executes a request for a local client, without waiting for the client.
@@ -147,32 +142,11 @@ fn disconnected_response(order: &ClientCommand) -> ClientResponse {
     }
 }
 
-/// Handles requests from other nodes.
-struct RequestHandler(Weak<Inner>);
-
 pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = inner.cluster.mesh() {
-        mesh.serve(
-            Service::Clients,
-            Arc::new(RequestHandler(Arc::downgrade(inner))),
-        );
-    }
-}
-
-impl Handler for RequestHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let inner = self.0.upgrade();
-        Box::pin(async move {
-            let declined = |error: &dyn std::fmt::Display| Declined(error.to_string());
-            let inner = inner.ok_or_else(|| declined(&"the node is shutting down"))?;
-            if !inner.cluster.topology().knows(incoming.from) {
-                return Err(declined(&"the caller is not a member of this cluster"));
-            }
-            let request =
-                record::decode(CLIENT_VERSION, &incoming.body).map_err(|e| declined(&e))?;
-            let response = inner.execute(request).await;
-            let response = record::encode(CLIENT_VERSION, &response).map_err(|e| declined(&e))?;
-            Ok(response.into())
-        })
+        let callers = Callers::Members(|inner: &Inner| inner.cluster.topology());
+        CLIENTS.serve(mesh, inner, callers, |inner, call| async move {
+            Ok(inner.execute(call.body).await)
+        });
     }
 }

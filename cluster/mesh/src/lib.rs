@@ -25,6 +25,7 @@ mod link_task;
 mod metrics;
 mod redial;
 mod relay;
+pub mod rpc;
 mod secrets;
 mod shared;
 #[cfg(test)]
@@ -52,6 +53,7 @@ use transport::{Command, Driver};
 
 pub use key::NodeKey;
 pub use link_health::{LinkState, LinkStates};
+pub use rpc::{Callers, Rpc};
 pub use secrets::ClusterSecrets;
 pub use types::{
     BoxFuture, CallError, Declined, DialError, Handler, Incoming, Lane, MeshError, MeshOptions,

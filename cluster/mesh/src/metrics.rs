@@ -136,7 +136,7 @@ impl Metrics {
             Err(CallError::NotSent(_)) => 1,
             Err(CallError::Busy(_)) => 2,
             Err(CallError::Declined { .. }) => 3,
-            Err(CallError::Lost(_)) => 4,
+            Err(CallError::Lost(_) | CallError::Undecodable(_)) => 4,
             Err(CallError::Deadline(_)) => 5,
             Err(CallError::TooLarge { .. }) => 6,
         };

@@ -184,12 +184,12 @@ impl Service {
 
 /// An inbound call.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct Incoming<B = Bytes> {
     /// The caller, authenticated by its key or named by the node that relayed the call.
     pub from: NodeId,
     /// When the caller stops waiting.
     pub deadline: Instant,
-    pub body: Bytes,
+    pub body: B,
 }
 
 /// The handler rejected the request and changed nothing. The message is for the caller's log.
@@ -220,6 +220,9 @@ pub enum CallError {
     /// The link broke after the request was written: it may have been handled.
     #[error("the link to node {0} broke before the response arrived")]
     Lost(NodeId),
+    /// The request was handled, but its response has an unknown format.
+    #[error("cannot decode the response of node {0}")]
+    Undecodable(NodeId),
     /// The deadline passed. The request may have been handled, and a cancellation was sent.
     #[error("node {0} did not respond in time")]
     Deadline(NodeId),
@@ -231,7 +234,10 @@ pub enum CallError {
 impl CallError {
     /// Whether the request may have had an effect.
     pub fn maybe_handled(&self) -> bool {
-        matches!(self, Self::Lost(_) | Self::Deadline(_))
+        matches!(
+            self,
+            Self::Lost(_) | Self::Undecodable(_) | Self::Deadline(_)
+        )
     }
 }
 

@@ -100,7 +100,7 @@ impl Peer {
                 timeout: ttl,
             }
             .into()),
-            Err(error @ (CallError::Busy(_) | CallError::Lost(_))) => {
+            Err(error @ (CallError::Busy(_) | CallError::Lost(_) | CallError::Undecodable(_))) => {
                 Err(NetworkError::from_string(error).into())
             }
             // The peer is down or does not run the group, so openraft should back off.

@@ -19,7 +19,6 @@ use orama_proto::ContentId;
 use self::fetch::Fetches;
 use self::metrics::Metrics;
 use self::peers::Peers;
-use self::serve::BlobHandler;
 use super::files::is_damage;
 use super::{BlobError, BlobStore};
 use crate::membership::Cluster;
@@ -62,7 +61,7 @@ impl BlobNet {
         store.cluster.get_or_init(|| Arc::downgrade(&cluster));
         let net = Self::with_peers(store, cluster, registry)?;
         if let Some(mesh) = mesh {
-            mesh.serve(Service::Blobs, Arc::new(net.handler()));
+            mesh.serve(Service::Blobs, serve::handler(&net.inner));
         }
         Ok(net)
     }
@@ -81,11 +80,6 @@ impl BlobNet {
                 runtime: tokio::runtime::Handle::current(),
             }),
         })
-    }
-
-    /// The handler holds a weak reference, which avoids a reference cycle with the mesh.
-    fn handler(&self) -> BlobHandler {
-        BlobHandler(Arc::downgrade(&self.inner))
     }
 
     /// The blobs of this node.

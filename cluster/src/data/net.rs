@@ -1,6 +1,6 @@
 //! Forwards data group requests over the mesh to a node that has a replica, and serves such requests.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,71 +12,65 @@ use super::reads::ReadRequest;
 use super::transfers::Source;
 use super::wire::{self, COMPARED_MAX, Copied, INLINE_MAX_BYTES, Request, Response};
 use super::{DataError, DataGroups, Inner, LimitCause, attempt_deadline};
-use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
+use orama_mesh::{CallError, Callers, Declined, Incoming, Lane, Service, rpc};
 
 /// The longest response that is fetched.
 const TRANSFER_MAX_BYTES: usize = limits::SQL_RESULT_MAX_BYTES + (8 << 20);
 /// The delay before a chunk is requested again from a busy peer.
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 
-/// Handles calls of [`Service::Data`].
-struct DataServer(Weak<Inner>);
-
 pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = &inner.mesh {
-        mesh.serve(Service::Data, Arc::new(DataServer(Arc::downgrade(inner))));
+        // A data group must keep working while this node's metadata lags.
+        mesh.serve(
+            Service::Data,
+            rpc::handler(inner, Callers::AnyPeer, respond),
+        );
     }
 }
 
-impl Handler for DataServer {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let inner = self.0.upgrade();
-        Box::pin(async move {
-            let groups = DataGroups(inner.ok_or_else(|| Declined("the node is stopping".into()))?);
-            let request = wire::read_request(&incoming.body).map_err(Declined)?;
-            let (from, deadline) = (incoming.from, incoming.deadline);
-            let response = if request.is_write() {
-                // A write runs to completion even if the caller disconnects.
-                let (write, request) = (groups.clone(), request);
-                let work = async move { write.serve(request, from, deadline).await };
-                let done = tokio::spawn(work).await;
-                match done.unwrap_or(Err(DataError::Unknown(GroupId::META))) {
-                    // The write may have been proposed before the group stopped.
-                    Err(DataError::Stopped { .. }) => Ok(Response::Unknown),
-                    other => other,
-                }
-            } else {
-                groups.serve(request, from, deadline).await
-            };
-            let response = match response {
-                Ok(response) => response,
-                Err(DataError::Differs(value)) => Response::Differs(value),
-                Err(DataError::Limit { .. }) => Response::Registers,
-                Err(DataError::Unknown(_)) => Response::Unknown,
-                Err(DataError::Full(_)) => Response::Full,
-                Err(DataError::Busy(retry_after)) => Response::Busy(retry_after),
-                Err(DataError::Stale(why)) => Response::Stale(why),
-                Err(DataError::Fenced(why)) => Response::Fenced(why),
-                Err(error) => return Err(Declined(error.to_string())),
-            };
-            let bytes = wire::encode(&response).map_err(Declined)?;
-            if bytes.len() <= INLINE_MAX_BYTES {
-                return Ok(bytes);
-            }
-            let len = bytes.len() as u64;
-            match groups.0.transfers.put(Source::Memory(bytes), from) {
-                Some(token) => {
-                    wire::encode(&Response::Transfer { token, bytes: len }).map_err(Declined)
-                }
-                // The write was applied, but its response is lost.
-                None if matches!(response, Response::Written { .. }) => {
-                    wire::encode(&Response::Unknown).map_err(Declined)
-                }
-                None => Err(Declined(
-                    "too many large results are waiting to be fetched".into(),
-                )),
-            }
-        })
+async fn respond(inner: Arc<Inner>, incoming: Incoming) -> Result<Bytes, Declined> {
+    let groups = DataGroups(inner);
+    let request = wire::read_request(&incoming.body).map_err(Declined)?;
+    let (from, deadline) = (incoming.from, incoming.deadline);
+    let response = if request.is_write() {
+        // A write runs to completion even if the caller disconnects.
+        let (write, request) = (groups.clone(), request);
+        let work = async move { write.serve(request, from, deadline).await };
+        let done = tokio::spawn(work).await;
+        match done.unwrap_or(Err(DataError::Unknown(GroupId::META))) {
+            // The write may have been proposed before the group stopped.
+            Err(DataError::Stopped { .. }) => Ok(Response::Unknown),
+            other => other,
+        }
+    } else {
+        groups.serve(request, from, deadline).await
+    };
+    let response = match response {
+        Ok(response) => response,
+        Err(DataError::Differs(value)) => Response::Differs(value),
+        Err(DataError::Limit { .. }) => Response::Registers,
+        Err(DataError::Unknown(_)) => Response::Unknown,
+        Err(DataError::Full(_)) => Response::Full,
+        Err(DataError::Busy(retry_after)) => Response::Busy(retry_after),
+        Err(DataError::Stale(why)) => Response::Stale(why),
+        Err(DataError::Fenced(why)) => Response::Fenced(why),
+        Err(error) => return Err(Declined(error.to_string())),
+    };
+    let bytes = wire::encode(&response).map_err(Declined)?;
+    if bytes.len() <= INLINE_MAX_BYTES {
+        return Ok(bytes);
+    }
+    let len = bytes.len() as u64;
+    match groups.0.transfers.put(Source::Memory(bytes), from) {
+        Some(token) => wire::encode(&Response::Transfer { token, bytes: len }).map_err(Declined),
+        // The write was applied, but its response is lost.
+        None if matches!(response, Response::Written { .. }) => {
+            wire::encode(&Response::Unknown).map_err(Declined)
+        }
+        None => Err(Declined(
+            "too many large results are waiting to be fetched".into(),
+        )),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Exchanges files with other nodes.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use super::stored::Index;
 use super::wire::{self, Request, RequestKind, Response};
 use super::{FileError, Files, Inner, Writer};
-use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
+use orama_mesh::{CallError, Callers, Declined, Incoming, Lane, Service};
 
 /// How long a node may take to send a file's index or one chunk.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -225,32 +225,18 @@ async fn is_intact(file: &super::OpenFile) -> bool {
     true
 }
 
-struct Server(Weak<Inner>);
-
 pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = inner.cluster.mesh() {
-        mesh.serve(Service::Files, Arc::new(Server(Arc::downgrade(inner))));
+        let callers = Callers::Members(|inner: &Inner| inner.cluster.topology());
+        wire::RPC.serve(mesh, inner, callers, respond);
     }
 }
 
-impl Handler for Server {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let inner = self.0.upgrade();
-        Box::pin(async move {
-            let inner = inner.ok_or_else(|| Declined("the node is stopping".into()))?;
-            if !inner.cluster.topology().knows(incoming.from) {
-                return Err(Declined(
-                    "the caller is not a member of this cluster".into(),
-                ));
-            }
-            let request: Request = wire::decode(&incoming.body).map_err(Declined)?;
-            let response = match Files(inner).handle(request).await {
-                Ok(response) => response,
-                Err(FileError::Full) => Response::Full,
-                Err(FileError::Missing) => Response::Missing,
-                Err(FileError::Disk(why)) => return Err(Declined(why)),
-            };
-            wire::encode(&response).map_err(Declined)
-        })
+async fn respond(inner: Arc<Inner>, call: Incoming<Request>) -> Result<Response, Declined> {
+    match Files(inner).handle(call.body).await {
+        Ok(response) => Ok(response),
+        Err(FileError::Full) => Ok(Response::Full),
+        Err(FileError::Missing) => Ok(Response::Missing),
+        Err(FileError::Disk(why)) => Err(Declined(why)),
     }
 }

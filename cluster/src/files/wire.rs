@@ -1,6 +1,7 @@
 //! Messages between nodes about files.
 
 use bytes::Bytes;
+use orama_mesh::{Rpc, Service};
 use orama_proto::file::FileId;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{NodeId, record};
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 const VERSION: u8 = 1;
+pub(super) const RPC: Rpc<Request, Response> = Rpc::new(Service::Files, VERSION);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Request {

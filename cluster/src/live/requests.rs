@@ -1,10 +1,9 @@
 //! Routes reads and changes to their group's leader, and serves them there.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::join_all;
 use orama_proto::{GroupId, NodeId, Timestamp};
 use tokio::sync::oneshot;
@@ -18,7 +17,7 @@ use super::local::Local;
 use super::value::LiveValue;
 use super::wire::{self, Request, RequestKind, Response};
 use super::{Inner, LiveError, LiveState, RECORD_KEY, notice};
-use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Lane, Service};
+use orama_mesh::{Callers, Declined, Incoming};
 
 /// The delay before the next attempt to find a group's leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -294,12 +293,11 @@ impl Inner {
         changes: bool,
         deadline: Instant,
     ) -> Response {
-        let (Some(mesh), Ok(body)) = (&self.mesh, wire::encode(request)) else {
+        let Some(mesh) = &self.mesh else {
             return Response::NotLeader(None);
         };
-        let call = mesh.call(node, Lane::Calls, Service::Live, body, deadline);
-        match call.await {
-            Ok(response) => wire::decode(&response).unwrap_or(Response::Unknown),
+        match wire::RPC.call(mesh, node, request, deadline).await {
+            Ok(response) => response,
             Err(error) if error.maybe_handled() && changes => Response::Unknown,
             Err(_) => Response::NotLeader(None),
         }
@@ -450,35 +448,17 @@ pub(super) async fn read_local(
     }
 }
 
-/// Handles requests from other nodes.
-struct Server(Weak<Inner>);
-
 pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = &inner.mesh {
-        mesh.serve(Service::Live, Arc::new(Server(Arc::downgrade(inner))));
+        let callers = Callers::Members(|inner: &Inner| inner.meta.topology());
+        wire::RPC.serve(mesh, inner, callers, respond);
     }
 }
 
-impl Handler for Server {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let inner = self.0.upgrade();
-        Box::pin(async move {
-            let inner = inner.ok_or_else(|| Declined("the node is stopping".into()))?;
-            let topology = inner.meta.topology();
-            if !topology.knows(incoming.from) {
-                return Err(Declined(
-                    "the caller is not a member of this cluster".into(),
-                ));
-            }
-            let request: Request = wire::decode(&incoming.body).map_err(Declined)?;
-            if request.group == GroupId::META || request.group.0 > topology.data_groups {
-                return Err(Declined("there is no such group".into()));
-            }
-            let (from, deadline) = (incoming.from, incoming.deadline);
-            let response = inner
-                .handle(request.group, from, request.kind, deadline)
-                .await;
-            wire::encode(&response).map_err(Declined)
-        })
+async fn respond(inner: Arc<Inner>, call: Incoming<Request>) -> Result<Response, Declined> {
+    let Request { group, kind } = call.body;
+    if group == GroupId::META || group.0 > inner.meta.topology().data_groups {
+        return Err(Declined("there is no such group".into()));
     }
+    Ok(inner.handle(group, call.from, kind, call.deadline).await)
 }

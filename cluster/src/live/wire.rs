@@ -1,6 +1,7 @@
 //! Messages between nodes about live state.
 
 use bytes::Bytes;
+use orama_mesh::{Rpc, Service};
 use orama_proto::{GroupId, NodeId, record};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use super::replica::{Frame, Leadership, Position, Rejection};
 use super::value::LiveValue;
 
 const VERSION: u8 = 1;
+pub(super) const RPC: Rpc<Request, Response> = Rpc::new(Service::Live, VERSION);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Request {

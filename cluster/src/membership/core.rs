@@ -26,7 +26,7 @@ use crate::erasure::Erasure;
 use crate::live::LiveState;
 use crate::meta::{MetaStore, ProposeError};
 use crate::pubsub::PubSub;
-use orama_mesh::{BoxFuture, Lane, Mesh, Service};
+use orama_mesh::{BoxFuture, Mesh};
 use orama_raft::{Group, Groups};
 
 /// How long one change of the topology may take.
@@ -401,11 +401,6 @@ pub(super) async fn call(
     request: &Request,
     within: Duration,
 ) -> Result<Response, NoResponse> {
-    let body = wire::encode(request).map_err(NoResponse)?;
-    let deadline = Instant::now() + within;
-    let response = mesh
-        .call(node, Lane::Calls, Service::Membership, body, deadline)
-        .await
-        .map_err(|e| NoResponse(e.to_string()))?;
-    wire::decode(&response).map_err(NoResponse)
+    let call = wire::RPC.call(mesh, node, request, Instant::now() + within);
+    call.await.map_err(|error| NoResponse(error.to_string()))
 }

@@ -13,11 +13,17 @@ use crate::golden::{Golden, has_every_variant};
 use orama_raft::GroupView;
 
 fn holds<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, value: &T) {
-    golden.holds(sample, &wire::encode(value).unwrap(), |bytes| {
-        wire::encode(&wire::decode::<T>(bytes).unwrap())
+    golden.holds(
+        sample,
+        &orama_proto::record::encode(wire::WIRE_VERSION, value).unwrap(),
+        |bytes| {
+            orama_proto::record::encode(
+                wire::WIRE_VERSION,
+                &orama_proto::record::decode::<T>(wire::WIRE_VERSION, bytes).unwrap(),
+            )
             .unwrap()
-            .to_vec()
-    });
+        },
+    );
 }
 
 #[test]

@@ -11,14 +11,14 @@ use tokio::sync::watch;
 use super::bootstrap::{self, BootstrapChoice};
 use super::core::Core;
 use super::seed_search::SeedSearch;
-use super::server::{MembershipHandler, MembershipServer, State};
+use super::server::{self, MembershipServer, State};
 use super::start::{StartingNode, random_cluster_id, storage};
 use super::{
     Cluster, ClusterError, LinkOptions, controller, health, join, link_maintenance, network_health,
     replicas, staleness, workers,
 };
 use crate::meta::ConfirmError;
-use orama_mesh::{Mesh, Service};
+use orama_mesh::Mesh;
 use orama_raft::Begin;
 
 /// How long one attempt to confirm that the metadata is up to date may take.
@@ -39,10 +39,7 @@ pub(super) async fn start(
     links: LinkOptions,
 ) -> Result<Cluster, ClusterError> {
     let server = MembershipServer::new(&mesh);
-    mesh.serve(
-        Service::Membership,
-        Arc::new(MembershipHandler(Arc::clone(&server))),
-    );
+    server::serve(&mesh, &server);
     let idle = Arc::new(watch::Sender::new(links.join.is_empty()));
     let stop = watch::Sender::new(false);
     let seed_search = SeedSearch::start(

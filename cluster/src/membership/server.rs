@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use orama_proto::{NodeId, Timestamp, limits};
 use parking_lot::Mutex;
 
@@ -12,7 +11,7 @@ use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
 use super::{join, network_health, status, workers};
-use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Mesh};
+use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
 
 /// How long the leader may take to confirm that a caller is not a member.
@@ -218,19 +217,9 @@ impl MembershipServer {
     }
 }
 
-/// The handler that the mesh gets. It shares the server with the rest of the node.
-pub(super) struct MembershipHandler(pub(super) Arc<MembershipServer>);
-
-impl Handler for MembershipHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let server = Arc::clone(&self.0);
-        Box::pin(async move {
-            let request: Request = wire::decode(&incoming.body).map_err(Declined)?;
-            let response = server
-                .handle(incoming.from, request)
-                .await
-                .map_err(Declined)?;
-            wire::encode(&response).map_err(Declined)
-        })
-    }
+/// Serves every peer, because a node that joins is not a member yet.
+pub(super) fn serve(mesh: &Mesh, server: &Arc<MembershipServer>) {
+    wire::RPC.serve(mesh, server, Callers::AnyPeer, |server, call| async move {
+        server.handle(call.from, call.body).await.map_err(Declined)
+    });
 }

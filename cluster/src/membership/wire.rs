@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
+use orama_mesh::{Rpc, Service};
 use orama_proto::topology::{ClusterId, Location, Member};
-use orama_proto::{GroupId, NodeId, Timestamp, limits, record};
+use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::starts::Start;
@@ -15,6 +15,7 @@ use orama_raft::GroupView;
 
 /// Version of [`Request`] and [`Response`].
 pub(super) const WIRE_VERSION: u8 = 1;
+pub(super) const RPC: Rpc<Request, Response> = Rpc::new(Service::Membership, WIRE_VERSION);
 
 /// The addresses of a node, as far as the sender knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -180,17 +181,6 @@ impl From<View> for GroupView {
     }
 }
 
-/// Encodes a request or a response.
-pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, String> {
-    let bytes = record::encode(WIRE_VERSION, value).map_err(|e| e.to_string())?;
-    Ok(Bytes::from(bytes))
-}
-
-/// Decodes a request or a response.
-pub(super) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    record::decode(WIRE_VERSION, bytes).map_err(|e| e.to_string())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -208,8 +198,11 @@ mod tests {
             matched: BTreeMap::from([(NodeId(2), 7)]),
             stopped: false,
         };
-        let bytes = encode(&View::from(view.clone())).unwrap();
-        assert_eq!(GroupView::from(decode::<View>(&bytes).unwrap()), view);
+        let bytes = orama_proto::record::encode(WIRE_VERSION, &View::from(view.clone())).unwrap();
+        assert_eq!(
+            GroupView::from(orama_proto::record::decode::<View>(WIRE_VERSION, &bytes).unwrap()),
+            view
+        );
     }
 
     proptest::proptest! {
@@ -218,8 +211,8 @@ mod tests {
             if let Some(first) = bytes.first_mut() {
                 *first = WIRE_VERSION;
             }
-            let _ = decode::<Request>(&bytes);
-            let _ = decode::<Response>(&bytes);
+            let _ = orama_proto::record::decode::<Request>(WIRE_VERSION, &bytes);
+            let _ = orama_proto::record::decode::<Response>(WIRE_VERSION, &bytes);
         }
     }
 }

@@ -6,11 +6,15 @@ use serde::de::DeserializeOwned;
 use serde_bytes::ByteBuf;
 
 use super::origin::Position;
-use super::wire::{Request, Response, decode, encode};
+use super::wire::{Request, Response, VERSION};
 use crate::golden::{Golden, has_every_variant};
 
 fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
-    encode(&decode::<T>(bytes).unwrap()).unwrap().to_vec()
+    orama_proto::record::encode(
+        VERSION,
+        &orama_proto::record::decode::<T>(VERSION, bytes).unwrap(),
+    )
+    .unwrap()
 }
 
 #[test]
@@ -37,7 +41,11 @@ fn golden_pubsub_messages() {
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
-        golden.holds(sample, &encode(&request).unwrap(), reencode::<Request>);
+        golden.holds(
+            sample,
+            &orama_proto::record::encode(VERSION, &request).unwrap(),
+            reencode::<Request>,
+        );
     }
     let position = Position {
         bucket: 3,
@@ -67,6 +75,10 @@ fn golden_pubsub_messages() {
     ];
     has_every_variant(responses.iter().map(|(_, it)| it));
     for (sample, response) in responses {
-        golden.holds(sample, &encode(&response).unwrap(), reencode::<Response>);
+        golden.holds(
+            sample,
+            &orama_proto::record::encode(VERSION, &response).unwrap(),
+            reencode::<Response>,
+        );
     }
 }

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::join_all;
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, NodeId, Timestamp, Topic};
@@ -19,7 +18,7 @@ use super::origin::Origin;
 use super::subscribers::Subscribers;
 use super::wire::{self, Request, Response};
 use crate::meta::MetaStore;
-use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Lane, Mesh, Service};
+use orama_mesh::{Callers, Declined, Mesh};
 
 /// How many topics one response may list.
 pub(super) const TOPICS_MAX: usize = 10_000;
@@ -75,8 +74,10 @@ impl Network {
         let (Some(gossip), Some(commands)) = (self.mesh.listen_to_gossip(), commands) else {
             return;
         };
-        let handler = Arc::new(Server(Arc::clone(self)));
-        self.mesh.serve(Service::PubSub, handler);
+        let callers = Callers::Members(|network: &Self| network.meta.topology());
+        wire::RPC.serve(&self.mesh, self, callers, |network, call| async move {
+            network.handle(call.from, call.body).map_err(Declined)
+        });
         let follower = Follower::new(Arc::clone(self), gossip, commands);
         tokio::join!(self.gossip(), self.report_positions(), follower.run());
     }
@@ -138,13 +139,8 @@ impl Network {
         request: Request,
         within: Duration,
     ) -> Result<Response, String> {
-        let body = wire::encode(&request)?;
-        let deadline = Instant::now() + within;
-        let response = self
-            .mesh
-            .call(node, Lane::Calls, Service::PubSub, body, deadline);
-        let response = response.await.map_err(|error| error.to_string())?;
-        wire::decode(&response)
+        let call = wire::RPC.call(&self.mesh, node, &request, Instant::now() + within);
+        call.await.map_err(|error| error.to_string())
     }
 
     /// Hands frames to gossip.
@@ -222,26 +218,5 @@ impl Network {
                 self.subscribers.topics(&namespace, TOPICS_MAX),
             )),
         }
-    }
-}
-
-/// The handler of [`Service::PubSub`].
-struct Server(Arc<Network>);
-
-impl Handler for Server {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let network = Arc::clone(&self.0);
-        Box::pin(async move {
-            let member = network.meta.topology().knows(incoming.from);
-            if !member {
-                return Err(Declined(
-                    "the caller is not a member of this cluster".into(),
-                ));
-            }
-            let response = wire::decode(&incoming.body)
-                .and_then(|request| network.handle(incoming.from, request))
-                .map_err(Declined)?;
-            wire::encode(&response).map_err(Declined)
-        })
     }
 }

@@ -1,14 +1,14 @@
 //! Messages between nodes about publishing and subscribing.
 
-use bytes::Bytes;
-use orama_proto::{Namespace, Topic, record};
-use serde::de::DeserializeOwned;
+use orama_mesh::{Rpc, Service};
+use orama_proto::{Namespace, Topic};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::origin::Position;
 
-const VERSION: u8 = 1;
+pub(super) const VERSION: u8 = 1;
+pub(super) const RPC: Rpc<Request, Response> = Rpc::new(Service::PubSub, VERSION);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
@@ -35,13 +35,4 @@ pub(super) enum Response {
     },
     Done,
     Topics(Vec<Topic>),
-}
-
-pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, String> {
-    let encoded = record::encode(VERSION, value);
-    encoded.map(Bytes::from).map_err(|error| error.to_string())
-}
-
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    record::decode(VERSION, bytes).map_err(|error| error.to_string())
 }

@@ -1,11 +1,10 @@
 //! Reports the local usage of limited namespaces to the other nodes, and applies their reports.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{Cluster, Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{Callers, Cluster, Declined, Incoming, Lane, MetaStore, Service, rpc};
 use orama_proto::quotas::Limit;
 use orama_proto::{Namespace, NodeId, record};
 use serde::{Deserialize, Serialize};
@@ -40,7 +39,14 @@ impl Quotas {
     /// Charges CPU time and SQL time, and exchanges reports. It sleeps while no namespace has a limit.
     pub(crate) async fn run(self, cluster: Cluster, metering: Metering) {
         if let Some(mesh) = cluster.mesh() {
-            mesh.serve(Service::Quotas, Arc::new(Reports(Arc::downgrade(&self.0))));
+            let callers = Callers::Members(|quotas: &Inner| {
+                quotas
+                    .meta
+                    .as_ref()
+                    .map(MetaStore::topology)
+                    .unwrap_or_default()
+            });
+            mesh.serve(Service::Quotas, rpc::handler(&self.0, callers, receive));
         }
         let mut changes = cluster.meta().changes();
         let mut cursor = None;
@@ -116,18 +122,8 @@ fn send(cluster: &Cluster, report: &Report) -> u32 {
     peers
 }
 
-struct Reports(Weak<Inner>);
-
-impl Handler for Reports {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let quotas = self.0.upgrade();
-        Box::pin(async move {
-            let report = record::decode(REPORT_VERSION, &incoming.body);
-            let report = report.map_err(|error| Declined(error.to_string()))?;
-            if let Some(quotas) = quotas {
-                quotas.table().apply(incoming.from, &report);
-            }
-            Ok(Bytes::new())
-        })
-    }
+async fn receive(quotas: Arc<Inner>, call: Incoming) -> Result<Bytes, Declined> {
+    let report = record::decode(REPORT_VERSION, &call.body)?;
+    quotas.table().apply(call.from, &report);
+    Ok(Bytes::new())
 }

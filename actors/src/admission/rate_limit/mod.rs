@@ -14,7 +14,7 @@ mod table;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use orama_cluster::{Cluster, Service};
+use orama_cluster::Cluster;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::rate_limit::{Charge, RateLimit, RateLimitRule};
 use orama_proto::{ApiError, ErrorCode};
@@ -50,10 +50,7 @@ impl RateLimiter {
             probes: Mutex::default(),
             metrics,
         });
-        if let Some(mesh) = cluster.mesh() {
-            let handler = owner::ChargeHandler(Arc::downgrade(&limiter));
-            mesh.serve(Service::RateLimit, Arc::new(handler));
-        }
+        owner::serve(&limiter);
         tokio::spawn(sweep(Arc::downgrade(&limiter)));
         Ok(limiter)
     }

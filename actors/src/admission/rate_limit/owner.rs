@@ -1,18 +1,17 @@
 //! Counts a request on the member that owns its counter, or on this node while that member does not respond.
 
 use std::collections::HashMap;
-use std::sync::Weak;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{CallError, Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{CallError, Callers, Rpc, Service};
+use orama_proto::NodeId;
 use orama_proto::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION};
-use orama_proto::{NodeId, record};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::RateLimiter;
 
+const CHARGE: Rpc<Charge, Charged> = Rpc::new(Service::RateLimit, RATE_LIMIT_VERSION);
 /// How long a request waits for the owner.
 const OWNER_TIMEOUT: Duration = Duration::from_millis(500);
 /// After a timeout, only one request in this time tries the owner.
@@ -48,15 +47,11 @@ impl RateLimiter {
     async fn call_owner(&self, owner: NodeId, charge: &Charge, now: Instant) -> Option<Charged> {
         let may_call = self.probes.lock().may_call(owner, now);
         let mesh = self.cluster.mesh().filter(|_| may_call)?;
-        let body = record::encode(RATE_LIMIT_VERSION, charge).ok()?.into();
-        let deadline = now + OWNER_TIMEOUT;
-        let response = mesh
-            .call(owner, Lane::Calls, Service::RateLimit, body, deadline)
-            .await;
+        let response = CHARGE.call(mesh, owner, charge, now + OWNER_TIMEOUT).await;
         // `Busy` can also mean that the request could not be written before its deadline.
         let timed_out = matches!(response, Err(CallError::Deadline(_) | CallError::Busy(_)));
         self.probes.lock().report(owner, timed_out, Instant::now());
-        record::decode(RATE_LIMIT_VERSION, &response.ok()?).ok()
+        response.ok()
     }
 }
 
@@ -85,22 +80,12 @@ impl Probes {
 }
 
 /// Counts requests that other nodes received.
-pub(super) struct ChargeHandler(pub(super) Weak<RateLimiter>);
-
-impl Handler for ChargeHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let limiter = self.0.upgrade();
-        Box::pin(async move {
-            let declined = |error: &dyn std::fmt::Display| Declined(error.to_string());
-            let limiter = limiter.ok_or_else(|| declined(&"the node is shutting down"))?;
-            if !limiter.cluster.topology().knows(incoming.from) {
-                return Err(declined(&"the caller is not a member of this cluster"));
-            }
-            let charge: Charge =
-                record::decode(RATE_LIMIT_VERSION, &incoming.body).map_err(|e| declined(&e))?;
-            let response = record::encode(RATE_LIMIT_VERSION, &limiter.take_locally(&charge));
-            response.map(Bytes::from).map_err(|e| declined(&e))
-        })
+pub(super) fn serve(limiter: &Arc<RateLimiter>) {
+    if let Some(mesh) = limiter.cluster.mesh() {
+        let callers = Callers::Members(|limiter: &RateLimiter| limiter.cluster.topology());
+        CHARGE.serve(mesh, limiter, callers, |limiter, call| async move {
+            Ok(limiter.take_locally(&call.body))
+        });
     }
 }
 

@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{
-    CallError, Cluster, Declined, Found, Handler, Incoming, JournalError, JournalStore, Lane,
-    Service,
+    CallError, Callers, Cluster, Declined, Found, Incoming, JournalError, JournalStore, Lane,
+    Service, rpc,
 };
 use orama_proto::gather::{GATHER_VERSION, GatherRequest};
 use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
@@ -72,10 +71,9 @@ impl Gather {
     /// Serves requests from other nodes until this is dropped.
     pub(crate) fn serve(self: &Arc<Self>, cluster: &Cluster) {
         if let Some(mesh) = cluster.mesh() {
-            mesh.serve(
-                Service::Journal,
-                Arc::new(RequestHandler(Arc::downgrade(self))),
-            );
+            // A worker may still send records after it has left.
+            let handler = rpc::handler(self, Callers::AnyPeer, Self::handle);
+            mesh.serve(Service::Journal, handler);
         }
     }
 
@@ -260,7 +258,7 @@ impl Gather {
         }
     }
 
-    async fn handle(&self, incoming: Incoming) -> Result<Bytes, Declined> {
+    async fn handle(self: Arc<Self>, incoming: Incoming) -> Result<Bytes, Declined> {
         let declined = |error: &dyn std::fmt::Display| Declined(error.to_string());
         let _permit = acquire_permit(&self.response_permits, incoming.deadline)
             .await
@@ -330,21 +328,6 @@ async fn blocking<T: Send + 'static>(
 async fn acquire_permit(semaphore: &Semaphore, deadline: Instant) -> Option<SemaphorePermit<'_>> {
     let permit = tokio::time::timeout_at(deadline.into(), semaphore.acquire());
     permit.await.ok()?.ok()
-}
-
-/// Holds the journal weakly, so that the mesh does not keep its file open.
-struct RequestHandler(Weak<Gather>);
-
-impl Handler for RequestHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let gather = self.0.upgrade();
-        Box::pin(async move {
-            match gather {
-                Some(gather) => gather.handle(incoming).await,
-                None => Err(Declined("the node is stopping".to_owned())),
-            }
-        })
-    }
 }
 
 fn decode<T: DeserializeOwned>(reply: Result<Bytes, CallError>) -> Result<T, CallError> {

@@ -338,7 +338,7 @@ fn success(output: Bytes, http: Option<HttpHead>, duration_ms: u64) -> (SentResu
 
 fn call_failed(error: &CallError) -> (SentResult, PeerResponse) {
     match error {
-        CallError::Lost(_) | CallError::Deadline(_) => {
+        CallError::Lost(_) | CallError::Undecodable(_) | CallError::Deadline(_) => {
             (SentResult::Lost, PeerResponse::Lost(error.to_string()))
         }
         CallError::NotSent(_) => (SentResult::NotSent, PeerResponse::NotStarted),

@@ -3,12 +3,11 @@
 
 mod process;
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{Cluster, Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{Callers, Cluster, Declined, Incoming, Lane, Service, rpc};
 use orama_proto::api::stats::{
     ClusterStats, FunctionTraffic, NamespaceTraffic, NodeStats, Stats, TrafficPoint,
 };
@@ -67,8 +66,8 @@ impl Statistics {
             readings: Mutex::default(),
         });
         if let Some(mesh) = cluster.mesh() {
-            let reports = Reports(Arc::downgrade(&statistics));
-            mesh.serve(Service::Stats, Arc::new(reports));
+            let callers = Callers::Members(|this: &Self| this.cluster.topology());
+            mesh.serve(Service::Stats, rpc::handler(&statistics, callers, respond));
         }
         statistics
     }
@@ -135,24 +134,13 @@ impl Statistics {
             function: query.function,
             first_minute: first.max(created),
         };
-        let topology = self.cluster.topology();
-        let calls = topology
-            .everyone()
-            .map(|node| self.report_of(node.id, selection));
-        let calls: Vec<_> = calls.collect();
-        let reports = futures::future::join_all(calls).await;
-
-        let (mut merged, mut nodes, mut silent) = (Excerpt::default(), Vec::new(), Vec::new());
-        for (node, report) in topology.everyone().zip(reports) {
-            match report {
-                Some(report) => {
-                    merged.merge(report.traffic);
-                    nodes.push(report.node);
-                }
-                None => silent.push(node.name.clone()),
-            }
+        let report = |node| self.report_of(node, selection);
+        let (reports, silent) = rpc::gather(&self.cluster.topology(), report).await;
+        let (mut merged, mut nodes) = (Excerpt::default(), Vec::new());
+        for report in reports {
+            merged.merge(report.traffic);
+            nodes.push(report.node);
         }
-        silent.sort();
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
 
         let mut total = Counts::default();
@@ -188,17 +176,8 @@ impl Statistics {
     }
 }
 
-struct Reports(Weak<Statistics>);
-
-impl Handler for Reports {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let statistics = self.0.upgrade();
-        Box::pin(async move {
-            let declined = |error: serde_json::Error| Declined(error.to_string());
-            let stopping = || Declined("the node is stopping".to_owned());
-            let selection = serde_json::from_slice(&incoming.body).map_err(declined)?;
-            let report = statistics.ok_or_else(stopping)?.report(&selection);
-            Ok(serde_json::to_vec(&report).map_err(declined)?.into())
-        })
-    }
+async fn respond(statistics: Arc<Statistics>, call: Incoming) -> Result<Bytes, Declined> {
+    let declined = |error: serde_json::Error| Declined(error.to_string());
+    let report = statistics.report(&serde_json::from_slice(&call.body).map_err(declined)?);
+    Ok(serde_json::to_vec(&report).map_err(declined)?.into())
 }

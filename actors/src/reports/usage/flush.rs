@@ -1,11 +1,10 @@
 //! Adds this node's backlog to the hourly totals exactly once: periodically, on request, and at a stop.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::mesh::BoxFuture;
-use orama_cluster::{Declined, Handler, Incoming, Lane, Service};
+use orama_cluster::{Callers, Declined, Incoming, Lane, Service, rpc};
 use orama_proto::sql::{SqlCode, SqlError, SqlValue};
 use serde_json::{Value, json};
 use tokio::time::{sleep, sleep_until, timeout};
@@ -170,45 +169,30 @@ impl Usage {
     pub async fn flush_cluster(&self) -> Vec<String> {
         let topology = self.cluster.topology();
         let deadline = Instant::now() + FLUSH_TIMEOUT;
-        let mut flushes = Vec::new();
-        for node in topology.everyone() {
-            let (id, name) = (node.id, node.name.clone());
-            flushes.push(async move {
-                let flushed = match self.cluster.mesh() {
-                    Some(mesh) if id != self.cluster.node_id() => {
-                        let call =
-                            mesh.call(id, Lane::Calls, Service::Usage, Bytes::new(), deadline);
-                        call.await.is_ok()
-                    }
-                    _ => self.flush_within(FLUSH_TIMEOUT).await,
-                };
-                (!flushed).then_some(name)
-            });
-        }
-        let results = futures::future::join_all(flushes).await;
-        let mut silent: Vec<String> = results.into_iter().flatten().collect();
-        silent.sort();
-        silent
+        let flush = |id| async move {
+            let flushed = match self.cluster.mesh() {
+                Some(mesh) if id != self.cluster.node_id() => {
+                    let call = mesh.call(id, Lane::Calls, Service::Usage, Bytes::new(), deadline);
+                    call.await.is_ok()
+                }
+                _ => self.flush_within(FLUSH_TIMEOUT).await,
+            };
+            flushed.then_some(())
+        };
+        rpc::gather(&topology, flush).await.1
     }
 
     pub(super) fn serve_flush_requests(self: &Arc<Self>) {
         if let Some(mesh) = self.cluster.mesh() {
-            mesh.serve(Service::Usage, Arc::new(FlushHandler(Arc::downgrade(self))));
+            let callers = Callers::Members(|this: &Self| this.cluster.topology());
+            mesh.serve(Service::Usage, rpc::handler(self, callers, respond));
         }
     }
 }
 
-struct FlushHandler(Weak<Usage>);
-
-impl Handler for FlushHandler {
-    fn call(&self, _: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let usage = self.0.upgrade();
-        Box::pin(async move {
-            let usage = usage.ok_or_else(|| Declined("the node is stopping".to_owned()))?;
-            match usage.flush_within(FLUSH_TIMEOUT).await {
-                true => Ok(Bytes::new()),
-                false => Err(Declined("its usage cannot be written".to_owned())),
-            }
-        })
+async fn respond(usage: Arc<Usage>, _: Incoming) -> Result<Bytes, Declined> {
+    match usage.flush_within(FLUSH_TIMEOUT).await {
+        true => Ok(Bytes::new()),
+        false => Err(Declined("its usage cannot be written".to_owned())),
     }
 }

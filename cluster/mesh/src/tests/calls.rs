@@ -222,3 +222,29 @@ async fn disconnect_errors_distinguish_sent_from_unsent_requests() {
     assert_eq!(tokio::join!(call, stop).0, Err(CallError::Lost(c.id)));
     assert_eq!(gate.next().await, "dropped");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn typed_calls_check_the_caller_the_version_and_the_state() {
+    use crate::{Callers, Rpc};
+
+    const ADD: Rpc<u8, u8> = Rpc::new(Service::Stats, 1);
+    async fn add(state: Arc<u8>, call: Incoming<u8>) -> Result<u8, Declined> {
+        Ok(*state + call.body)
+    }
+    let (a, b) = pair().await;
+    let (state, deadline) = (Arc::new(1), Instant::now() + Duration::from_secs(60));
+    let error = async |rpc: Rpc<u8, u8>| rpc.call(&a.mesh, b.id, &2, deadline).await.unwrap_err();
+
+    ADD.serve(&b.mesh, &state, Callers::Members(|_| Arc::default()), add);
+    assert!(error(ADD).await.to_string().contains("not a member"));
+
+    ADD.serve(&b.mesh, &state, Callers::AnyPeer, add);
+    assert_eq!(ADD.call(&a.mesh, b.id, &2, deadline).await, Ok(3));
+    assert!(!error(Rpc::new(Service::Stats, 2)).await.maybe_handled());
+    let other_response =
+        Rpc::<u8, String>::new(Service::Stats, 1).call(&a.mesh, b.id, &2, deadline);
+    assert!(other_response.await.unwrap_err().maybe_handled());
+
+    drop(state);
+    assert!(error(ADD).await.to_string().contains("stopping"));
+}

@@ -1,32 +1,21 @@
 //! Serves other nodes' requests for blobs.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use bytes::Bytes;
 use orama_proto::blob::{BLOB_VERSION, BlobChunk, BlobRequest, BlobResponse};
-use orama_proto::{ContentId, NodeId, record};
+use orama_proto::{ContentId, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Inner, worth_fetching};
 use crate::blobs::{BLOB_MAX_BYTES, BlobError};
-use orama_mesh::{BoxFuture, Declined, Handler, Incoming};
+use orama_mesh::{Callers, Declined, Handler, Rpc, Service};
 
-/// Handles peers' requests until the `BlobNet` is dropped.
-pub(super) struct BlobHandler(pub(super) Weak<Inner>);
-
-impl Handler for BlobHandler {
-    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let inner = self.0.upgrade();
-        Box::pin(async move {
-            let inner = inner.ok_or_else(|| Declined("the node is stopping".to_owned()))?;
-            let request = record::decode(BLOB_VERSION, &incoming.body)
-                .map_err(|error| Declined(error.to_string()))?;
-            let response = inner.handle(incoming.from, request).await?;
-            record::encode(BLOB_VERSION, &response)
-                .map(Bytes::from)
-                .map_err(|error| Declined(error.to_string()))
-        })
-    }
+/// Serves every peer, because a new node fetches modules before all nodes know it.
+pub(super) fn handler(inner: &Arc<Inner>) -> Arc<dyn Handler> {
+    let blobs = Rpc::<BlobRequest, BlobResponse>::new(Service::Blobs, BLOB_VERSION);
+    blobs.handler(inner, Callers::AnyPeer, |inner, call| async move {
+        inner.handle(call.from, call.body).await
+    })
 }
 
 impl Inner {

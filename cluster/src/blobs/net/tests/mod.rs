@@ -119,7 +119,7 @@ impl Node {
             cluster: Arc::clone(cluster),
         };
         let net = BlobNet::with_peers(store, Arc::new(peers), &registry).unwrap();
-        let handler = Arc::new(net.handler());
+        let handler = super::serve::handler(&net.inner);
         cluster.network.serve(NodeId(id), Service::Blobs, handler);
         Self { dir, net, registry }
     }
