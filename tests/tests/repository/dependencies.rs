@@ -1,6 +1,6 @@
 //! Dependencies run one way, files stay short, and `unsafe` is confined to a few listed modules.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -86,7 +86,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("actix", &["orama-actors", "orama-node"]),
 ];
 
-/// Where the code is that a node consists of.
+/// The source folders of the binary.
 const SOURCES: [&str; 10] = [
     "proto/src",
     "cluster/sql/src",
@@ -100,203 +100,59 @@ const SOURCES: [&str; 10] = [
     "sdk/js/src",
 ];
 
-/// The modules of `orama-actors`, and the others that each may use. These must come earlier in the list, which rules
-/// out cycles.
-const MODULES: &[(&str, &[&str])] = &[
-    ("budget", &[]),
-    ("keyed_semaphore", &[]),
-    ("last_uses", &[]),
-    ("log_limiter", &[]),
-    ("media_type", &[]),
-    ("rate_limit", &["log_limiter"]),
-    ("telemetry", &["log_limiter"]),
-    ("metering", &[]),
-    ("quotas", &["metering"]),
-    ("runtime", &["budget", "keyed_semaphore"]),
-    ("cpu", &["metering", "runtime"]),
-    ("errors", &["log_limiter", "runtime"]),
-    ("hostfn", &["runtime"]),
-    (
-        "assets",
-        &["budget", "errors", "keyed_semaphore", "media_type"],
-    ),
-    (
-        "database",
-        &["errors", "hostfn", "log_limiter", "runtime", "telemetry"],
-    ),
-    ("metadata", &["errors"]),
-    ("platform_db", &["database"]),
-    (
-        "audit",
-        &["database", "log_limiter", "metadata", "platform_db"],
-    ),
-    (
-        "outbound",
-        &["hostfn", "keyed_semaphore", "runtime", "telemetry"],
-    ),
-    ("cache", &["database", "errors", "hostfn", "runtime"]),
-    ("journal", &["errors", "last_uses", "metadata"]),
-    (
-        "secrets",
-        &[
-            "errors",
-            "hostfn",
-            "last_uses",
-            "log_limiter",
-            "metadata",
-            "runtime",
-        ],
-    ),
-    (
-        "storage",
-        &[
-            "database",
-            "errors",
-            "hostfn",
-            "last_uses",
-            "log_limiter",
-            "media_type",
-            "metadata",
-            "runtime",
-        ],
-    ),
-    (
-        "invoke",
-        &[
-            "budget",
-            "cpu",
-            "errors",
-            "hostfn",
-            "journal",
-            "keyed_semaphore",
-            "log_limiter",
-            "metering",
-            "outbound",
-            "quotas",
-            "runtime",
-            "secrets",
-            "telemetry",
-        ],
-    ),
-    (
-        "push",
-        &[
-            "database", "errors", "hostfn", "metadata", "outbound", "runtime", "secrets",
-        ],
-    ),
-    (
-        "sockets",
-        &[
-            "cache",
-            "database",
-            "errors",
-            "hostfn",
-            "log_limiter",
-            "metering",
-            "quotas",
-            "runtime",
-        ],
-    ),
-    (
-        "auth",
-        &[
-            "cpu",
-            "database",
-            "errors",
-            "hostfn",
-            "invoke",
-            "keyed_semaphore",
-            "log_limiter",
-            "metadata",
-            "metering",
-            "outbound",
-            "runtime",
-            "secrets",
-        ],
-    ),
-    (
-        "events",
-        &[
-            "database",
-            "errors",
-            "hostfn",
-            "invoke",
-            "log_limiter",
-            "metadata",
-            "metering",
-            "quotas",
-            "runtime",
-            "telemetry",
-        ],
-    ),
-    (
-        "admin",
-        &[
-            "auth",
-            "database",
-            "errors",
-            "invoke",
-            "journal",
-            "metadata",
-            "platform_db",
-            "quotas",
-            "runtime",
-            "secrets",
-            "storage",
-        ],
-    ),
-    (
-        "usage",
-        &["admin", "database", "metadata", "metering", "platform_db"],
-    ),
-    ("stats", &["invoke", "metering"]),
-    (
-        "deploy",
-        &[
-            "auth",
-            "errors",
-            "events",
-            "invoke",
-            "keyed_semaphore",
-            "metadata",
-            "runtime",
-            "secrets",
-        ],
-    ),
-    (
-        "platform",
-        &[
-            "admin",
-            "assets",
-            "audit",
-            "auth",
-            "budget",
-            "cache",
-            "cpu",
-            "database",
-            "deploy",
-            "events",
-            "hostfn",
-            "invoke",
-            "journal",
-            "last_uses",
-            "metadata",
-            "metering",
-            "outbound",
-            "platform_db",
-            "push",
-            "quotas",
-            "rate_limit",
-            "runtime",
-            "secrets",
-            "sockets",
-            "stats",
-            "storage",
-            "telemetry",
-            "usage",
-        ],
-    ),
-];
+/// The modules of `orama-actors`, and the others that each may use. These must come earlier, which rules out cycles.
+const ACTORS: &str = "
+    budget:
+    keyed_semaphore:
+    last_uses:
+    media_type:
+    runtime: budget keyed_semaphore
+    errors: runtime
+    hostfn: runtime
+    metadata: errors
+    instrumentation: errors last_uses metadata
+    admission: instrumentation runtime
+    assets: budget errors keyed_semaphore media_type
+    database: errors hostfn instrumentation runtime
+    outbound: hostfn instrumentation keyed_semaphore runtime
+    cache: database errors hostfn runtime
+    secrets: errors hostfn last_uses metadata runtime
+    storage: database errors hostfn last_uses media_type metadata runtime
+    invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets
+    push: database errors hostfn metadata outbound runtime secrets
+    sockets: admission cache database errors hostfn instrumentation runtime
+    auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets
+    events: admission database errors hostfn instrumentation invoke metadata runtime
+    reports: database instrumentation invoke metadata storage
+    admin: admission auth database errors instrumentation invoke metadata reports runtime secrets storage
+    deploy: auth errors events invoke keyed_semaphore metadata runtime secrets
+    platform: *";
+
+const EVENTS: &str = "
+    metrics:
+    time:
+    options: time
+    queue: metrics
+    publish: metrics queue
+    schedules: metrics queue time
+    triggers: queue schedules
+    invocations: metrics options queue time
+    workflows: metrics options queue time
+    dispatcher: invocations metrics publish queue schedules time triggers workflows
+    host: *";
+
+const CLUSTER: &str = "
+    data_dir:
+    erasure:
+    journal:
+    meta: data_dir
+    pubsub: meta
+    data: data_dir erasure meta
+    live: data meta
+    membership: data data_dir erasure live meta pubsub
+    blobs: membership
+    files: membership
+    recovery: data data_dir membership meta";
 
 /// The modules that may hold unsafe code, with the reason. At most three.
 const UNSAFE: &[(&str, &str)] = &[
@@ -360,7 +216,7 @@ fn dependencies_run_one_way() {
                 wrong.push(format!("{name} must not depend on {on}"));
             }
             let measures = ["orama-tests", "orama-benches"].contains(&name.as_str());
-            // What a crate's own tests use does not reach its users.
+            // Development dependencies are not part of the binary.
             let shipped = dependency["kind"] != "dev";
             if let Some((_, owners)) = OWNERS.iter().find(|(library, _)| *library == on)
                 && !measures
@@ -377,11 +233,11 @@ fn dependencies_run_one_way() {
     assert_eq!(seen.len(), EDGES.len(), "crates are missing: {seen:?}");
 }
 
-/// The modules that a source file names after `crate::`, outside of its tests.
-fn used_modules(text: &str) -> Vec<&str> {
+/// The modules that a source file names after `prefix`, outside of its tests.
+fn used_modules<'a>(text: &'a str, prefix: &str) -> Vec<&'a str> {
     let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let paths = product
-        .split("crate::")
+        .split(prefix)
         .skip(1)
         .flat_map(|path| match path.strip_prefix('{') {
             Some(list) => list.split('}').next().unwrap().split(',').collect(),
@@ -392,33 +248,73 @@ fn used_modules(text: &str) -> Vec<&str> {
     names.filter(|name| !name.is_empty()).collect()
 }
 
-#[test]
-fn the_modules_of_actors_have_no_cycles() {
-    let mut wrong = Vec::new();
-    for (at, (module, allowed)) in MODULES.iter().enumerate() {
-        let is_later = |used: &&&str| MODULES[..at].iter().all(|(earlier, _)| earlier != *used);
-        let later = allowed.iter().filter(is_later);
-        wrong.extend(later.map(|used| format!("{used} must be listed before {module}")));
+/// Checks the imports between the modules in `folder`, whose paths start with `prefix`.
+fn assert_layers(folder: &str, prefix: &str, layers: &str) {
+    let mut modules = BTreeMap::new();
+    for line in layers.trim().lines() {
+        let (module, allowed) = line.trim().split_once(':').unwrap();
+        let allowed: Vec<&str> = allowed.split_whitespace().collect();
+        for used in allowed.iter().filter(|used| **used != "*") {
+            assert!(
+                modules.contains_key(used),
+                "{used} must be listed before {module}"
+            );
+        }
+        modules.insert(module, allowed);
     }
-    let (source, mut files) = (root().join("actors/src"), Vec::new());
+    let (source, mut files, mut wrong) = (root().join(folder), Vec::new(), Vec::new());
     rust_files(&source, &mut files);
-    assert!(files.len() > 100, "the sources are where this test looks");
+    assert!(files.len() > modules.len(), "{folder} has too few files");
     for file in files {
         let name = file.strip_prefix(&source).unwrap().to_str().unwrap();
         // Tests may use anything.
-        if name == "lib.rs" || name.contains("tests") {
+        if ["lib.rs", "mod.rs"].contains(&name) || name.contains("tests") {
             continue;
         }
         let module = name.split(['/', '.']).next().unwrap();
-        let listed = MODULES.iter().find(|(listed, _)| *listed == module);
-        let (_, allowed) = listed.unwrap_or_else(|| panic!("{module} is not listed"));
-        for used in used_modules(&std::fs::read_to_string(&file).unwrap()) {
-            if used != module && !allowed.contains(&used) {
+        let allowed = modules
+            .get(module)
+            .unwrap_or_else(|| panic!("{module} is not listed"));
+        let text = std::fs::read_to_string(&file).unwrap();
+        let code: Vec<&str> = text
+            .lines()
+            .filter(|line| !line.trim().starts_with("//"))
+            .collect();
+        let code = code.join("\n");
+        let relative = "super::".repeat(name.trim_end_matches("/mod.rs").split('/').count());
+        for used in [prefix, &relative]
+            .into_iter()
+            .flat_map(|prefix| used_modules(&code, prefix))
+        {
+            if used != module && !allowed.contains(&used) && allowed != &["*"] {
                 wrong.push(format!("{name} must not use {used}"));
             }
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn modules_of_actors_have_no_cycles() {
+    assert_layers("actors/src", "crate::", ACTORS);
+}
+
+#[test]
+fn modules_of_events_have_no_cycles() {
+    assert_layers("actors/src/events", "crate::events::", EVENTS);
+}
+
+#[test]
+fn modules_of_cluster_have_no_cycles() {
+    assert_layers("cluster/src", "crate::", CLUSTER);
+}
+
+#[test]
+fn gateway_does_not_import_the_cli() {
+    let mut files = Vec::new();
+    rust_files(&root().join("node/src/gateway"), &mut files);
+    files.retain(|file| std::fs::read_to_string(file).unwrap().contains("orama_cli"));
+    assert!(files.is_empty(), "{files:?}");
 }
 
 fn rust_files(dir: &Path, found: &mut Vec<PathBuf>) {
@@ -443,7 +339,7 @@ fn is_unsafe(line: &str) -> bool {
 }
 
 #[test]
-fn unsafe_code_is_in_few_listed_places() {
+fn unsafe_code_is_confined_to_listed_modules() {
     let root = root();
     let mut files = Vec::new();
     for part in SOURCES {
@@ -472,7 +368,7 @@ fn unsafe_code_is_in_few_listed_places() {
 }
 
 #[test]
-fn no_file_is_endless() {
+fn source_files_are_short_and_state_their_purpose() {
     let root = root();
     let mut files = Vec::new();
     for part in SOURCES {
