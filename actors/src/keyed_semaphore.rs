@@ -24,8 +24,7 @@ impl<K: Hash + Eq + Clone> KeyedSemaphore<K> {
 
     /// The semaphore of a key. Callers must keep it while they wait for a permit or hold one, because an unreferenced
     /// semaphore is replaced.
-    // RENAME of for_key
-    pub(crate) fn of(&self, key: &K) -> Arc<Semaphore> {
+    pub(crate) fn for_key(&self, key: &K) -> Arc<Semaphore> {
         let mut semaphores = self.semaphores.lock();
         if let Some(semaphore) = semaphores.get(key).and_then(Weak::upgrade) {
             return semaphore;
@@ -46,16 +45,16 @@ mod tests {
     fn keys_have_separate_permits_and_unused_keys_are_removed() {
         let semaphores = KeyedSemaphore::new(1);
         let (a, b) = (ContentId::of(b"a"), ContentId::of(b"b"));
-        let first = semaphores.of(&a);
+        let first = semaphores.for_key(&a);
         let permit = first.try_acquire().unwrap();
-        let second = semaphores.of(&a);
+        let second = semaphores.for_key(&a);
         assert!(second.try_acquire().is_err());
-        assert!(semaphores.of(&b).try_acquire().is_ok());
+        assert!(semaphores.for_key(&b).try_acquire().is_ok());
         drop(permit);
         drop(first);
         assert!(second.try_acquire().is_ok());
         drop(second);
-        semaphores.of(&b);
+        semaphores.for_key(&b);
         assert_eq!(semaphores.semaphores.lock().len(), 1);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::Mutex;
 
@@ -12,16 +12,14 @@ const WAITING_MAX: usize = 50_000;
 
 /// The last-use times of the past minute. Recording a use costs a map insert, not a disk write.
 #[derive(Default)]
-// RENAME Uses LastUses
-pub(crate) struct Uses(Mutex<HashMap<(Namespace, Used), Timestamp>>);
+pub(crate) struct LastUses(Mutex<HashMap<(Namespace, UsedResource), Timestamp>>);
 
-impl Uses {
-    // RENAME note record
-    pub(crate) fn note(&self, namespace: &Namespace, used: Used) {
+impl LastUses {
+    pub(crate) fn record(&self, namespace: &Namespace, used: UsedResource) {
         self.record_at(namespace, used, Timestamp::now());
     }
 
-    pub(crate) fn record_at(&self, namespace: &Namespace, used: Used, at: Timestamp) {
+    pub(crate) fn record_at(&self, namespace: &Namespace, used: UsedResource, at: Timestamp) {
         let mut waiting = self.0.lock();
         let is_full = waiting.len() >= WAITING_MAX;
         let key = (namespace.clone(), used);
@@ -35,7 +33,7 @@ impl Uses {
     }
 
     /// The entries that are not written yet.
-    pub(crate) fn waiting(&self) -> Vec<(Namespace, Used, Timestamp)> {
+    pub(crate) fn waiting(&self) -> Vec<(Namespace, UsedResource, Timestamp)> {
         let waiting = self.0.lock();
         let rows = waiting.iter();
         rows.map(|((namespace, used), at)| (namespace.clone(), used.clone(), *at))
@@ -43,7 +41,7 @@ impl Uses {
     }
 
     /// Removes written entries, unless they were updated in the meantime.
-    pub(crate) fn written(&self, rows: Vec<(Namespace, Used, Timestamp)>) {
+    pub(crate) fn written(&self, rows: Vec<(Namespace, UsedResource, Timestamp)>) {
         let mut waiting = self.0.lock();
         for (namespace, used, at) in rows {
             let key = (namespace, used);

@@ -15,8 +15,7 @@ const WELL_KNOWN_JSON: &[&str] = &[
 ];
 
 /// The media type for a file's name or extension.
-// RENAME of_name from_file_name
-pub(crate) fn of_name(name: &str) -> &'static str {
+pub(crate) fn from_file_name(name: &str) -> &'static str {
     if WELL_KNOWN_JSON.contains(&name.trim_start_matches(".well-known/")) {
         return "application/json";
     }
@@ -64,10 +63,10 @@ mod tests {
     #[test]
     fn scriptable_types_are_not_passive() {
         for name in ["a.html", "a.svg", "a.SVGZ", "a.xhtml", "a.xml", "a.js", "a"] {
-            assert!(!is_passive(of_name(name)), "{name}");
+            assert!(!is_passive(from_file_name(name)), "{name}");
         }
         for name in ["a.png", "a.JPG", "a.webp", "a.mp4", "a.txt"] {
-            assert!(is_passive(of_name(name)), "{name}");
+            assert!(is_passive(from_file_name(name)), "{name}");
         }
     }
 

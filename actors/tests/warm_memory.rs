@@ -94,7 +94,7 @@ async fn resident_memory_stays_within_the_warm_limit() {
     let registry = prometheus::Registry::new();
     let options = RuntimeOptions {
         compiled_dir: dir.path().to_owned(),
-        compiler: Compiler::Here,
+        compiler: Compiler::InProcess,
         max_instances: SLOTS as u32,
         warm_memory: WARM,
         max_loaded_modules: 1_000,

@@ -15,7 +15,7 @@ use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 use tempfile::TempDir;
 
-use crate::in_process::Begin;
+use crate::in_process::StartMode;
 
 /// A runtime whose functions have nothing but the world outside.
 pub struct Engine {
@@ -42,7 +42,7 @@ impl Engine {
         let registry = prometheus::Registry::new();
         let options = RuntimeOptions {
             compiled_dir: dir.path().to_owned(),
-            compiler: Compiler::Here,
+            compiler: Compiler::InProcess,
             max_instances: 8,
             warm_memory: 32 << 20,
             max_loaded_modules: 16,
@@ -63,10 +63,10 @@ impl Engine {
     ///
     /// # Errors
     /// The module is invalid.
-    pub async fn prepare(&self, wasm: Bytes, begin: Begin) -> anyhow::Result<Guest> {
+    pub async fn prepare(&self, wasm: Bytes, begin: StartMode) -> anyhow::Result<Guest> {
         let options = match begin {
-            Begin::Plainly => r#"{"snapshot":false}"#,
-            Begin::Snapshot => "",
+            StartMode::Initialize => r#"{"snapshot":false}"#,
+            StartMode::Snapshot => "",
         };
         let spec = FunctionSpec {
             options: FunctionOptions::read(options.into()),

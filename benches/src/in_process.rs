@@ -13,11 +13,9 @@ use crate::statistics::Latencies;
 
 /// How an instance starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME Begin StartMode
-pub enum Begin {
+pub enum StartMode {
     /// By running the module's initialization.
-    // RENAME Plainly Initialize
-    Plainly,
+    Initialize,
     /// From a snapshot.
     Snapshot,
 }
@@ -26,7 +24,12 @@ pub enum Begin {
 ///
 /// # Errors
 /// Fails if the guest cannot run in this mode, or if its output varies.
-pub fn calls(wasm: &[u8], input: &[u8], start: Begin, calls: usize) -> anyhow::Result<Latencies> {
+pub fn calls(
+    wasm: &[u8],
+    input: &[u8],
+    start: StartMode,
+    calls: usize,
+) -> anyhow::Result<Latencies> {
     // Every invocation that ends with an exit code would pay for capturing a backtrace.
     let captures = Backtrace::capture().status() == BacktraceStatus::Captured;
     ensure!(
@@ -44,14 +47,14 @@ pub fn calls(wasm: &[u8], input: &[u8], start: Begin, calls: usize) -> anyhow::R
 async fn measure(
     wasm: Bytes,
     input: Bytes,
-    start: Begin,
+    start: StartMode,
     calls: usize,
 ) -> anyhow::Result<Latencies> {
     let engine = Engine::new(Egress::default())?;
     let guest = engine.prepare(wasm.clone(), start).await?;
     let first = engine.run(&guest, engine.call(&guest, input.clone())).await;
     let expected = first.result?;
-    if start == Begin::Snapshot {
+    if start == StartMode::Snapshot {
         engine.take_snapshot(&guest, wasm).await?;
     }
     let mut nanos = Vec::with_capacity(calls);

@@ -26,7 +26,7 @@ pub use data::{
 pub use data_dir::{DataDir, DataDirError};
 pub use erasure::Erasure;
 pub use files::{FileError, Files};
-pub use journal::{Found, JournalError, JournalStats, JournalStore};
+pub use journal::{JournalError, JournalStats, JournalStore, SearchPage};
 pub use live::{LiveError, LiveState};
 pub use membership::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError, Seed};
 pub use meta::{MetaOptions, MetaStore, NamespaceEntry, OpenError, ProposeError};
@@ -38,7 +38,7 @@ pub use orama_sql::HistoryOptions;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};
 pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SQL_STACK_BYTES, SessionUse, SqlLines,
-    SqlPiece, SqlStatement, SqlTooLong, builds_index, first_word, refused_pragma, restoring,
-    split_sql, sql_pieces, turns_foreign_keys_off, with_arguments,
+    SqlSpan, SqlStatement, SqlTooLong, builds_index, first_word, pragma_rejection, restore_row_op,
+    split_sql, sql_statements, turns_foreign_keys_off, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

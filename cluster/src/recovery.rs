@@ -86,8 +86,7 @@ pub struct ReplicaProgress {
 pub struct GroupReport {
     pub group: GroupId,
     /// `None` if the directory has no replica.
-    // RENAME reached progress
-    pub reached: Option<ReplicaProgress>,
+    pub progress: Option<ReplicaProgress>,
     /// Whether the group was ever initialized. If not, it has no data to lose.
     pub formed: bool,
     /// The namespaces whose databases are in this group.
@@ -107,7 +106,7 @@ pub struct DirectoryReport {
 
 impl DirectoryReport {
     fn progress(&self, group: GroupId) -> Option<ReplicaProgress> {
-        self.groups.iter().find(|g| g.group == group)?.reached
+        self.groups.iter().find(|g| g.group == group)?.progress
     }
 }
 
@@ -127,7 +126,7 @@ fn inspect_dir(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
     }
     let mut groups = Vec::new();
     for group in (0..=topology.data_groups).map(GroupId) {
-        let copy = storage.copy(group)?;
+        let copy = storage.log_end(group)?;
         let time_of = match group {
             GroupId::META => meta::recovered::time_of,
             _ => data::recovered::time_of,
@@ -136,10 +135,10 @@ fn inspect_dir(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
         let in_group = namespaces.iter().filter(|(_, owner)| *owner == group);
         groups.push(GroupReport {
             group,
-            reached: copy.map(|copy| ReplicaProgress {
+            progress: copy.map(|copy| ReplicaProgress {
                 term: copy.last.term,
                 index: copy.last.index,
-                at: copy.newest.as_deref().and_then(time_of),
+                at: copy.newest_command.as_deref().and_then(time_of),
             }),
             formed: group == GroupId::META || placement.is_some_and(|p| p.formed),
             namespaces: in_group.map(|(name, _)| name.clone()).collect(),
@@ -159,13 +158,12 @@ pub fn missing<'a>(
     all: &'a [DirectoryReport],
 ) -> impl Iterator<Item = &'a GroupReport> {
     let groups = from.groups.iter();
-    groups.filter(|g| g.formed && furthest(all, g.group).is_none())
+    groups.filter(|g| g.formed && most_recent(all, g.group).is_none())
 }
 
 /// The directory with the most recent replica of a group, or `None` without any replica. The first directory wins a
 /// tie.
-// RENAME furthest most_recent
-pub fn furthest(all: &[DirectoryReport], group: GroupId) -> Option<&DirectoryReport> {
+pub fn most_recent(all: &[DirectoryReport], group: GroupId) -> Option<&DirectoryReport> {
     let source = all
         .iter()
         .rev()
@@ -209,7 +207,7 @@ pub fn best(all: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, Recover
         let equal = |group: &&GroupId| {
             let progress = report.progress(**group);
             progress.is_some()
-                && progress == furthest(all, **group).and_then(|l| l.progress(**group))
+                && progress == most_recent(all, **group).and_then(|l| l.progress(**group))
         };
         groups.iter().filter(equal).count()
     };

@@ -99,7 +99,7 @@ fn compare(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
     if all.len() > 1 {
         writeln!(text, "Start from {dir}.")?;
         for group in best.groups.iter().map(|g| g.group) {
-            let further = recovery::furthest(all, group);
+            let further = recovery::most_recent(all, group);
             if let Some(report) = further.filter(|report| !is_as_recent(best, report, group)) {
                 let other = report.path.display().to_string();
                 writeln!(
@@ -125,7 +125,7 @@ fn compare(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
 
 fn is_as_recent(one: &DirectoryReport, other: &DirectoryReport, group: GroupId) -> bool {
     let reached =
-        |report: &DirectoryReport| report.groups.iter().find(|g| g.group == group)?.reached;
+        |report: &DirectoryReport| report.groups.iter().find(|g| g.group == group)?.progress;
     reached(one) >= reached(other)
 }
 
@@ -145,7 +145,7 @@ fn describe(
     )?;
     for group in &report.groups {
         let name = group.group.to_string();
-        let Some(reached) = group.reached else {
+        let Some(reached) = group.progress else {
             let state = match group.formed {
                 true => format!("NO COPY HERE{}", namespaces(group)),
                 false => "was never initialized".into(),
@@ -154,7 +154,7 @@ fn describe(
             continue;
         };
         let furthest = all.len() > 1
-            && recovery::furthest(all, group.group)
+            && recovery::most_recent(all, group.group)
                 .is_some_and(|best| is_as_recent(report, best, group.group));
         let mark = if furthest { ", furthest" } else { "" };
         let at = reached.at.map_or_else(

@@ -42,8 +42,7 @@ pub struct AuditRecord {
     /// `None` for a record about the cluster.
     pub namespace: Option<Namespace>,
     /// When that namespace was created, which distinguishes it from others of the same name.
-    // RENAME born namespace_created_at
-    pub born: Timestamp,
+    pub namespace_created_at: Timestamp,
     /// The id of an API key, or a word such as [`OPERATOR`].
     pub actor: String,
     /// The label of the API key, or the id of an end user.
@@ -92,7 +91,7 @@ impl AuditRecord {
             record
         };
         match response {
-            MetaResponse::Unchanged | MetaResponse::Refused(_) => Vec::new(),
+            MetaResponse::Unchanged | MetaResponse::Rejected(_) => Vec::new(),
             MetaResponse::Version(version) => vec![for_version((0, version))],
             MetaResponse::Versions(all) => all.iter().enumerate().map(for_version).collect(),
             MetaResponse::Done => vec![self],

@@ -78,16 +78,14 @@ impl VersionRecord {
 
 /// Rows of tables that the platform keeps in a namespace's database.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-// RENAME OwnRows PlatformRows
-pub struct OwnRows {
+pub struct PlatformRows {
     /// In the order in which they are to be written.
-    pub rows: Vec<OwnRow>,
+    pub rows: Vec<PlatformRow>,
 }
 
 /// A row of a platform table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-// RENAME OwnRow PlatformRow
-pub struct OwnRow {
+pub struct PlatformRow {
     /// The table.
     pub table: String,
     /// The values of the columns that a backup keeps.
@@ -96,16 +94,15 @@ pub struct OwnRow {
 
 /// The name of a chunk in a backup's directory: a keyed hash, which reveals nothing about the content.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-// RENAME PieceId ChunkId
-pub struct PieceId(pub [u8; 32]);
+pub struct ChunkId(pub [u8; 32]);
 
-impl fmt::Display for PieceId {
+impl fmt::Display for ChunkId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
-impl fmt::Debug for PieceId {
+impl fmt::Debug for ChunkId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
@@ -124,10 +121,10 @@ pub struct Manifest {
     /// whole cluster has them.
     pub cluster_keys: Option<WrappedKey>,
     /// The namespaces by name, each with the chunks of its [`NamespaceBackup`].
-    pub namespaces: Vec<(Namespace, Vec<PieceId>)>,
+    pub namespaces: Vec<(Namespace, Vec<ChunkId>)>,
     /// The chunks of the platform's database, an SQLite file. Only a backup of the whole cluster has any.
     #[serde(skip)]
-    pub platform_database: Vec<PieceId>,
+    pub platform_database: Vec<ChunkId>,
 }
 
 impl Manifest {
@@ -158,11 +155,11 @@ pub struct NamespaceBackup {
     /// Its [`NamespaceRecord`].
     pub record: NamespaceRecord,
     /// The chunks of its database, an SQLite file.
-    pub database: Vec<PieceId>,
+    pub database: Vec<ChunkId>,
     /// The length of that file.
     pub database_bytes: u64,
     /// The chunks of a list of [`StoredFile`]. Each chunk is a list by itself, since there may be millions of files.
-    pub files: Vec<PieceId>,
+    pub files: Vec<ChunkId>,
 }
 
 /// A file of a namespace. Its content id names the chunks that have its bytes.

@@ -33,8 +33,7 @@ pub enum BlobResponse {
     /// The response to any request if the node does not have the blob.
     Absent,
     /// The response to `Has`, with the size of the file.
-    // RENAME Here Present
-    Here { bytes: u64 },
+    Present { bytes: u64 },
     /// The response to `Read`.
     Chunk(BlobChunk),
     /// The response to `Hold`: the blob is verified and stored durably.

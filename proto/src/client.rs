@@ -29,8 +29,7 @@ pub struct ClientId {
 /// The text is not a client's id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this is not a WebSocket client id")]
-// RENAME NoClientId ClientIdError
-pub struct NoClientId;
+pub struct ClientIdError;
 
 impl fmt::Display for ClientId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -44,9 +43,9 @@ impl fmt::Display for ClientId {
 }
 
 impl FromStr for ClientId {
-    type Err = NoClientId;
-    fn from_str(text: &str) -> Result<Self, NoClientId> {
-        let parts = text.strip_prefix(PREFIX).ok_or(NoClientId)?.split('-');
+    type Err = ClientIdError;
+    fn from_str(text: &str) -> Result<Self, ClientIdError> {
+        let parts = text.strip_prefix(PREFIX).ok_or(ClientIdError)?.split('-');
         let parts: Result<Vec<u64>, _> = parts.map(|part| u64::from_str_radix(part, 16)).collect();
         let id = match parts.as_deref() {
             Ok(&[node, start, number]) => Self {
@@ -54,12 +53,12 @@ impl FromStr for ClientId {
                 start,
                 number,
             },
-            _ => return Err(NoClientId),
+            _ => return Err(ClientIdError),
         };
         // Only the canonical spelling is accepted.
         match id.to_string() == text {
             true => Ok(id),
-            false => Err(NoClientId),
+            false => Err(ClientIdError),
         }
     }
 }
@@ -70,8 +69,7 @@ pub struct ClientRequest {
     /// The namespace that sends the request. Clients of other namespaces are not found.
     pub namespace: Namespace,
     pub client: ClientId,
-    // RENAME order command
-    pub order: ClientCommand,
+    pub command: ClientCommand,
 }
 
 /// What a function wants to do with a client.
@@ -90,8 +88,7 @@ pub enum ClientCommand {
         key: String,
         payload: ByteBuf,
         /// The entry's TTL in milliseconds; 0 or less means the default.
-        // RENAME lives_ms ttl_ms
-        lives_ms: i64,
+        ttl_ms: i64,
     },
     /// Remove an ephemeral entry of the client.
     Clear { topic: Topic, key: String },
@@ -107,8 +104,7 @@ pub enum ClientResponse {
     /// Nothing was done, because the client's queue is full.
     Full,
     /// Nothing was done. The text is for the function's log.
-    // RENAME Refused Rejected
-    Refused(String),
+    Rejected(String),
 }
 
 #[cfg(test)]

@@ -346,7 +346,7 @@ pub struct ApiKeyRecord {
 
 impl ApiKeyRecord {
     pub fn limits(&self) -> KeyLimits {
-        KeyLimits::of_id(&self.id)
+        KeyLimits::from_id(&self.id)
     }
 }
 
@@ -359,16 +359,14 @@ pub enum MetaResponse {
     /// A new version was created.
     Version(Box<FunctionVersion>),
     /// The command was rejected and nothing changed.
-    // RENAME Refused Rejected
-    Refused(MetaRefusal),
+    Rejected(MetaRejection),
     /// New versions were created, in the order of the command.
     Versions(Vec<FunctionVersion>),
 }
 
 /// Why a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-// RENAME MetaRefusal MetaRejection
-pub enum MetaRefusal {
+pub enum MetaRejection {
     /// Something that the command names does not exist.
     #[error("{what} {name:?} does not exist")]
     Missing {

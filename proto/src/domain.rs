@@ -42,8 +42,7 @@ impl Domain {
     }
 
     /// The domain that a setting represents, if any.
-    // RENAME of_setting from_setting
-    pub fn of_setting(name: &SecretName) -> Option<Self> {
+    pub fn from_setting(name: &SecretName) -> Option<Self> {
         let is_domain = name.as_str().starts_with(SETTING);
         is_domain.then(|| Self(name.clone()))
     }
@@ -98,7 +97,7 @@ mod tests {
         fn a_domain_is_read_back_from_its_setting(text in "[a-cA1.é-]{0,12}") {
             if let Ok(domain) = Domain::parse(&text) {
                 assert_eq!(Domain::parse(domain.as_str()).as_ref(), Ok(&domain));
-                assert_eq!(Domain::of_setting(domain.setting()), Some(domain));
+                assert_eq!(Domain::from_setting(domain.setting()), Some(domain));
             }
         }
     }

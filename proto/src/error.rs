@@ -68,8 +68,7 @@ impl ErrorCode {
     }
 
     /// The error code for an HTTP status from 400 to 599 that a function returned.
-    // RENAME of_status from_status
-    pub fn of_status(status: u16) -> Self {
+    pub fn from_status(status: u16) -> Self {
         match status {
             401 => Self::Unauthorized,
             403 => Self::Forbidden,

@@ -12,8 +12,7 @@ use multihash_codetable::{Code, MultihashDigest};
 use serde::{Deserialize, Serialize};
 
 /// The size of every chunk but the last.
-// RENAME PIECE_BYTES CHUNK_BYTES
-pub const PIECE_BYTES: usize = 1 << 20;
+pub const CHUNK_BYTES: usize = 1 << 20;
 /// The maximum number of entries in one list.
 const LINKS: usize = 174;
 /// The codes for raw bytes and for lists in CIDs.
@@ -45,8 +44,7 @@ struct Node {
 
 impl FileId {
     /// The content id of a file whose chunks have these sha2-256 digests.
-    // RENAME of_pieces from_chunks
-    pub fn of_pieces(digests: &[[u8; 32]], bytes: u64) -> Self {
+    pub fn from_chunks(digests: &[[u8; 32]], bytes: u64) -> Self {
         if let [] | [_] = digests {
             let digest = digests.first().copied();
             return Self {
@@ -54,7 +52,7 @@ impl FileId {
                 digest: digest.unwrap_or_else(|| sha256(&[])),
             };
         }
-        let chunk = PIECE_BYTES as u64;
+        let chunk = CHUNK_BYTES as u64;
         let leaves = digests.iter().zip(0u64..).map(|(digest, at)| {
             let bytes = bytes.saturating_sub(at * chunk).min(chunk);
             Node {
@@ -209,15 +207,15 @@ mod tests {
 
     #[test]
     fn file_ids_match_ipfs() {
-        let full = |byte| sha256(&vec![byte; PIECE_BYTES]);
+        let full = |byte| sha256(&vec![byte; CHUNK_BYTES]);
         let full: Vec<[u8; 32]> = (0..251).map(full).collect();
         for (bytes, name) in NAMES {
-            let mut digests: Vec<_> = (0..bytes / PIECE_BYTES).map(|at| full[at % 251]).collect();
-            let rest = bytes % PIECE_BYTES;
+            let mut digests: Vec<_> = (0..bytes / CHUNK_BYTES).map(|at| full[at % 251]).collect();
+            let rest = bytes % CHUNK_BYTES;
             if rest > 0 {
                 digests.push(sha256(&vec![(digests.len() % 251) as u8; rest]));
             }
-            let id = FileId::of_pieces(&digests, *bytes as u64);
+            let id = FileId::from_chunks(&digests, *bytes as u64);
             assert_eq!(id.to_string(), *name, "{bytes}");
             assert_eq!(FileId::parse(name), Ok(id));
         }

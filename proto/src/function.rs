@@ -172,8 +172,7 @@ impl FunctionSpec {
     }
 
     /// Whether both have the same settings, ignoring their origin.
-    // RENAME works_like has_same_settings
-    pub fn works_like(&self, other: &Self) -> bool {
+    pub fn has_same_settings(&self, other: &Self) -> bool {
         let bare = |spec: &Self| {
             let options = KnownOptions {
                 origin: None,

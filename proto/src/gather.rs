@@ -36,8 +36,7 @@ pub struct GatherResponse {
     /// receiver can skip single ones of another version.
     pub records: Vec<ByteBuf>,
     /// Whether older records within the limit were left out because of [`GATHER_MAX_BYTES`].
-    // RENAME cut truncated
-    pub cut: bool,
+    pub truncated: bool,
 }
 
 /// Asks a node to respond once it has applied the metadata up to `index`.
@@ -99,7 +98,7 @@ mod tests {
         );
         let reply = GatherResponse {
             records: vec![ByteBuf::from(vec![1, 2, 3])],
-            cut: true,
+            truncated: true,
         };
         let bytes = record::encode(GATHER_VERSION, &reply).unwrap();
         assert_eq!(

@@ -213,9 +213,9 @@ impl Principal {
     /// The scopes and expiry of an API key, or of the key that a token represents. `None` for all other callers.
     pub fn key_limits(&self) -> Option<KeyLimits> {
         match self {
-            Self::ApiKey { key_id, .. } => Some(KeyLimits::of_id(key_id)),
+            Self::ApiKey { key_id, .. } => Some(KeyLimits::from_id(key_id)),
             Self::Jwt { .. } if self.end_user().is_none() => {
-                Some(KeyLimits::of_id(self.claim(KEY_CLAIM)))
+                Some(KeyLimits::from_id(self.claim(KEY_CLAIM)))
             }
             _ => None,
         }

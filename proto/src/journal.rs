@@ -54,8 +54,7 @@ impl JournalQuery {
     }
 
     /// Selects the newest records of a function.
-    // RENAME of for_function
-    pub fn of(namespace: Namespace, function: FunctionName, limit: usize) -> Self {
+    pub fn for_function(namespace: Namespace, function: FunctionName, limit: usize) -> Self {
         Self {
             function: Some(function),
             limit,
@@ -81,7 +80,7 @@ impl From<GatherRequest> for JournalQuery {
         Self {
             after: request.after,
             request_id: request.request_id,
-            ..Self::of(request.namespace, request.function, request.limit as usize)
+            ..Self::for_function(request.namespace, request.function, request.limit as usize)
         }
     }
 }
@@ -100,16 +99,15 @@ pub enum JournalRequest {
     /// Stores the records of a worker node, which has no journal. Each is encoded as in a [`JournalPage`]. Returns
     /// their number once they are on disk. Since release 0.2.8.
     Keep(Vec<ByteBuf>),
-    /// Returns when each resource of a namespace was last used, as a list of [`Used`] and times. Since release 0.2.8.
+    /// Returns when each resource of a namespace was last used, as a list of [`UsedResource`] and times. Since release 0.2.8.
     Uses(Namespace),
     /// Reports the resources that functions on a worker node last used. The response is empty. Since release 0.2.8.
-    NoteUses(Vec<(Namespace, Used, Timestamp)>),
+    NoteUses(Vec<(Namespace, UsedResource, Timestamp)>),
 }
 
 /// A resource of a namespace whose last use is tracked.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-// RENAME Used UsedResource
-pub enum Used {
+pub enum UsedResource {
     /// A function that was called.
     Function(FunctionName),
     /// A secret that a function read.
@@ -173,7 +171,7 @@ mod tests {
     fn query_converts_for_older_nodes_only_without_newer_filters() {
         let namespace = Namespace::parse("ns").unwrap();
         let function = FunctionName::parse("f").unwrap();
-        let mut query = JournalQuery::of(namespace.clone(), function, 50);
+        let mut query = JournalQuery::for_function(namespace.clone(), function, 50);
         query.after = Some("a".into());
         query.request_id = Some(RequestId::from("r"));
         let older = query.for_older().unwrap();

@@ -93,8 +93,7 @@ impl KeyLimits {
 
     /// Parses the limits in a key's id. An unknown word may be a restriction from a later release, so a key with such a
     /// word has no permissions here.
-    // RENAME of_id from_id
-    pub fn of_id(id: &str) -> Self {
+    pub fn from_id(id: &str) -> Self {
         let Some((_, words)) = id.split_once('-') else {
             return Self::NONE;
         };
@@ -131,15 +130,14 @@ impl KeyLimits {
         Scope::ALL.into_iter().filter(has).collect()
     }
 
-    // RENAME ends expires_at
-    pub fn ends(self) -> Option<Timestamp> {
+    pub fn expires_at(self) -> Option<Timestamp> {
         let micros = |seconds: u64| Timestamp(seconds.saturating_mul(1_000_000));
         self.expires_at.map(micros)
     }
 
     /// Whether the key has expired, by this machine's clock.
     pub fn have_expired(self) -> bool {
-        self.ends().is_some_and(|end| end <= Timestamp::now())
+        self.expires_at().is_some_and(|end| end <= Timestamp::now())
     }
 }
 
@@ -152,14 +150,17 @@ mod tests {
     /// Key ids are stored, so their format must never change.
     #[test]
     fn key_id_format_is_stable() {
-        assert_eq!(KeyLimits::of_id("key_3f9a12bc77de"), KeyLimits::NONE);
+        assert_eq!(KeyLimits::from_id("key_3f9a12bc77de"), KeyLimits::NONE);
         let id = "key_3f9a12bc77de-deploy-read-until1767225600";
-        let limits = KeyLimits::of_id(id);
+        let limits = KeyLimits::from_id(id);
         assert_eq!(limits.scopes(), [Scope::Deploy, Scope::Read]);
-        assert_eq!(limits.ends(), Timestamp::parse("2026-01-01T00:00:00Z"));
+        assert_eq!(
+            limits.expires_at(),
+            Timestamp::parse("2026-01-01T00:00:00Z")
+        );
         assert_eq!(limits.id("key_3f9a12bc77de"), id);
         for later in ["k-admin-from10.0.0.1", "k-read-untilnever", "k-"] {
-            assert_eq!(KeyLimits::of_id(later).scopes(), [], "{later}");
+            assert_eq!(KeyLimits::from_id(later).scopes(), [], "{later}");
         }
     }
 
@@ -170,7 +171,7 @@ mod tests {
             expires_at in prop::option::of(0..u64::MAX / 2),
         ) {
             let limits = KeyLimits::new(&scopes, expires_at.map(Timestamp));
-            let read = KeyLimits::of_id(&limits.id("key_1"));
+            let read = KeyLimits::from_id(&limits.id("key_1"));
             for scope in Scope::ALL {
                 let given = scopes.contains(&scope) || scopes.contains(&Scope::Admin);
                 prop_assert_eq!(read.allow(scope), given);

@@ -17,8 +17,7 @@ use crate::{Namespace, RequestId, Timestamp};
 pub struct DatabaseId {
     pub namespace: Namespace,
     /// When the namespace was created, since earlier ones may have had the same name.
-    // RENAME born created_at
-    pub born: Timestamp,
+    pub created_at: Timestamp,
 }
 
 impl DatabaseId {
@@ -27,19 +26,19 @@ impl DatabaseId {
     pub fn platform() -> Self {
         Self {
             namespace: Namespace::of_platform_database(),
-            born: Timestamp(0),
+            created_at: Timestamp(0),
         }
     }
 
     /// Whether this is [`Self::platform`].
     pub fn is_platform(&self) -> bool {
-        self.born == Timestamp(0) && *self == Self::platform()
+        self.created_at == Timestamp(0) && *self == Self::platform()
     }
 }
 
 impl fmt::Display for DatabaseId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}", self.namespace, self.born.0)
+        write!(f, "{}@{}", self.namespace, self.created_at.0)
     }
 }
 
@@ -179,7 +178,7 @@ impl SqlRules {
 
     /// The newest rules that a binary of this version knows. An unknown version gets [`Self::First`].
     pub fn known_by(version: &str) -> Self {
-        match Release::of(version) {
+        match Release::from_version(version) {
             release if release >= Release::SQL_SESSIONS => Self::Sessions,
             release if release >= Release::CHECKED_RESTORES => Self::CheckedRestores,
             release if release >= Release::DATABASE_HISTORY => Self::Search,
@@ -357,8 +356,7 @@ pub struct Rows {
     /// The number of rows.
     pub count: u64,
     /// Whether there were more rows than may be returned.
-    // RENAME cut truncated
-    pub cut: bool,
+    pub truncated: bool,
 }
 
 impl fmt::Debug for Rows {
@@ -381,8 +379,7 @@ pub struct OpDone {
 
 /// The statistics of a statement on one node since the node started.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-// RENAME StatementUse StatementStats
-pub struct StatementUse {
+pub struct StatementStats {
     /// Its text, with a `?` for every value.
     pub sql: String,
     /// How often it ran.
@@ -394,7 +391,7 @@ pub struct StatementUse {
     pub scanned: u64,
 }
 
-impl StatementUse {
+impl StatementStats {
     /// Adds the statistics from another node.
     pub fn add(&mut self, other: &Self) {
         self.runs = self.runs.saturating_add(other.runs);

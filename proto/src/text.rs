@@ -7,8 +7,7 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 /// Why bytes cannot be decoded as text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-// RENAME NotText DecodeError
-pub enum NotText {
+pub enum DecodeError {
     /// The bytes are not UTF-8, and no byte-order mark names another encoding.
     #[error("it is not UTF-8 in line {line}, at byte {at}")]
     NotUtf8 {
@@ -23,7 +22,7 @@ pub enum NotText {
 }
 
 /// Decodes a whole file, and removes its byte-order mark.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     decode_as(bytes, UTF_8)
 }
 
@@ -31,7 +30,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
 pub fn decode_as<'a>(
     bytes: &'a [u8],
     fallback: &'static Encoding,
-) -> Result<Cow<'a, str>, NotText> {
+) -> Result<Cow<'a, str>, DecodeError> {
     let (encoding, mark) = match (Encoding::for_bom(bytes), bytes) {
         (Some(marked), _) => marked,
         // A NUL in the first two bytes only occurs in UTF-16 without a byte-order mark.
@@ -44,23 +43,23 @@ pub fn decode_as<'a>(
         return Ok(text);
     }
     if encoding != UTF_8 {
-        return Err(NotText::InvalidEncoding(encoding.name()));
+        return Err(DecodeError::InvalidEncoding(encoding.name()));
     }
     let at = mark + Encoding::utf8_valid_up_to(rest);
     let before = bytes.get(..at).unwrap_or_default();
     let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-    Err(NotText::NotUtf8 { line, at })
+    Err(DecodeError::NotUtf8 { line, at })
 }
 
 /// Decodes bytes without copying them if they are UTF-8 without a mark.
-pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, NotText> {
+pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, DecodeError> {
     let changed = match decode_as(&bytes, fallback)? {
         Cow::Borrowed(text) if text.len() == bytes.len() => None,
         text => Some(text.into_owned()),
     };
     match changed {
         Some(text) => Ok(text),
-        None => String::from_utf8(bytes).map_err(|_| NotText::InvalidEncoding(UTF_8.name())),
+        None => String::from_utf8(bytes).map_err(|_| DecodeError::InvalidEncoding(UTF_8.name())),
     }
 }
 
@@ -98,13 +97,13 @@ mod tests {
     #[test]
     fn invalid_utf8_error_names_the_offset() {
         let error = decode(b"a\nb\xff").unwrap_err();
-        assert_eq!(error, NotText::NotUtf8 { line: 2, at: 3 });
+        assert_eq!(error, DecodeError::NotUtf8 { line: 2, at: 3 });
         let marked = decode(b"\xef\xbb\xbf\n\xe9 ").unwrap_err();
-        assert_eq!(marked, NotText::NotUtf8 { line: 2, at: 4 });
+        assert_eq!(marked, DecodeError::NotUtf8 { line: 2, at: 4 });
         // Cut off in the middle of a character.
         assert_eq!(
             decode(b"\xff\xfea\0b").unwrap_err(),
-            NotText::InvalidEncoding("UTF-16LE")
+            DecodeError::InvalidEncoding("UTF-16LE")
         );
         assert_eq!(decode_as(b"caf\xe9 \x80", WINDOWS_1252).unwrap(), "café €");
     }

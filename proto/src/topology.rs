@@ -143,8 +143,7 @@ impl Release {
     pub const SQL_SESSIONS: Self = Self(0, 2, 17);
 
     /// The release of a version. An unknown version counts as the first release.
-    // RENAME of from_version
-    pub fn of(version: &str) -> Self {
+    pub fn from_version(version: &str) -> Self {
         let mut parts = version.split(['.', '-', '+']).map(str::parse::<u64>);
         match (parts.next(), parts.next(), parts.next()) {
             (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch))) => Self(major, minor, patch),
@@ -229,24 +228,21 @@ impl Topology {
     }
 
     /// The members and the workers.
-    // RENAME everyone all_nodes
-    pub fn everyone(&self) -> impl Iterator<Item = &Member> {
+    pub fn all_nodes(&self) -> impl Iterator<Item = &Member> {
         self.nodes.values().chain(self.workers.values())
     }
 
     /// Whether every member has this release or a later one.
-    // RENAME all_know members_support
-    pub fn all_know(&self, release: Release) -> bool {
+    pub fn members_support(&self, release: Release) -> bool {
         self.nodes
             .values()
-            .all(|member| Release::of(&member.version) >= release)
+            .all(|member| Release::from_version(&member.version) >= release)
     }
 
     /// Whether every member and worker has this release or a later one.
-    // RENAME everyone_knows all_nodes_support
-    pub fn everyone_knows(&self, release: Release) -> bool {
-        self.everyone()
-            .all(|node| Release::of(&node.version) >= release)
+    pub fn all_nodes_support(&self, release: Release) -> bool {
+        self.all_nodes()
+            .all(|node| Release::from_version(&node.version) >= release)
     }
 
     /// The number of groups over which hashes spread cache keys and the first namespaces. It never changes.

@@ -319,8 +319,7 @@ impl Tenant {
             .await
     }
     /// Invokes a function. Returns `None` if the node died before it responded.
-    // RENAME invoke_or_die invoke_if_alive
-    pub async fn invoke_or_die(&self, name: &str, input: impl Into<Vec<u8>>) -> Option<Reply> {
+    pub async fn invoke_if_alive(&self, name: &str, input: impl Into<Vec<u8>>) -> Option<Reply> {
         let path = format!("/v1/functions/{name}/invoke");
         try_send(self.request(Method::POST, &path).body(input.into()))
             .await
@@ -359,8 +358,7 @@ impl Tenant {
     }
 
     /// Sets a secret without checking the response. Returns `None` if the node died before it responded.
-    // RENAME set_secret_or_die set_secret_if_alive
-    pub async fn set_secret_or_die(&self, name: &str, value: &str) -> Option<Reply> {
+    pub async fn set_secret_if_alive(&self, name: &str, value: &str) -> Option<Reply> {
         let body = json!({ "name": name, "value": value });
         try_send(
             self.request(Method::PUT, "/v1/functions/secrets")
@@ -372,7 +370,7 @@ impl Tenant {
     /// Sets a secret and asserts success.
     pub async fn set_secret(&self, name: &str, value: &str) {
         let reply = self
-            .set_secret_or_die(name, value)
+            .set_secret_if_alive(name, value)
             .await
             .expect("a response")
             .expect(200);

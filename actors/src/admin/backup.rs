@@ -92,7 +92,7 @@ impl Admin {
 
     /// A fingerprint that is equal on clusters that accept the same API keys.
     pub(super) fn key_issuer(&self) -> [u8; 32] {
-        self.auth.credentials.now().hash(ISSUER)
+        self.auth.credentials.current().hash(ISSUER)
     }
 }
 

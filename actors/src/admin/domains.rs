@@ -1,6 +1,6 @@
 //! Custom domains of namespaces.
 
-use orama_proto::command::{MetaCommand, MetaRefusal};
+use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::domain::Domain;
 use orama_proto::limits::DOMAINS_PER_NAMESPACE;
 use orama_proto::sealed::SealedValue;
@@ -34,7 +34,7 @@ impl Admin {
         }
         let all = self.meta.domains();
         if all.iter().filter(|(_, owner)| owner == namespace).count() >= DOMAINS_PER_NAMESPACE {
-            let rejection = MetaRefusal::LimitReached {
+            let rejection = MetaRejection::LimitReached {
                 what: "domains of a namespace".into(),
                 limit: DOMAINS_PER_NAMESPACE as u64,
             };

@@ -120,6 +120,8 @@ fn history_error(
         ),
         HistoryError::Rejected(error) => api_error(&error),
         HistoryError::Data(error) => api_error(&explain(error)),
-        HistoryError::Unsupported => propose(ProposeError::TooEarly(Release::DATABASE_HISTORY)),
+        HistoryError::Unsupported => {
+            propose(ProposeError::UpgradeRequired(Release::DATABASE_HISTORY))
+        }
     }
 }

@@ -167,7 +167,10 @@ impl Admin {
         let data = self.cluster.data();
         let born = self.meta.namespace(caller.namespace)?.created_at;
         let namespace = caller.namespace.clone();
-        let database = orama_proto::sql::DatabaseId { namespace, born };
+        let database = orama_proto::sql::DatabaseId {
+            namespace,
+            created_at: born,
+        };
         let replicas = data.databases(data.group_of(&database).ok()?, RESPONSE_TIMEOUT);
         let own = replicas
             .await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use orama_cluster::{NamespaceEntry, ProposeError};
 use orama_proto::api::MasterKeyStatus;
-use orama_proto::command::{MetaCommand, MetaRefusal};
+use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::{ApiError, ErrorCode, RequestId};
 
@@ -125,8 +125,8 @@ impl Admin {
                 self.rewrapped_total.inc();
                 Ok(1)
             }
-            Err(ProposeError::Refused(
-                MetaRefusal::Conflict { .. } | MetaRefusal::Missing { .. },
+            Err(ProposeError::Rejected(
+                MetaRejection::Conflict { .. } | MetaRejection::Missing { .. },
             )) => Ok(0),
             Err(error) => Err(errors::propose(error)),
         }

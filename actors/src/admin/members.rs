@@ -8,7 +8,7 @@ use orama_cluster::data::Expect;
 use orama_cluster::membership::Departure;
 use orama_proto::api::{ClusterStatus, RegisterValue};
 use orama_proto::load::LoadReport;
-use orama_proto::sql::StatementUse;
+use orama_proto::sql::StatementStats;
 use orama_proto::{ApiError, GroupId, Namespace, NodeId, RequestId};
 
 use super::Admin;
@@ -99,7 +99,7 @@ impl Admin {
     }
 
     /// The cost of a namespace's SQL statements on all members, most expensive first.
-    pub async fn statements(&self, namespace: &Namespace) -> Result<Vec<StatementUse>, ApiError> {
+    pub async fn statements(&self, namespace: &Namespace) -> Result<Vec<StatementStats>, ApiError> {
         let deadline = Instant::now() + STATUS_TIMEOUT;
         let database = self.sql.database(namespace, deadline).await;
         let database = database.map_err(|error| database::api_error(&error))?;

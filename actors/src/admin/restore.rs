@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::{NamespaceEntry, restoring};
+use orama_cluster::{NamespaceEntry, restore_row_op};
 use orama_proto::api::NamespaceState;
-use orama_proto::backup::{FunctionRecord, NamespaceRecord, OwnRows};
+use orama_proto::backup::{FunctionRecord, NamespaceRecord, PlatformRows};
 use orama_proto::command::MetaCommand;
 use orama_proto::domain::Domain;
 use orama_proto::sealed::{SealedValue, WrappedKey};
@@ -83,14 +83,16 @@ impl Admin {
         let stored = blobs.store().put(module.clone()).await;
         let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
         // Compiling is slow, so imports are checked only while older nodes exist. An asset archive does not compile.
-        let own = Release::of(env!("CARGO_PKG_VERSION"));
-        if !self.meta.topology().everyone_knows(own)
+        let own = Release::from_version(env!("CARGO_PKG_VERSION"));
+        if !self.meta.topology().all_nodes_support(own)
             && let Ok(module) = self.runtime.prepare(id, module).await
         {
             self.meta
                 .require_everywhere(self.runtime.release_needed(&module))?;
         }
-        let spread = blobs.spread(id, Instant::now() + REPLICATION_TIMEOUT).await;
+        let spread = blobs
+            .replicate(id, Instant::now() + REPLICATION_TIMEOUT)
+            .await;
         spread.map_err(|error| errors::too_few(&error))?;
         Ok(id)
     }
@@ -150,7 +152,7 @@ impl Admin {
         for (name, value) in record.settings {
             // A copy of a namespace takes no domain away from the original.
             let is_taken = |domain: Domain| self.meta.domain(domain.as_str()).is_some();
-            if NamespaceFlag::pauses(&name) || Domain::of_setting(&name).is_some_and(is_taken) {
+            if NamespaceFlag::pauses(&name) || Domain::from_setting(&name).is_some_and(is_taken) {
                 continue;
             }
             let command = MetaCommand::PutSetting {
@@ -209,12 +211,16 @@ impl Admin {
     }
 
     /// Writes rows of the platform's own tables into a namespace that is being restored.
-    pub async fn restore_rows(&self, caller: SqlCaller<'_>, rows: OwnRows) -> Result<(), ApiError> {
+    pub async fn restore_rows(
+        &self,
+        caller: SqlCaller<'_>,
+        rows: PlatformRows,
+    ) -> Result<(), ApiError> {
         self.must_be_restoring(caller.namespace).await?;
         let mut ops = Vec::with_capacity(rows.rows.len());
         for row in rows.rows {
             let table = row.table.clone();
-            let op = restoring(row).ok_or_else(|| {
+            let op = restore_row_op(row).ok_or_else(|| {
                 ApiError::validation(format!(
                     "this release does not know the table {table:?}: the backup comes from a newer one"
                 ))
@@ -224,7 +230,7 @@ impl Admin {
         let deadline = Instant::now() + ROWS_TIMEOUT;
         let written = self
             .sql
-            .execute_own(caller, ops, Headroom::None, deadline)
+            .execute_internal(caller, ops, Headroom::None, deadline)
             .await;
         match written
             .map_err(|error| database::api_error(&error))?

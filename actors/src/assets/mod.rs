@@ -126,7 +126,7 @@ impl AssetCache {
         if let Some(assets) = self.cached(archive.cid) {
             return Ok(assets);
         }
-        let lock = self.loading.of(&archive.cid);
+        let lock = self.loading.for_key(&archive.cid);
         let _permit = lock.acquire().await;
         // A concurrent request may have loaded it in the meantime.
         if let Some(assets) = self.cached(archive.cid) {
@@ -157,7 +157,7 @@ impl AssetCache {
     }
 
     fn make_room(&self, archives: &mut HashMap<ContentId, CachedArchive>, bytes: usize) {
-        let room = (self.memory.most() / SHARE_OF_BUDGET).saturating_sub(bytes);
+        let room = (self.memory.max_bytes() / SHARE_OF_BUDGET).saturating_sub(bytes);
         let mut total: usize = archives.values().map(|entry| entry.bytes).sum();
         while total > room
             && let Some((&oldest, _)) = archives.iter().min_by_key(|(_, entry)| entry.last_used)
@@ -172,7 +172,7 @@ impl AssetCache {
         let unavailable =
             |message| ApiError::new(ErrorCode::ServiceUnavailable, message).after(1.0);
         let Some(reserved) = self.memory.reserve(bytes) else {
-            self.memory.refused();
+            self.memory.count_rejection();
             return Err(unavailable(
                 "this node has no free memory for the static assets right now",
             ));
@@ -194,7 +194,7 @@ impl AssetCache {
                 let asset = Asset {
                     hash: xxh3_128(&content),
                     content,
-                    media_type: media_type::of_name(&path),
+                    media_type: media_type::from_file_name(&path),
                     gzip: OnceCell::new(),
                     memory: Arc::clone(&memory),
                 };

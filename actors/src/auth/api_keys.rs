@@ -28,7 +28,7 @@ impl Auth {
         let key = ApiKeyRecord {
             id: new_key_id(limits),
             namespace: namespace.clone(),
-            hash: self.credentials.now().key_hash(&api_key, limits),
+            hash: self.credentials.current().key_hash(&api_key, limits),
             label: label.to_owned(),
             created_at: Timestamp::now(),
         };
@@ -50,10 +50,10 @@ impl Auth {
         };
         let subject = namespace.as_str();
         let mut claims = BTreeMap::new();
-        if KeyLimits::of_id(key_id) != KeyLimits::NONE {
+        if KeyLimits::from_id(key_id) != KeyLimits::NONE {
             claims.insert(KEY_CLAIM.to_owned(), key_id.to_owned());
         }
-        let identity = self.credentials.now();
+        let identity = self.credentials.current();
         identity.mint(namespace, binding, subject, claims, ttl)
     }
 

@@ -30,8 +30,7 @@ impl Credentials {
         })
     }
 
-    // RENAME now current
-    pub(crate) fn now(&self) -> Guard<Arc<Identity>> {
+    pub(crate) fn current(&self) -> Guard<Arc<Identity>> {
         self.identity.load()
     }
 
@@ -91,7 +90,7 @@ mod tests {
         let masters = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let (old, new) = (PlatformKeys::generate(), PlatformKeys::generate());
         let credentials = Credentials::new(&old, Zeroizing::new("operator".into())).unwrap();
-        let hash = |text: &str| credentials.now().hash(text);
+        let hash = |text: &str| credentials.current().hash(text);
         let before = hash("key");
         let wrapped = Arc::new(new.wrap(&masters).unwrap());
         credentials.adopt(&masters, Some(wrapped)).unwrap();

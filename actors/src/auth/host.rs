@@ -155,7 +155,7 @@ fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [Slice; 3]) -> Result<SlowH
         // Reserved only now, so that a hash holds no memory while it waits for its turn.
         match reservation
             .as_ref()
-            .is_none_or(|memory| memory.cover(hash.memory()))
+            .is_none_or(|memory| memory.grow_to(hash.memory()))
         {
             true => Ok(hash.compute()),
             false => Err("the node has no memory for this hash now".into()),

@@ -68,7 +68,9 @@ impl Auth {
     /// Checks an admin token, API key or JWT against this node's metadata. That may lack a key which another node has
     /// just created, so call [`Self::authenticate_confirmed`] before rejecting one.
     pub fn authenticate(&self, credential: &str) -> Result<Principal, ApiError> {
-        self.credentials.now().authenticate(&*self.meta, credential)
+        self.credentials
+            .current()
+            .authenticate(&*self.meta, credential)
     }
 
     /// Like [`Self::authenticate`], but looks an unknown API key up again after catching up with the leader.
@@ -76,7 +78,7 @@ impl Auth {
     /// # Errors
     /// `UNAUTHORIZED`; `SERVICE_UNAVAILABLE` when the leader cannot be reached for that.
     pub async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
-        let identity = Arc::clone(&self.credentials.now());
+        let identity = Arc::clone(&self.credentials.current());
         identity
             .authenticate_confirmed(&*self.meta, credential, || self.meta.catch_up())
             .await
@@ -84,7 +86,7 @@ impl Auth {
 
     /// Whether a header's value has a credential of the platform in it, valid or not, which no function may see.
     pub fn is_in_header(&self, value: &str) -> bool {
-        self.credentials.now().is_in_header(value)
+        self.credentials.current().is_in_header(value)
     }
 
     /// Signs a JWT for an end user of the namespace.
@@ -98,17 +100,17 @@ impl Auth {
 
     /// The id of the API key that a valid token was issued for, if there is one.
     pub fn key_of_token(&self, token: &str) -> Option<String> {
-        self.credentials.now().key_of_token(token)
+        self.credentials.current().key_of_token(token)
     }
 
     /// The public key as a JWK set.
     pub fn jwks(&self) -> serde_json::Value {
-        self.credentials.now().jwks()
+        self.credentials.current().jwks()
     }
 
     /// The claims of a token. Authenticate it first: the token of an OIDC provider is not verified here.
     pub fn describe_token(&self, token: &str) -> Option<WhoAmI> {
-        let own = self.credentials.now().describe_token(token);
+        let own = self.credentials.current().describe_token(token);
         own.or_else(|| Some(OidcToken::parse(token)?.describe()))
     }
 }

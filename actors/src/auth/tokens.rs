@@ -53,7 +53,7 @@ pub(super) fn issue(
     let ttl = request
         .expires_in
         .map_or(DEFAULT_TOKEN_TTL, Duration::from_secs);
-    let identity = credentials.now();
+    let identity = credentials.current();
     let token = identity.mint(namespace, binding, &request.subject, request.custom, ttl)?;
     Ok(TokenResponse {
         access_token: token.as_str().to_owned(),

@@ -105,7 +105,7 @@ impl Auth {
         let expires_at = now + NONCE_TTL_SECS;
         let nonce = self
             .credentials
-            .now()
+            .current()
             .new_nonce(&namespace, &wallet, expires_at);
         let message = SignInMessage {
             domain,
@@ -156,7 +156,7 @@ impl Auth {
         check_message(&self.enabled_wallets(&namespace)?, message.as_ref())?;
         let decoded = self
             .credentials
-            .now()
+            .current()
             .read_nonce(&namespace, &wallet, nonce);
         let decoded = decoded.ok_or_else(|| {
             unauthorized("the nonce was not issued for this wallet and namespace")
@@ -258,7 +258,7 @@ impl Auth {
     }
 
     fn refresh_token(&self, text: &str) -> Result<RefreshToken, ApiError> {
-        let token = self.credentials.now().read_refresh_token(text);
+        let token = self.credentials.current().read_refresh_token(text);
         let token = token.ok_or_else(invalid_refresh_token)?;
         self.enabled_wallets(&token.namespace)?;
         Ok(token)
@@ -301,7 +301,7 @@ impl Auth {
             access_token: token.access_token,
             token_type: token.token_type,
             expires_in: token.expires_in,
-            refresh_token: self.credentials.now().write_refresh_token(refresh),
+            refresh_token: self.credentials.current().write_refresh_token(refresh),
             wallet: subject.clone(),
             subject,
             namespace: token.namespace,

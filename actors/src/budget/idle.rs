@@ -60,9 +60,9 @@ mod tests {
         assert_eq!(idle.lock().len(), 12);
         let compiler = budget.compilers.reserve(150).unwrap();
         assert_eq!(idle.lock().len(), 9);
-        assert!(!compiler.cover(700));
+        assert!(!compiler.grow_to(700));
         assert_eq!(idle.lock().len(), 9, "evicting would not have helped");
-        assert!(compiler.cover(650));
+        assert!(compiler.grow_to(650));
         assert_eq!(idle.lock().len(), 0);
         drop((body, compiler));
         assert_eq!(budget.shared.used.load(Ordering::Relaxed), 0);

@@ -148,8 +148,7 @@ impl Holder {
     }
 
     /// The maximum memory that the holder can reserve.
-    // RENAME most max_bytes
-    pub(crate) fn most(&self) -> usize {
+    pub(crate) fn max_bytes(&self) -> usize {
         self.shared.total / 8 * 7
     }
 
@@ -190,8 +189,7 @@ impl Holder {
     }
 
     /// Counts a final rejection in the metrics.
-    // RENAME refused count_rejection
-    pub(crate) fn refused(&self) {
+    pub(crate) fn count_rejection(&self) {
         self.shared.rejected[self.kind as usize].inc();
     }
 
@@ -201,7 +199,7 @@ impl Holder {
         };
         let limit = match demand {
             Demand::Start => free.saturating_mul(FREE_MULTIPLE_MAX),
-            Demand::Growth => self.most(),
+            Demand::Growth => self.max_bytes(),
         };
         own.saturating_add(more) <= limit
     }
@@ -275,9 +273,8 @@ impl std::fmt::Debug for Reservation {
 
 impl Reservation {
     /// The maximum size to which this reservation can grow.
-    // RENAME most max_bytes
-    pub(crate) fn most(&self) -> usize {
-        self.holder.most()
+    pub(crate) fn max_bytes(&self) -> usize {
+        self.holder.max_bytes()
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -309,8 +306,7 @@ impl Reservation {
     }
 
     /// Grows the reservation to this size without waiting. A failure is counted, since it stops the caller.
-    // RENAME cover grow_to
-    pub(crate) fn cover(&self, bytes: usize) -> bool {
+    pub(crate) fn grow_to(&self, bytes: usize) -> bool {
         // Only the user of the memory calls this.
         if bytes > self.needed.load(Ordering::Relaxed) {
             self.needed.store(bytes, Ordering::Relaxed);
@@ -325,7 +321,7 @@ impl Reservation {
         let taken = self.holder.take(more, Demand::Growth);
         match taken {
             true => drop(self.bytes.fetch_add(more, Ordering::Relaxed)),
-            false => self.holder.refused(),
+            false => self.holder.count_rejection(),
         }
         taken
     }
@@ -420,9 +416,9 @@ mod tests {
         let holder = budget.holder();
         let (guest, other) = (holder.reserve(500).unwrap(), holder.reserve(100));
         assert!(holder.reserve(10).is_none(), "no more starts");
-        assert!(guest.cover(400) && guest.cover(600));
-        assert_eq!((used(&budget), guest.most()), (700, 700));
-        assert!(!guest.cover(601));
+        assert!(guest.grow_to(400) && guest.grow_to(600));
+        assert_eq!((used(&budget), guest.max_bytes()), (700, 700));
+        assert!(!guest.grow_to(601));
         assert_eq!(used(&budget), 700, "a rejection reserves nothing");
         assert_eq!(budget.shared.rejected[0].get(), 1);
         drop((guest, other));
@@ -458,7 +454,7 @@ mod tests {
                 let (budget, holder) = (Arc::clone(&budget), Arc::clone(&holders[i % 4]));
                 tokio::spawn(async move {
                     let reservation = holder.wait_for(50 + i % 200).await;
-                    reservation.cover(100 + i % 300);
+                    reservation.grow_to(100 + i % 300);
                     assert!(used(&budget) <= 1_000);
                     tokio::task::yield_now().await;
                 })

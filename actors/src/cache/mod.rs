@@ -68,8 +68,7 @@ pub enum CacheError {
 
 /// Keys of a map, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME Scanned ScanResult
-pub struct Scanned {
+pub struct ScanResult {
     /// The keys that fit into the response.
     pub keys: Vec<String>,
     /// Whether there are more keys.
@@ -78,8 +77,7 @@ pub struct Scanned {
 
 /// The result of [`Cache::clear`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME Cleared ClearResult
-pub struct Cleared {
+pub struct ClearResult {
     /// How many entries it removed.
     pub deleted: usize,
     /// Whether there are more to remove.
@@ -168,16 +166,8 @@ impl Cache {
         let deadline = Instant::now() + CALL_TIMEOUT;
         let key = self.map(namespace, map, deadline).await?.key(key);
         let put = match if_absent {
-            true => Change::PutIfAbsent {
-                key,
-                value,
-                lives: ttl,
-            },
-            false => Change::Put {
-                key,
-                value,
-                lives: ttl,
-            },
+            true => Change::PutIfAbsent { key, value, ttl },
+            false => Change::Put { key, value, ttl },
         };
         match self.change(put, deadline).await? {
             ChangeResult::Exists => Err(CacheError::Exists),
@@ -208,15 +198,15 @@ impl Cache {
         namespace: &Namespace,
         map: &str,
         expression: Option<&str>,
-    ) -> Result<Cleared, CacheError> {
-        let Scanned { keys, truncated } = self.scan(namespace, map, expression).await?;
+    ) -> Result<ClearResult, CacheError> {
+        let ScanResult { keys, truncated } = self.scan(namespace, map, expression).await?;
         let deletions = keys.iter().map(|key| self.delete(namespace, map, key));
         let mut deletions = stream::iter(deletions).buffer_unordered(DELETIONS_AT_ONCE);
         let mut deleted = 0;
         while let Some(existed) = deletions.next().await {
             deleted += usize::from(existed?);
         }
-        Ok(Cleared { deleted, truncated })
+        Ok(ClearResult { deleted, truncated })
     }
 
     /// Increments a counter and returns the new value. A missing entry counts as 0, and is created with the TTL.
@@ -233,20 +223,16 @@ impl Cache {
         let deadline = Instant::now() + CALL_TIMEOUT;
         let key = self.map(namespace, map, deadline).await?.key(key);
         let add = match ttl {
-            Some(ttl) => Change::AddFor {
-                key,
-                by,
-                lives: ttl,
-            },
+            Some(ttl) => Change::AddWithTtl { key, by, ttl },
             None => Change::Add { key, by },
         };
         match self.change(add, deadline).await? {
             ChangeResult::Number(sum) => Ok(sum),
-            ChangeResult::NoNumber => Err(CacheError::NoNumber),
+            ChangeResult::NotANumber => Err(CacheError::NoNumber),
             ChangeResult::Overflow => Err(CacheError::Overflow),
             ChangeResult::Put
             | ChangeResult::Removed(_)
-            | ChangeResult::NoRoom
+            | ChangeResult::OutOfMemory
             | ChangeResult::Exists => Err(LiveError::Unknown.into()),
         }
     }
@@ -263,7 +249,7 @@ impl Cache {
         namespace: &Namespace,
         map: &str,
         expression: Option<&str>,
-    ) -> Result<Scanned, CacheError> {
+    ) -> Result<ScanResult, CacheError> {
         let expression = expression.map(compile_regex).transpose()?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         let map = self.map(namespace, map, deadline).await?;
@@ -282,7 +268,7 @@ impl Cache {
             !truncated || last < keys.last().cloned()
         });
         found.await?;
-        Ok(Scanned { keys, truncated })
+        Ok(ScanResult { keys, truncated })
     }
 }
 

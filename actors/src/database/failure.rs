@@ -146,7 +146,7 @@ mod tests {
             DataError::Unavailable(group),
             DataError::Unknown(group),
             DataError::Limit {
-                what: orama_cluster::data::LimitCause::EntrySize,
+                cause: orama_cluster::data::LimitCause::EntrySize,
                 limit: 7,
             },
             DataError::Stale("3 s behind".into()),

@@ -37,8 +37,9 @@ pub(crate) use failure::guest_message;
 pub(crate) use fence::{check_epoch, is_superseded};
 pub use host::SqlStore;
 pub use json::{
-    BatchRequest, Fields, TransactionRequest, Unknown, argument, batch_envelope, brief,
-    execute_envelope, parse_args, query_envelope, read_options, shown, transaction_envelope,
+    BatchRequest, Fields, TransactionRequest, UnknownFields, abbreviate, argument, batch_envelope,
+    execute_envelope, parse_args, query_envelope, quote_for_error, read_options,
+    transaction_envelope,
 };
 pub(crate) use json::{
     array_read_envelope, array_write_envelope, cut, published_envelope, single_result,
@@ -321,7 +322,7 @@ impl Sql {
         match created_at {
             Some(created_at) => Ok(DatabaseId {
                 namespace: namespace.clone(),
-                born: created_at,
+                created_at,
             }),
             None => Err(failure::no_namespace(namespace)),
         }

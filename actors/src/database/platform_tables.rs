@@ -80,8 +80,7 @@ impl Sql {
 
     /// Like [`Self::execute`], for statements of which some are the platform's own. It is not counted as a
     /// call.
-    // RENAME execute_own execute_internal
-    pub(crate) async fn execute_own(
+    pub(crate) async fn execute_internal(
         &self,
         caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
@@ -116,8 +115,7 @@ impl Sql {
     ///
     /// # Errors
     /// `UNAVAILABLE`, or the error of a query.
-    // RENAME query_own query_internal
-    pub(crate) async fn query_own(
+    pub(crate) async fn query_internal(
         &self,
         caller: SqlCaller<'_>,
         queries: Vec<SqlQuery>,
@@ -136,7 +134,7 @@ impl Sql {
                 columns: Vec::new(),
                 json: b"[]".to_vec(),
                 count: 0,
-                cut: false,
+                truncated: false,
             }),
             other => other,
         };
@@ -144,15 +142,16 @@ impl Sql {
     }
 
     /// Runs one query on the platform's tables and deserializes its rows.
-    // RENAME rows_own internal_rows
-    pub(crate) async fn rows_own<T: DeserializeOwned>(
+    pub(crate) async fn internal_rows<T: DeserializeOwned>(
         &self,
         caller: SqlCaller<'_>,
         query: SqlQuery,
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<Vec<T>, SqlError> {
-        let found = self.query_own(caller, vec![query], read, deadline).await?;
+        let found = self
+            .query_internal(caller, vec![query], read, deadline)
+            .await?;
         found.first().map_or(Ok(Vec::new()), read_rows)
     }
 }

@@ -101,7 +101,7 @@ impl Sql {
         for op in ops {
             let statement = match op.kind {
                 OpKind::Own => SessionUse::default(),
-                _ => SessionUse::of(&op.sql),
+                _ => SessionUse::from_sql(&op.sql),
             };
             let follows_insert = call.has_inserted;
             let mut state = call.state_for(statement)?;
@@ -127,7 +127,7 @@ impl Sql {
     ) -> Result<(), SqlError> {
         let mut call = Call::new(caller);
         for query in queries {
-            let state = call.state_for(SessionUse::of(&query.sql))?;
+            let state = call.state_for(SessionUse::from_sql(&query.sql))?;
             if state.rowid != 0 || state.changes.is_some_and(|count| count != 0) {
                 self.attach(state, &mut query.sql)?;
             }

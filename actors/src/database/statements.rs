@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use orama_cluster::{QueryResponse, SqlQuery, Written, first_word, sql_pieces};
+use orama_cluster::{QueryResponse, SqlQuery, Written, first_word, sql_statements};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{
     OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome,
@@ -106,10 +106,10 @@ fn split(texts: Vec<SqlQuery>) -> Result<(Vec<SqlQuery>, Vec<usize>), SqlError> 
     let mut ends = Vec::with_capacity(texts.len());
     for mut text in texts {
         // A text without any statement stays as it is, and SQLite's connection rejects it.
-        if text.sql.contains(';') && sql_pieces(&text.sql).next().is_some() {
-            let pieces = sql_pieces(&text.sql).take(SQL_TRANSACTION_OPS_MAX + 1);
-            statements.extend(pieces.map(|piece| SqlQuery {
-                sql: piece.sql.to_owned(),
+        if text.sql.contains(';') && sql_statements(&text.sql).next().is_some() {
+            let spans = sql_statements(&text.sql).take(SQL_TRANSACTION_OPS_MAX + 1);
+            statements.extend(spans.map(|span| SqlQuery {
+                sql: span.sql.to_owned(),
                 args: Vec::new(),
             }));
             if let Some(last) = statements.last_mut() {

@@ -160,7 +160,7 @@ async fn a_transaction_gets_its_database_and_limits() {
     assert_eq!(written.index, 9);
     let seen = fixture.seen.lock();
     let (transaction, deadline) = &seen.transactions[0];
-    assert_eq!(transaction.database.born, Timestamp(42));
+    assert_eq!(transaction.database.created_at, Timestamp(42));
     assert_eq!(transaction.limits.pages, 262_144);
     assert_eq!(transaction.limits.steps, SQL_STEPS_MAX);
     assert_eq!(transaction.request_id, fixture.request_id);

@@ -28,7 +28,7 @@ impl Deployer {
         let _request = self.invoker.admission.begin();
         check_size(wasm.len())?;
         self.meta.namespace_confirmed(namespace).await?;
-        let namespace_semaphore = self.namespace_permits.of(namespace);
+        let namespace_semaphore = self.namespace_permits.for_key(namespace);
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_module(wasm, None).await?;
         self.prepare_everywhere(&Preparation::for_module(cid)).await;
@@ -46,7 +46,7 @@ impl Deployer {
     ) -> Result<StoredModule, ApiError> {
         let _request = self.invoker.admission.begin();
         self.meta.namespace_confirmed(namespace).await?;
-        let namespace_semaphore = self.namespace_permits.of(namespace);
+        let namespace_semaphore = self.namespace_permits.for_key(namespace);
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_assets(archive, false).await?.cid;
         Ok(StoredModule {
@@ -67,7 +67,7 @@ impl Deployer {
         publications: Vec<Publication>,
     ) -> Result<(AtomicDeployment, Vec<FunctionVersion>), ApiError> {
         let _request = self.invoker.admission.begin();
-        let namespace_semaphore = self.namespace_permits.of(namespace);
+        let namespace_semaphore = self.namespace_permits.for_key(namespace);
         // Held to the end, so that no module is deleted meanwhile.
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         self.meta.catch_up().await?;
@@ -77,7 +77,7 @@ impl Deployer {
         for Publication {
             mut function,
             module,
-            pages,
+            assets: pages,
         } in publications
         {
             let name = function.name.clone();
@@ -123,7 +123,7 @@ impl Deployer {
     fn proof(&self, namespace: &Namespace, module: ContentId) -> String {
         // Credentials contain no newline, so this hash cannot collide with a credential's.
         let text = format!("module\n{namespace}\n{module}");
-        hex(&self.auth.credentials.now().hash(&text))
+        hex(&self.auth.credentials.current().hash(&text))
     }
 
     fn check_ownership(
@@ -162,7 +162,7 @@ impl Deployer {
             wanted.iter().map(String::as_str).collect::<BTreeSet<_>>() == existing
         };
         let equivalent = newest.wasm_cid == module
-            && newest.spec.works_like(&function.spec)
+            && newest.spec.has_same_settings(&function.spec)
             && has(&function.triggers.topics, true)
             && has(&function.triggers.schedules, false);
         equivalent.then(|| FunctionVersion::clone(&newest))

@@ -25,7 +25,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
 
 pub use prepare::{AtomicDeployment, Published};
-pub use triggers::TriggersAfter;
+pub use triggers::TriggerChanges;
 
 use crate::auth::Auth;
 use crate::events::Events;
@@ -101,7 +101,7 @@ impl Deployer {
         if !self.cluster.is_worker() {
             tasks.push(tokio::spawn(prefetch::run(weak())).abort_handle());
         }
-        if let Some(orders) = self.runtime.orders() {
+        if let Some(orders) = self.runtime.snapshot_requests() {
             tasks.push(tokio::spawn(snapshots::run(weak(), orders)).abort_handle());
         }
         tasks
@@ -118,8 +118,7 @@ pub struct Deploy {
     pub function: FunctionSettings,
     pub wasm: Bytes,
     /// The archive of its static assets.
-    // RENAME pages assets
-    pub pages: Option<Bytes>,
+    pub assets: Option<Bytes>,
     /// The deploying caller.
     pub principal: Arc<Principal>,
 }
@@ -141,8 +140,7 @@ pub struct Publication {
     pub function: FunctionSettings,
     pub module: StoredModule,
     /// The archive of its static assets, which is uploaded like a module.
-    // RENAME pages assets
-    pub pages: Option<StoredModule>,
+    pub assets: Option<StoredModule>,
 }
 
 /// A module that a namespace has stored.

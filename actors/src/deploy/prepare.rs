@@ -199,7 +199,7 @@ impl Deployer {
         deadline: Instant,
     ) -> Result<(), String> {
         let mesh = self.cluster.mesh().ok_or("it cannot be reached")?;
-        if Release::of(&member.version) < Release::PREPARING {
+        if Release::from_version(&member.version) < Release::PREPARING {
             let version = &member.version;
             return Err(format!(
                 "it runs release {version}, which does not prepare versions"
@@ -213,7 +213,7 @@ impl Deployer {
         let module = preparation.module;
         call(record::encode(GATHER_VERSION, &PrepareRequest { module })).await?;
         if let Some(program) = preparation.program()
-            && Release::of(&member.version) >= Release::EARLY_SNAPSHOTS
+            && Release::from_version(&member.version) >= Release::EARLY_SNAPSHOTS
             && let Err(why) = call(record::encode(SNAPSHOT_VERSION, &program)).await
         {
             // The member is still ready: its invocations start without a snapshot.

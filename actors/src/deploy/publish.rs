@@ -53,7 +53,7 @@ impl Deployer {
             namespace,
             mut function,
             wasm,
-            pages,
+            assets: pages,
             principal,
         } = deploy;
         // Makes a drain wait for the deploy.
@@ -62,7 +62,7 @@ impl Deployer {
         check_size(wasm.len())?;
         self.meta.namespace_confirmed(&namespace).await?;
         // The deploys of a namespace share one permit, so that one tenant's slow deploys do not delay other tenants.
-        let namespace_semaphore = self.namespace_permits.of(&namespace);
+        let namespace_semaphore = self.namespace_permits.for_key(&namespace);
         // Held to the end, because deleting unused modules takes all permits. So it cannot happen between
         // storing a module and referring to it.
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
@@ -143,7 +143,7 @@ impl Deployer {
         }
         // The blob must outlive any single node before the version is announced.
         self.blobs
-            .spread(cid, Instant::now() + REPLICATION_TIMEOUT)
+            .replicate(cid, Instant::now() + REPLICATION_TIMEOUT)
             .await
             .map_err(|error| errors::too_few(&error))?;
         Ok(cid)
@@ -171,7 +171,7 @@ impl Deployer {
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;
         self.expect_events_of(namespace, triggers.as_deref())
             .await?;
-        if self.meta.topology().all_know(Release::EVENTS) {
+        if self.meta.topology().members_support(Release::EVENTS) {
             spec.options = spec.options.with_origin(&origin);
         }
         let options = spec.options.text().to_owned();

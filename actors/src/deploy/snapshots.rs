@@ -10,12 +10,11 @@ use orama_proto::{ApiError, ContentId, Namespace};
 use tokio::sync::mpsc;
 
 use super::Deployer;
-use crate::runtime::{Order, PreparedModule, Start};
+use crate::runtime::{PreparedModule, SnapshotRequest, Start};
 
 impl Deployer {
     /// Whether invocations of a version start from a snapshot on this node, and if not, why.
-    // RENAME start_of start_info
-    pub fn start_of(&self, function: &FunctionVersion) -> StartInfo {
+    pub fn start_info(&self, function: &FunctionVersion) -> StartInfo {
         let without_snapshot = |reason: String| StartInfo {
             snapshot: false,
             micros: None,
@@ -44,8 +43,8 @@ impl Deployer {
                 micros: u64::try_from(duration.as_micros()).ok(),
                 reason: None,
             },
-            Some(Start::Ordered) => without_snapshot("a snapshot is being made".into()),
-            Some(Start::Refused(why)) => without_snapshot(why.to_string()),
+            Some(Start::Requested) => without_snapshot("a snapshot is being made".into()),
+            Some(Start::Unsupported(why)) => without_snapshot(why.to_string()),
             Some(Start::Plain(_)) => {
                 without_snapshot("a snapshot is put off until after more calls".into())
             }
@@ -77,7 +76,7 @@ impl Deployer {
             return None;
         }
         self.runtime.loaded(&function.wasm_cid)?.script.as_ref()?;
-        let (name, reason) = (&function.name, self.start_of(function).reason?);
+        let (name, reason) = (&function.name, self.start_info(function).reason?);
         Some(format!(
             "function {name} runs its top-level code in every invocation, because {reason}; \
              reading it in a handler is faster"
@@ -105,14 +104,14 @@ impl Deployer {
             let start = runtime.take_snapshot(&module, &program, wasm).await;
             let (name, elapsed) = (&program.function, began.elapsed());
             match start {
-                Start::Refused(why) => {
+                Start::Unsupported(why) => {
                     tracing::debug!(%name, %why, "a function starts without a snapshot")
                 }
                 Start::Snapshot(..) => {
                     tracing::info!(%name, ?elapsed, "a function starts from a snapshot");
                 }
                 // The reason of a failure has been logged already.
-                Start::Plain(_) | Start::Ordered => {}
+                Start::Plain(_) | Start::Requested => {}
             }
         });
         if let Err(error) = work.await
@@ -124,7 +123,7 @@ impl Deployer {
 }
 
 /// Runs until the platform is dropped.
-pub(super) async fn run(deployer: Weak<Deployer>, mut orders: mpsc::Receiver<Order>) {
+pub(super) async fn run(deployer: Weak<Deployer>, mut orders: mpsc::Receiver<SnapshotRequest>) {
     while let Some(order) = orders.recv().await {
         let Some(deployer) = deployer.upgrade() else {
             return;
@@ -133,7 +132,7 @@ pub(super) async fn run(deployer: Weak<Deployer>, mut orders: mpsc::Receiver<Ord
         let newest = deployer.meta.function(namespace, name, None);
         if newest.is_some_and(|newest| newest.version != order.function.version) {
             // Old versions are rarely invoked. If this one stays in use, its snapshot is requested again.
-            deployer.runtime.forget_order(&order);
+            deployer.runtime.postpone_snapshot(&order);
             continue;
         }
         let program = Program::from(&*order.function);

@@ -110,31 +110,31 @@ pub(super) fn new_trigger(source: TriggerSource) -> NewTrigger {
 
 /// How a rollback changes a function's triggers.
 #[derive(Debug, Default, PartialEq, Eq)]
-// RENAME TriggersAfter TriggerChanges
-pub struct TriggersAfter {
+pub struct TriggerChanges {
     /// Triggers of the target version that are restored.
-    // RENAME back restored
-    pub back: Vec<TriggerSource>,
+    pub restored: Vec<TriggerSource>,
     /// Triggers that are removed, because they came with the replaced version.
-    // RENAME gone removed
-    pub gone: Vec<TriggerSource>,
+    pub removed: Vec<TriggerSource>,
     /// Triggers that were added manually, or that both versions have.
-    // RENAME stay unchanged
-    pub stay: Vec<TriggerSource>,
+    pub unchanged: Vec<TriggerSource>,
 }
 
 pub(super) fn trigger_changes(
     existing: Vec<TriggerSource>,
     newest: &Origin,
     version: &Origin,
-) -> TriggersAfter {
+) -> TriggerChanges {
     let wanted: Vec<_> = version.triggers().collect();
     let back = wanted.iter().filter(|source| !existing.contains(source));
     let back = back.cloned().collect();
     let (gone, stay) = existing.into_iter().partition(|source| {
         newest.triggers().any(|of_newest| of_newest == *source) && !wanted.contains(source)
     });
-    TriggersAfter { back, gone, stay }
+    TriggerChanges {
+        restored: back,
+        removed: gone,
+        unchanged: stay,
+    }
 }
 
 #[cfg(test)]
@@ -150,10 +150,10 @@ mod tests {
         };
         let existing = vec![topic("new"), topic("both"), topic("by-hand")];
         let after = trigger_changes(existing, &with(&["new", "both"]), &with(&["old", "both"]));
-        let expected = TriggersAfter {
-            back: vec![topic("old")],
-            gone: vec![topic("new")],
-            stay: vec![topic("both"), topic("by-hand")],
+        let expected = TriggerChanges {
+            restored: vec![topic("old")],
+            removed: vec![topic("new")],
+            unchanged: vec![topic("both"), topic("by-hand")],
         };
         assert_eq!(after, expected);
     }

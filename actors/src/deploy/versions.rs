@@ -7,7 +7,7 @@ use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId};
 
 use super::prepare::Preparation;
-use super::triggers::{TriggersAfter, new_trigger, trigger_changes};
+use super::triggers::{TriggerChanges, new_trigger, trigger_changes};
 use super::{Deployer, Published, Triggers};
 
 impl Deployer {
@@ -20,7 +20,7 @@ impl Deployer {
         name: &FunctionName,
         to: u64,
         principal: &Principal,
-    ) -> Result<(Published, Option<TriggersAfter>), ApiError> {
+    ) -> Result<(Published, Option<TriggerChanges>), ApiError> {
         let copy = MetaCommand::RollbackFunction {
             namespace: namespace.clone(),
             name: name.clone(),
@@ -29,9 +29,11 @@ impl Deployer {
         };
         // If there is no such version, nothing is prepared and the command returns the error.
         let target = self.meta.function(namespace, name, Some(to));
-        let Some(target) =
-            target.filter(|_| self.meta.topology().all_know(Release::ATOMIC_DEPLOYS))
-        else {
+        let Some(target) = target.filter(|_| {
+            self.meta
+                .topology()
+                .members_support(Release::ATOMIC_DEPLOYS)
+        }) else {
             let version = self.meta.function(namespace, name, Some(to));
             let preparation = version.as_deref().map(Preparation::for_version);
             let published = self
@@ -52,7 +54,7 @@ impl Deployer {
             )
         });
         let triggers = changes.as_ref().map(|changes| {
-            let all = changes.back.iter().chain(&changes.stay);
+            let all = changes.restored.iter().chain(&changes.unchanged);
             all.cloned().map(new_trigger).collect::<Vec<_>>()
         });
         self.expect_events_of(namespace, triggers.as_deref())
@@ -109,7 +111,7 @@ impl Deployer {
     ) -> Result<Option<u64>, ApiError> {
         let (namespace, name) = (namespace.clone(), name.clone());
         // Older members always discard the events, and cannot decode `PauseFunction`.
-        if discard || !self.meta.topology().all_know(Release::EVENT_COUNTS) {
+        if discard || !self.meta.topology().members_support(Release::EVENT_COUNTS) {
             let command = MetaCommand::SetFunctionEnabled {
                 namespace,
                 name,

@@ -37,7 +37,7 @@ pub(crate) fn too_few(error: &TooFewCopies) -> ApiError {
 pub(crate) fn operation(error: OperationError) -> ApiError {
     match error {
         OperationError::Missing(what) => ApiError::not_found(format!("there is no {what}")),
-        OperationError::Refused(why) => ApiError::new(ErrorCode::Conflict, why),
+        OperationError::Rejected(why) => ApiError::new(ErrorCode::Conflict, why),
         OperationError::Unavailable(why) => unavailable(why),
     }
 }
@@ -64,7 +64,7 @@ pub(crate) fn data(error: DataError) -> ApiError {
         DataError::Unknown(group) => unavailable(format!(
             "group {group} did not respond in time; whether this change was made is not known"
         )),
-        DataError::Limit { what, .. } if what.is_value_size() => {
+        DataError::Limit { cause: what, .. } if what.is_value_size() => {
             ApiError::new(ErrorCode::PayloadTooLarge, error.to_string())
         }
         DataError::Limit { .. } => ApiError::validation(error.to_string()),
@@ -111,7 +111,12 @@ mod tests {
         assert_eq!(status(data(DataError::Unavailable(group))), 503);
         let unknown = data(DataError::Unknown(group));
         assert!(unknown.message.contains("not known") && unknown.retryable);
-        let limit = |what| status(data(DataError::Limit { what, limit: 1 }));
+        let limit = |what| {
+            status(data(DataError::Limit {
+                cause: what,
+                limit: 1,
+            }))
+        };
         assert_eq!(
             (limit(LimitCause::ValueSize), limit(LimitCause::KeySize)),
             (413, 400)
@@ -135,7 +140,7 @@ mod tests {
             status(operation(OperationError::Missing(text("node x")))),
             404
         );
-        assert_eq!(status(operation(OperationError::Refused(text("no")))), 409);
+        assert_eq!(status(operation(OperationError::Rejected(text("no")))), 409);
         assert_eq!(
             status(operation(OperationError::Unavailable(text("no")))),
             503

@@ -4,7 +4,7 @@ mod cluster;
 mod module;
 
 use orama_cluster::{JournalError, ProposeError};
-use orama_proto::command::MetaRefusal;
+use orama_proto::command::MetaRejection;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode, FunctionName, RequestId};
 
@@ -79,8 +79,7 @@ pub(crate) fn unconfirmed(missing: &ApiError) -> ApiError {
 }
 
 /// A node stopped responding while it ran an invocation. This is not retryable, because the function could run twice.
-// RENAME lost node_lost
-pub(crate) fn lost(node: &str, request_id: &RequestId, name: &FunctionName) -> ApiError {
+pub(crate) fn node_lost(node: &str, request_id: &RequestId, name: &FunctionName) -> ApiError {
     let mut error = ApiError::new(
         ErrorCode::ServiceUnavailable,
         format!(
@@ -104,7 +103,7 @@ fn outcome_unknown(reason: &str) -> ApiError {
 /// A change of the metadata was not made, or may not have been.
 pub(crate) fn propose(error: ProposeError) -> ApiError {
     match error {
-        ProposeError::Refused(rejection) => rejected(&rejection),
+        ProposeError::Rejected(rejection) => rejected(&rejection),
         ProposeError::NoLeader => unavailable("the cluster has no leader now; nothing was changed"),
         ProposeError::Full => {
             tracing::error!("the disk that holds the Raft log is full");
@@ -118,7 +117,7 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
             tracing::warn!(cause, "the outcome of a change is unknown");
             outcome_unknown("the leader did not respond")
         }
-        ProposeError::TooEarly(_) => unavailable(
+        ProposeError::UpgradeRequired(_) => unavailable(
             "nodes of an older release are still members of this cluster; this works once all are upgraded",
         ),
         ProposeError::AuditBacklog => unavailable(
@@ -131,14 +130,14 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
     }
 }
 
-fn rejected(rejection: &MetaRefusal) -> ApiError {
+fn rejected(rejection: &MetaRejection) -> ApiError {
     match rejection {
-        MetaRefusal::Missing { what, name } => not_found(what, name),
-        MetaRefusal::Exists { .. } | MetaRefusal::Conflict { .. } => {
+        MetaRejection::Missing { what, name } => not_found(what, name),
+        MetaRejection::Exists { .. } | MetaRejection::Conflict { .. } => {
             ApiError::new(ErrorCode::Conflict, rejection.to_string())
         }
         // A retry would fail too, until something is deleted.
-        MetaRefusal::LimitReached { .. } => {
+        MetaRejection::LimitReached { .. } => {
             ApiError::new(ErrorCode::Conflict, format!("limit reached: {rejection}"))
         }
     }
@@ -214,20 +213,20 @@ mod tests {
 
     #[test]
     fn metadata_rejections_map_to_their_codes() {
-        let code = |rejection| propose(ProposeError::Refused(rejection));
+        let code = |rejection| propose(ProposeError::Rejected(rejection));
         let text = String::from;
-        let missing = code(MetaRefusal::Missing {
+        let missing = code(MetaRejection::Missing {
             what: text("secret"),
             name: text("A"),
         });
         assert_eq!(missing.code, ErrorCode::NotFound);
         assert_eq!(missing.message, "Secret not found: \"A\"");
-        let exists = code(MetaRefusal::Exists {
+        let exists = code(MetaRejection::Exists {
             what: text("namespace"),
             name: text("aa"),
         });
         assert_eq!(exists.code, ErrorCode::Conflict);
-        let limit = code(MetaRefusal::LimitReached {
+        let limit = code(MetaRejection::LimitReached {
             what: text("secrets"),
             limit: 1_000,
         });

@@ -146,7 +146,7 @@ impl Topics {
         let written = self
             .queue
             .sql
-            .execute_own(caller, ops, Headroom::None, deadline)
+            .execute_internal(caller, ops, Headroom::None, deadline)
             .await?;
         let index = written.index;
         let mut done = match written.outcome {

@@ -37,8 +37,7 @@ pub struct Invoke {
 
 /// The result of an invocation that succeeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME Completed InvokeOutput
-pub struct Completed {
+pub struct InvokeOutput {
     /// stdout, or the body that the function chose.
     pub output: Bytes,
     /// Status and headers, if the function chose them.

@@ -78,17 +78,17 @@ impl Metadata {
 
     /// Fails with 503 until every member runs `release` or a later one.
     pub(crate) fn require(&self, release: Release) -> Result<(), ApiError> {
-        match self.store.topology().all_know(release) {
+        match self.store.topology().members_support(release) {
             true => Ok(()),
-            false => Err(errors::propose(ProposeError::TooEarly(release))),
+            false => Err(errors::propose(ProposeError::UpgradeRequired(release))),
         }
     }
 
     /// Like [`Self::require`], for something that workers need too.
     pub(crate) fn require_everywhere(&self, release: Release) -> Result<(), ApiError> {
-        match self.store.topology().everyone_knows(release) {
+        match self.store.topology().all_nodes_support(release) {
             true => Ok(()),
-            false => Err(errors::propose(ProposeError::TooEarly(release))),
+            false => Err(errors::propose(ProposeError::UpgradeRequired(release))),
         }
     }
 
@@ -122,7 +122,7 @@ impl Metadata {
     pub async fn unconfirmed_nodes(&self) -> Vec<String> {
         let (topology, index) = (self.store.topology(), self.store.applied_index());
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
-        let lagging = topology.everyone().map(|node| async move {
+        let lagging = topology.all_nodes().map(|node| async move {
             let has_applied = self.applied_on(node.id, index, deadline).await;
             (!has_applied).then(|| node.name.clone())
         });

@@ -64,7 +64,7 @@ impl NamespaceFlag {
             .filter(|entry| meta.setting(&entry.name, &name).is_some());
         let databases = flagged.map(|entry| DatabaseId {
             namespace: entry.name.clone(),
-            born: entry.created_at,
+            created_at: entry.created_at,
         });
         let is_within = |id: &DatabaseId| meta.group_of(id).is_some_and(|it| groups.contains(&it));
         databases.filter(is_within).collect()

@@ -106,12 +106,7 @@ impl Visibility {
         let Some(mesh) = self.cluster.mesh() else {
             return;
         };
-        let members: Vec<_> = self
-            .cluster
-            .everyone_linked()
-            .iter()
-            .map(|m| m.id)
-            .collect();
+        let members: Vec<_> = self.cluster.linked_nodes().iter().map(|m| m.id).collect();
         if members.is_empty() {
             return;
         }

@@ -18,8 +18,7 @@ const HOP_BY_HOP: &[&str] = &[
 ];
 
 /// Whether a lower-case header name is a hop-by-hop or framing header.
-// RENAME belongs_to_connection is_hop_by_hop
-pub fn belongs_to_connection(name: &str) -> bool {
+pub fn is_hop_by_hop(name: &str) -> bool {
     HOP_BY_HOP.contains(&name) || name.starts_with("proxy-")
 }
 
@@ -43,7 +42,7 @@ pub(super) fn parse(headers: &[(String, String)]) -> Result<HeaderMap, Failure> 
                 "the value of header {name:?} has a line end or another control character"
             )));
         };
-        if key != "host" && !belongs_to_connection(key.as_str()) {
+        if key != "host" && !is_hop_by_hop(key.as_str()) {
             parsed.append(key, value);
         }
     }

@@ -14,8 +14,7 @@ use reqwest::Url;
 use super::resolver::Lookup;
 
 /// The header that marks every outbound request of a tenant.
-// RENAME OF_FUNCTIONS FUNCTION_HEADER
-pub const OF_FUNCTIONS: &str = "orama-function";
+pub const FUNCTION_HEADER: &str = "orama-function";
 
 /// Returns the current members of the cluster.
 pub type Members = Arc<dyn Fn() -> Arc<Topology> + Send + Sync>;
@@ -54,7 +53,7 @@ fn host(url: &Url) -> &str {
 fn machines(members: &Members, url: &Url) -> Vec<String> {
     let port = format!("/tcp/{}", url.port_or_known_default().unwrap_or_default());
     let members = members();
-    let addresses = members.everyone().flat_map(|member| &member.addresses);
+    let addresses = members.all_nodes().flat_map(|member| &member.addresses);
     // Such as /ip4/192.0.2.1/tcp/4001 and /dns/node-1.example/tcp/4001.
     let machines = addresses.filter_map(|address| address.strip_suffix(&port)?.rsplit('/').next());
     machines.map(str::to_owned).collect()

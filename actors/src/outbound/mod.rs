@@ -35,8 +35,8 @@ use resolver::{Lookup, Resolver};
 
 pub use egress::{AllowRule, BlockedAddress, Egress};
 pub use failure::{Failure, Problem};
-pub use headers::{belongs_to_connection, check as check_headers};
-pub use members::{Members, OF_FUNCTIONS};
+pub use headers::{check as check_headers, is_hop_by_hop};
+pub use members::{FUNCTION_HEADER, Members};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an unused connection is kept for the next request to the same host.
@@ -187,7 +187,7 @@ impl Outbound {
     ) -> Result<OpenResponse<'_>, Failure> {
         let (method, url) = (method(&request.method)?, url(&request.url)?);
         let mut headers = headers::parse(&request.headers)?;
-        headers.insert(OF_FUNCTIONS, HeaderValue::from_static("1"));
+        headers.insert(FUNCTION_HEADER, HeaderValue::from_static("1"));
         // Brotli is decoded too, but not asked for: its decoder may need 16 MiB for each response.
         headers
             .entry(ACCEPT_ENCODING)
@@ -214,7 +214,7 @@ impl Outbound {
             Err(_) => return Err(Failure::new(0, Problem::Timeout)),
         }
 
-        let turn = self.namespaces.of(namespace);
+        let turn = self.namespaces.for_key(namespace);
         let slots = async {
             let own = turn.acquire_owned().await.ok();
             (own, self.node_slots.acquire().await.ok())

@@ -65,7 +65,7 @@ impl Eraser {
             }
             if !done.contains(&false) {
                 erased = deletions.clone();
-                let recorded = self.blocking(move |cluster| cluster.note_erased(&deletions));
+                let recorded = self.blocking(move |cluster| cluster.record_erased(&deletions));
                 if let Err(error) = recorded.await {
                     tracing::warn!(%error, "cannot record an erasure; it is repeated at the next start");
                 }

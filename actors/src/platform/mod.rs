@@ -168,8 +168,7 @@ impl Platform {
     }
 
     /// How many WebSocket clients may have an instance of their own at once.
-    // RENAME conversations_max socket_instances_max
-    pub fn conversations_max(&self) -> usize {
+    pub fn socket_instances_max(&self) -> usize {
         start::socket_instances(self.0.invoker.admission.limits().running)
     }
 }

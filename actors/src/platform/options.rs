@@ -39,8 +39,7 @@ pub struct PlatformOptions {
     /// Push services for namespaces that have none of their own.
     pub push: crate::push::PushDefaults,
     /// How long the records of invocations are kept.
-    // RENAME logs_kept log_retention
-    pub logs_kept: Duration,
+    pub log_retention: Duration,
     pub telemetry: crate::instrumentation::telemetry::TelemetryOptions,
 }
 

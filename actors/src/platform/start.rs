@@ -33,7 +33,7 @@ use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::BodyMemory;
 use crate::invoke::router::Router;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
-use crate::last_uses::Uses;
+use crate::last_uses::LastUses;
 use crate::metadata::Metadata;
 use crate::outbound::{Egress, Outbound};
 use crate::push::{Push, Sender};
@@ -143,14 +143,14 @@ impl Platform {
             let dir = options.files_dir.display();
             StartError::Other(format!("the files in {dir} cannot be used: {error}"))
         })?;
-        let uses = Arc::new(Uses::default());
+        let uses = Arc::new(LastUses::default());
         let signing = Arc::clone(&credentials);
         let storage = Storage::new(
             files,
             cluster.clone(),
             sql.clone(),
             Arc::clone(&uses),
-            Box::new(move |text| signing.now().hash(text)),
+            Box::new(move |text| signing.current().hash(text)),
             options.storage_max_bytes,
             registry,
         )?;
@@ -181,7 +181,7 @@ impl Platform {
                 passwords: Passwords::new(metering.clone()),
             }),
         };
-        let host_for_tests = HostForTests::of(&services);
+        let host_for_tests = HostForTests::new(&services);
         let host_functions = host_functions(services);
         let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
         let budget = MemoryBudget::register(memory, registry)?;
@@ -198,7 +198,7 @@ impl Platform {
             registry,
         )?;
         let journal_options = JournalOptions {
-            retention: options.logs_kept,
+            retention: options.log_retention,
             ..JournalOptions::default()
         };
         let journal = match cluster.is_worker() {

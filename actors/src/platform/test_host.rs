@@ -29,8 +29,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct HostForTests(HostServices);
 
 impl HostForTests {
-    // RENAME of new
-    pub fn of(services: &HostServices) -> Self {
+    pub fn new(services: &HostServices) -> Self {
         Self(services.clone())
     }
 

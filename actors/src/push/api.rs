@@ -94,12 +94,12 @@ impl Push {
         let read = ReadOptions::default();
         let rows = self
             .sql
-            .rows_own(caller, query, read, Instant::now() + DATABASE_TIMEOUT);
+            .internal_rows(caller, query, read, Instant::now() + DATABASE_TIMEOUT);
         rows.await.map_err(|e| database::api_error(&e))
     }
 
     async fn write(&self, caller: SqlCaller<'_>, ops: Vec<SqlOp>) -> Result<Vec<OpDone>, ApiError> {
-        let written = self.sql.execute_own(
+        let written = self.sql.execute_internal(
             caller,
             ops,
             Headroom::None,

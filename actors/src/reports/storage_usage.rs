@@ -47,7 +47,7 @@ impl StorageUsage {
         for entry in self.meta.namespace_entries() {
             let id = DatabaseId {
                 namespace: entry.name.clone(),
-                born: entry.created_at,
+                created_at: entry.created_at,
             };
             let database_bytes = size(&id);
             counting.push(async move {

@@ -90,8 +90,7 @@ impl CpuShares {
 #[derive(Debug, Clone)]
 pub enum Compiler {
     /// On a thread of this process without limits, for tests and benchmarks.
-    // RENAME Here InProcess
-    Here,
+    InProcess,
     /// In a child process. The path is this program, or another one that knows [`COMPILE_ARGUMENT`].
     Child(PathBuf),
 }
@@ -118,7 +117,9 @@ impl Compiler {
         memory: &Arc<Holder>,
     ) -> Result<Vec<Frame>, ModuleError> {
         match self {
-            Self::Here => snapshot::suspend(&wasm, name, up, seed).map_err(|why| rejected(&why)),
+            Self::InProcess => {
+                snapshot::suspend(&wasm, name, up, seed).map_err(|why| rejected(&why))
+            }
             Self::Child(program) => {
                 let task = Task::Suspend(name.clone(), up, seed);
                 let child = with_memory(program, &task, &[], &wasm, memory);
@@ -160,7 +161,7 @@ impl Compiler {
         memory: &Arc<Holder>,
     ) -> Result<MachineCode, ModuleError> {
         let (code, _memory) = match self {
-            Self::Here => {
+            Self::InProcess => {
                 let engine = engine.clone();
                 let code = tokio::task::spawn_blocking(move || engine.precompile_module(&wasm))
                     .await
@@ -215,7 +216,7 @@ async fn with_memory(
     let task = serde_json::to_string(task).map_err(failed)?;
     loop {
         let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(max)).await else {
-            memory.refused();
+            memory.count_rejection();
             return Err(ModuleError::NoMemory);
         };
         let limit = (reserved.bytes() + untouched).to_string();

@@ -51,7 +51,7 @@ impl MemoryAccount {
         headroom: Headroom,
         reserved: Option<Arc<Reservation>>,
     ) -> Self {
-        let most = reserved.as_ref().map_or(usize::MAX, |r| r.most());
+        let most = reserved.as_ref().map_or(usize::MAX, |r| r.max_bytes());
         Self {
             // A small node may have less memory than the function's limit.
             limit: limit.min(most.saturating_sub(GUEST_BYTES)),
@@ -118,7 +118,7 @@ impl MemoryAccount {
 
     fn cover(&self, bytes: usize) -> Result<(), Stop> {
         let bytes = bytes + self.stacks + GUEST_BYTES;
-        let covered = |reserved: &Arc<Reservation>| reserved.cover(bytes);
+        let covered = |reserved: &Arc<Reservation>| reserved.grow_to(bytes);
         match self.reserved.as_ref().is_none_or(covered) {
             true => Ok(()),
             false => Err(Stop::NodeMemory),

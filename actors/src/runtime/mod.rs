@@ -69,7 +69,7 @@ use cache::Cache;
 use metrics::Metrics;
 use modules::Modules;
 use reuse::IdlePool;
-pub use starts::{Order, Start, wants_snapshot};
+pub use starts::{SnapshotRequest, Start, wants_snapshot};
 use ticker::Ticker;
 use warm_memory::WarmMemory;
 
@@ -99,9 +99,9 @@ struct Inner {
     metrics: Arc<Metrics>,
     warm_memory: WarmMemory,
     idle: Arc<IdlePool>,
-    orders: mpsc::Sender<Order>,
+    orders: mpsc::Sender<SnapshotRequest>,
     /// The receiver of snapshot requests, until the task that serves them takes it.
-    receiver: Mutex<Option<mpsc::Receiver<Order>>>,
+    receiver: Mutex<Option<mpsc::Receiver<SnapshotRequest>>>,
 }
 
 /// Memory to reserve for a call whose module is not loaded yet. It is enough for most.
@@ -266,12 +266,12 @@ impl Runtime {
 
     /// Queues a request for a snapshot.
     fn request_snapshot(&self, module: &Arc<PreparedModule>, function: &Arc<FunctionVersion>) {
-        let request = Order {
+        let request = SnapshotRequest {
             module: module.clone(),
             function: function.clone(),
         };
         // The state is set before the request is sent, so that it cannot overwrite the result.
-        if module.starts.set(&function.name, Start::Ordered)
+        if module.starts.set(&function.name, Start::Requested)
             && self.inner.orders.try_send(request).is_err()
         {
             let again = Start::postponed(CALLS_UNTIL_REQUEUE);
@@ -285,15 +285,13 @@ impl Runtime {
     }
 
     /// The receiver of snapshot requests. Only the first call returns it.
-    // RENAME orders snapshot_requests
-    pub fn orders(&self) -> Option<mpsc::Receiver<Order>> {
+    pub fn snapshot_requests(&self) -> Option<mpsc::Receiver<SnapshotRequest>> {
         self.inner.receiver.lock().take()
     }
 
     /// Postpones a requested snapshot for many calls.
-    // RENAME forget_order postpone_snapshot
-    pub fn forget_order(&self, request: &Order) {
-        let Order { module, function } = request;
+    pub fn postpone_snapshot(&self, request: &SnapshotRequest) {
+        let SnapshotRequest { module, function } = request;
         module.starts.set(&function.name, Start::failed());
     }
 
@@ -306,8 +304,8 @@ impl Runtime {
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Start {
         let _making = module.starts.making.lock().await;
-        if !module.starts.set(&program.function, Start::Ordered) {
-            let too_many = || Start::Refused("too many functions run the same module".into());
+        if !module.starts.set(&program.function, Start::Requested) {
+            let too_many = || Start::Unsupported("too many functions run the same module".into());
             let settled = module.starts.get(&program.function);
             return settled.unwrap_or_else(too_many);
         }

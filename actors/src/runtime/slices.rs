@@ -113,7 +113,7 @@ impl Lane {
         let held = self.held.get_or_insert_default().clone();
         let gate = self
             .gate
-            .get_or_insert_with(|| self.shared.namespaces.of(namespace));
+            .get_or_insert_with(|| self.shared.namespaces.for_key(namespace));
         let (gate, turn) = (Arc::clone(gate), Arc::clone(&self.shared.turn));
         Box::pin(async move {
             // The semaphore is closed only when the worker ends, and then the guest may run on.

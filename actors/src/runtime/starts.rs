@@ -24,11 +24,9 @@ pub enum Start {
     /// From the beginning, with the number of calls until a snapshot is requested.
     Plain(Arc<AtomicU32>),
     /// From the beginning, while the snapshot is being made.
-    // RENAME Ordered Requested
-    Ordered,
+    Requested,
     /// Always from the beginning, for this reason.
-    // RENAME Refused Unsupported
-    Refused(Arc<str>),
+    Unsupported(Arc<str>),
     /// From a snapshot, with the time that this takes.
     Snapshot(Arc<PreparedModule>, Duration),
 }
@@ -46,7 +44,7 @@ impl Start {
 
     /// Whether the state is final.
     pub fn is_settled(&self) -> bool {
-        matches!(self, Self::Refused(_) | Self::Snapshot(..))
+        matches!(self, Self::Unsupported(_) | Self::Snapshot(..))
     }
 }
 
@@ -58,8 +56,7 @@ pub fn wants_snapshot(spec: &FunctionSpec) -> bool {
 
 /// A request to create a snapshot in the background.
 #[derive(Debug, Clone)]
-// RENAME Order SnapshotRequest
-pub struct Order {
+pub struct SnapshotRequest {
     pub module: Arc<PreparedModule>,
     pub function: Arc<FunctionVersion>,
 }
@@ -102,7 +99,7 @@ impl Starts {
                 (module.fits(&function.spec).then(|| module.clone()), false)
             }
             Some(Start::Plain(calls)) => (None, calls.fetch_sub(1, Ordering::Relaxed) == 1),
-            Some(Start::Ordered | Start::Refused(_)) => (None, false),
+            Some(Start::Requested | Start::Unsupported(_)) => (None, false),
             None => (None, starts.len() < FUNCTIONS_MAX),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, SecretName};
@@ -134,7 +134,8 @@ impl SecretStore for Secrets {
         static LIMITER: LogLimiter = LogLimiter::new();
         match self.vaults.open(&entry, name, &sealed).await {
             Ok(value) => {
-                self.uses.note(namespace, Used::Secret(name.clone()));
+                self.uses
+                    .record(namespace, UsedResource::Secret(name.clone()));
                 Ok(Some(value))
             }
             Err(VaultError::Unavailable(cause)) => {

@@ -16,14 +16,14 @@ pub use vault::{MasterKeys, VaultError};
 
 pub(crate) use errors::api_error;
 
-use crate::last_uses::Uses;
+use crate::last_uses::LastUses;
 use crate::metadata::Metadata;
 use vault::Vaults;
 
 pub struct Secrets {
     pub(crate) meta: Metadata,
     pub(crate) vaults: Vaults,
-    pub(crate) uses: Arc<Uses>,
+    pub(crate) uses: Arc<LastUses>,
 }
 
 impl Secrets {

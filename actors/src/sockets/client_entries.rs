@@ -91,7 +91,7 @@ impl Inner {
         topic: Topic,
         key: String,
         payload: Vec<u8>,
-        lives_ms: i64,
+        ttl_ms: i64,
     ) -> Result<(), String> {
         if key.is_empty() || key.len() > EPHEMERAL_KEY_MAX_BYTES {
             let bytes = key.len();
@@ -105,7 +105,7 @@ impl Inner {
                 "the payload has {bytes} bytes, the limit is {EPHEMERAL_PAYLOAD_MAX_BYTES}"
             ));
         }
-        let ttl = match u64::try_from(lives_ms) {
+        let ttl = match u64::try_from(ttl_ms) {
             Ok(0) | Err(_) => Duration::from_secs(EPHEMERAL_TTL_SECS),
             Ok(ms) => Duration::from_millis(ms).min(Duration::from_secs(EPHEMERAL_TTL_MAX_SECS)),
         };
@@ -120,13 +120,15 @@ impl Inner {
         let own = Change::Own {
             key: map.key(&entry.1),
             value: LiveValue::bytes(payload),
-            lives: Some(ttl),
+            ttl: Some(ttl),
             client: client.id,
         };
         let set = self.cluster.live().change(own, deadline).await;
         owned.entries.insert(entry, Instant::now() + ttl);
         match set.map_err(|error| error.to_string())? {
-            ChangeResult::NoRoom => Err("the namespace's memory for client state is full".into()),
+            ChangeResult::OutOfMemory => {
+                Err("the namespace's memory for client state is full".into())
+            }
             _ => Ok(()),
         }
     }

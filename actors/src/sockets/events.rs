@@ -35,7 +35,7 @@ fn event(notice: &Notice) -> Option<Value> {
         topic,
         name,
         client,
-        news,
+        update: news,
         ..
     } = notice;
     let client = client.to_string();
@@ -104,7 +104,7 @@ mod tests {
                 start: 2,
                 number: 3,
             },
-            news,
+            update: news,
         };
         let shown = |kind, news| event(&notice(kind, news)).unwrap();
         let id = "ws-0000000000000001-2-3";

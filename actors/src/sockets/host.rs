@@ -183,7 +183,7 @@ async fn set(
     topic: Slice,
     key: Slice,
     payload: Slice,
-    lives_ms: i64,
+    ttl_ms: i64,
 ) -> HostResult<u32> {
     let Some(key) = name(&mut caller, "ephemeral_state_set", key) else {
         return Ok(0);
@@ -196,7 +196,7 @@ async fn set(
             topic,
             key,
             payload,
-            lives_ms,
+            ttl_ms,
         };
         Ok((client, set))
     });
@@ -250,7 +250,7 @@ impl Clients {
         let request = ClientRequest {
             namespace: namespace.clone(),
             client,
-            order: command,
+            command,
         };
         self.0.request(request).await
     }
@@ -287,7 +287,7 @@ impl Clients {
         let listed = listed.map_err(|error| error.to_string())?;
         let now = Timestamp::now();
         let entries = listed.into_iter().map(|entry| {
-            let ends = entry.ends.unwrap_or(now);
+            let ends = entry.expires_at.unwrap_or(now);
             json!({
                 "key": entry.name,
                 "client_id": entry.client.map(|client| client.to_string()),

@@ -91,8 +91,7 @@ pub enum Outgoing {
 }
 
 /// A socket's handle to its client. Dropping it disconnects the client. [`Self::leave`] removes the client's data.
-// RENAME Connected ClientConnection
-pub struct Connected {
+pub struct ClientConnection {
     clients: Clients,
     client: Arc<Client>,
     waiting: tokio::sync::Mutex<OutboxReceiver>,
@@ -141,7 +140,7 @@ impl Clients {
     }
 
     /// Registers a client, which has no topics yet.
-    pub fn connect(&self, namespace: &Namespace) -> Connected {
+    pub fn connect(&self, namespace: &Namespace) -> ClientConnection {
         let id = ClientId {
             node: self.0.cluster.node_id(),
             start: self.0.start,
@@ -158,7 +157,7 @@ impl Clients {
         });
         self.0.here.lock().insert(id, Arc::clone(&client));
         self.0.metrics.clients.inc();
-        Connected {
+        ClientConnection {
             clients: self.clone(),
             client,
             waiting: tokio::sync::Mutex::new(waiting),
@@ -195,7 +194,7 @@ impl Inner {
         if client.topics.len() >= SOCKET_TOPICS_MAX && !client.topics.contains(topic) {
             return Err(format!("a client may have {SOCKET_TOPICS_MAX} topics"));
         }
-        let (is_new, subscribed) = client.topics.begin(topic);
+        let (is_new, subscribed) = client.topics.subscribe(topic);
         if is_new {
             self.metrics.bridged.inc();
         }
@@ -204,7 +203,7 @@ impl Inner {
     }
 }
 
-impl Connected {
+impl ClientConnection {
     /// The id by which other nodes reach the client.
     pub fn id(&self) -> ClientId {
         self.client.id
@@ -231,8 +230,7 @@ impl Connected {
     }
 
     /// Records whether the frame that the function handles next is binary.
-    // RENAME speaks set_binary
-    pub fn speaks(&self, binary: bool) {
+    pub fn set_binary(&self, binary: bool) {
         self.client
             .last_frame_binary
             .store(binary, Ordering::Relaxed);
@@ -282,7 +280,7 @@ impl Client {
     }
 }
 
-impl Drop for Connected {
+impl Drop for ClientConnection {
     fn drop(&mut self) {
         self.forget();
         // The client's request was cancelled, or its thread ends.

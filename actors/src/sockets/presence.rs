@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
-use orama_cluster::live::{Change, ChangeResult, Listed, LiveValue, MapKind, Shared};
+use orama_cluster::live::{Change, ChangeResult, ListedEntry, LiveValue, MapKind, SharedBytes};
 use orama_proto::api::PresentMember;
 use orama_proto::limits::{LISTED_MAX, MEMBER_MAX_BYTES};
 use orama_proto::log_limiter::LogLimiter;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    Client, Clients, Connected, Inner, LIVE_STATE_TIMEOUT, RENEWAL_INTERVAL, RENEWED_AT_ONCE,
+    Client, ClientConnection, Clients, Inner, LIVE_STATE_TIMEOUT, RENEWAL_INTERVAL, RENEWED_AT_ONCE,
 };
 use crate::errors;
 
@@ -38,10 +38,9 @@ impl PresenceEntry {
     }
 }
 
-impl Connected {
+impl ClientConnection {
     /// Shows the client to others on a topic, until it leaves.
-    // RENAME present announce_presence
-    pub async fn present(
+    pub async fn announce_presence(
         &self,
         topic: &Topic,
         member: &str,
@@ -65,8 +64,8 @@ impl Connected {
         let json = json.map_err(|error| errors::unexpected(&error.to_string()))?;
         let own = Change::Own {
             key: map.member(member, client.id),
-            value: LiveValue::Json(Shared(json.into())),
-            lives: Some(PRESENCE_TIMEOUT),
+            value: LiveValue::Json(SharedBytes(json.into())),
+            ttl: Some(PRESENCE_TIMEOUT),
             client: client.id,
         };
         let mut owned = client.owned.lock().await;
@@ -75,7 +74,7 @@ impl Connected {
         owned.present = Some(own.clone());
         // The client still gets its messages when others cannot see it yet. This is retried later.
         match inner.cluster.live().change(own, deadline).await {
-            Ok(ChangeResult::NoRoom) => {
+            Ok(ChangeResult::OutOfMemory) => {
                 static LIMITER: LogLimiter = LogLimiter::new();
                 if LIMITER.due() {
                     tracing::warn!(
@@ -132,7 +131,7 @@ impl Clients {
 }
 
 /// Lists a member with several connections once, with the time of the first.
-fn merge_connections(connections: Vec<Listed>) -> Vec<PresentMember> {
+fn merge_connections(connections: Vec<ListedEntry>) -> Vec<PresentMember> {
     let mut members: Vec<PresentMember> = Vec::new();
     for connection in connections {
         let name = connection.name.rsplit_once('\0').map(|(name, _)| name);
@@ -164,10 +163,10 @@ mod tests {
 
     #[test]
     fn a_member_with_two_connections_is_listed_once() {
-        let listed = |name: &str, json: &'static str| Listed {
+        let listed = |name: &str, json: &'static str| ListedEntry {
             name: name.to_owned(),
-            value: LiveValue::Json(Shared(json.into())),
-            ends: None,
+            value: LiveValue::Json(SharedBytes(json.into())),
+            expires_at: None,
             client: None,
         };
         let members = merge_connections(vec![

@@ -34,7 +34,7 @@ impl Inner {
 
     async fn send_with_retries(&self, mut request: ClientRequest) -> Result<(), String> {
         let here = request.client.node == self.cluster.node_id();
-        let frame = match &mut request.order {
+        let frame = match &mut request.command {
             ClientCommand::Send(frame) if here => Some((std::mem::take(frame), None)),
             ClientCommand::SendAs { frame, binary } if here => {
                 Some((std::mem::take(frame), Some(*binary)))
@@ -59,7 +59,7 @@ impl Inner {
             };
             match response {
                 ClientResponse::Done => return Ok(()),
-                ClientResponse::Refused(why) => return Err(why),
+                ClientResponse::Rejected(why) => return Err(why),
                 // The wait happens on the sending node, so that it does not occupy the connection between the nodes.
                 ClientResponse::Full if since.elapsed() < QUEUE_TIMEOUT => {
                     tokio::time::sleep(pause).await;
@@ -77,8 +77,11 @@ impl Inner {
 
     async fn call_node(&self, request: &ClientRequest) -> Result<ClientResponse, String> {
         let node = request.client.node;
-        if matches!(request.order, ClientCommand::SendAs { .. })
-            && !self.cluster.topology().all_know(Release::SOCKET_KINDS)
+        if matches!(request.command, ClientCommand::SendAs { .. })
+            && !self
+                .cluster
+                .topology()
+                .members_support(Release::SOCKET_KINDS)
         {
             return Err(
                 "a node of an earlier release cannot choose between text and binary frames".into(),
@@ -86,7 +89,7 @@ impl Inner {
         }
         let member = self.cluster.topology().knows(node);
         let Some(mesh) = self.cluster.mesh().filter(|_| member) else {
-            return Ok(disconnected_response(&request.order));
+            return Ok(disconnected_response(&request.command));
         };
         let call = CLIENTS.call(mesh, node, request, Instant::now() + REQUEST_TIMEOUT);
         call.await
@@ -96,9 +99,9 @@ impl Inner {
     /// Executes a request for a local client, without waiting for the client.
     async fn execute(&self, request: ClientRequest) -> ClientResponse {
         let Some(client) = self.client(&request.namespace, request.client) else {
-            return disconnected_response(&request.order);
+            return disconnected_response(&request.command);
         };
-        let done = match request.order {
+        let done = match request.command {
             ClientCommand::Send(frame) => match client.try_send(frame, None) {
                 true => Ok(()),
                 false => return ClientResponse::Full,
@@ -118,16 +121,16 @@ impl Inner {
                 topic,
                 key,
                 payload,
-                lives_ms,
+                ttl_ms,
             } => {
                 let payload = payload.into_vec();
-                self.set(&client, topic, key, payload, lives_ms).await
+                self.set(&client, topic, key, payload, ttl_ms).await
             }
             ClientCommand::Clear { topic, key } => self.clear(&client, topic, key).await,
         };
         match done {
             Ok(()) => ClientResponse::Done,
-            Err(why) => ClientResponse::Refused(why),
+            Err(why) => ClientResponse::Rejected(why),
         }
     }
 }
@@ -138,7 +141,7 @@ const NO_SUCH_CLIENT: &str = "there is no such client any more";
 fn disconnected_response(order: &ClientCommand) -> ClientResponse {
     match order {
         ClientCommand::Unbridge(_) | ClientCommand::Clear { .. } => ClientResponse::Done,
-        _ => ClientResponse::Refused(NO_SUCH_CLIENT.into()),
+        _ => ClientResponse::Rejected(NO_SUCH_CLIENT.into()),
     }
 }
 

@@ -163,7 +163,7 @@ impl Storage {
             Err(StorageError::NotFound(_)) => return Ok(None),
             opened => opened.map_err(|error| error.to_string())?,
         };
-        self.note_read(caller(context).namespace, &record);
+        self.record_read(caller(context).namespace, &record);
         let rest = file.bytes().saturating_sub(from);
         let length = if length == 0 { rest } else { length.min(rest) };
         if length > FILE_CALL_MAX_BYTES as u64 {
@@ -173,7 +173,7 @@ impl Storage {
         }
         let mut content = BytesMut::new();
         for (chunk, begin, end) in file.range(from, from + length) {
-            let chunk = file.piece(chunk).await.map_err(|error| error.to_string())?;
+            let chunk = file.chunk(chunk).await.map_err(|error| error.to_string())?;
             content.extend_from_slice(chunk.get(begin..end).unwrap_or_default());
         }
         Ok(Some(content.freeze()))

@@ -23,7 +23,7 @@ use futures::future::join_all;
 use orama_cluster::files::{OpenFile, Writer};
 use orama_cluster::{Cluster, FileError, Files, ProposeError};
 use orama_proto::file::FileId;
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::limits::{FILE_COPIES, FILE_MAX_BYTES, FILE_NAME_MAX_BYTES};
 use orama_proto::quotas::Limit;
 use orama_proto::sql::{DatabaseId, SqlError};
@@ -35,7 +35,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub use errors::api_error;
 
 use crate::database::{Sql, SqlCaller};
-use crate::last_uses::Uses;
+use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
 use metrics::Metrics;
 
@@ -97,7 +97,7 @@ struct Inner {
     max_bytes: u64,
     metrics: Metrics,
     uploads: Arc<Semaphore>,
-    uses: Arc<Uses>,
+    uses: Arc<LastUses>,
     signer: Signer,
     /// Whether the node's files are still needed, as last checked while it leaves.
     needed: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
@@ -108,7 +108,7 @@ impl Storage {
         files: Files,
         cluster: Cluster,
         sql: Sql,
-        uses: Arc<Uses>,
+        uses: Arc<LastUses>,
         signer: Signer,
         max_bytes: u64,
         registry: &Registry,
@@ -147,7 +147,7 @@ impl Storage {
     ) -> Result<Upload, StorageError> {
         let inner = &self.0;
         let topology = inner.cluster.topology();
-        if !topology.all_know(Release::LIVE) {
+        if !topology.members_support(Release::LIVE) {
             return Err(StorageError::OlderRelease);
         }
         let slot = Arc::clone(&inner.uploads).acquire_owned();
@@ -180,9 +180,10 @@ impl Storage {
     }
 
     /// Records a read as the file's last use. Backups do not call this.
-    // RENAME note_read record_read
-    pub fn note_read(&self, namespace: &Namespace, record: &FileRecord) {
-        self.0.uses.note(namespace, Used::File(record.cid.clone()));
+    pub fn record_read(&self, namespace: &Namespace, record: &FileRecord) {
+        self.0
+            .uses
+            .record(namespace, UsedResource::File(record.cid.clone()));
     }
 
     /// The record of a file.
@@ -323,7 +324,7 @@ impl Inner {
 
     /// The members that are neither lost nor leaving.
     fn staying(&self) -> BTreeSet<NodeId> {
-        let (topology, lost) = (self.cluster.topology(), self.cluster.lost());
+        let (topology, lost) = (self.cluster.topology(), self.cluster.replaceable_members());
         let members = topology.nodes.values();
         let stay = members.filter(|m| m.state != NodeState::Leaving && !lost.contains(&m.id));
         stay.map(|member| member.id).collect()

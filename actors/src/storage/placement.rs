@@ -60,7 +60,7 @@ mod tests {
 
     fn holders(file: u64, locations: &Locations) -> Vec<NodeId> {
         let members = locations.keys().copied();
-        let id = FileId::of_pieces(&[orama_proto::file::sha256(&file.to_le_bytes())], 8);
+        let id = FileId::from_chunks(&[orama_proto::file::sha256(&file.to_le_bytes())], 8);
         by_preference(id, members, &[], locations, |_| false)
             .take(3)
             .collect()

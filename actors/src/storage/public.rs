@@ -39,7 +39,12 @@ impl Storage {
         caller: SqlCaller<'_>,
         request: FileUrlRequest,
     ) -> Result<FileUrl, StorageError> {
-        if !self.0.cluster.topology().all_know(Release::STATIC_ASSETS) {
+        if !self
+            .0
+            .cluster
+            .topology()
+            .members_support(Release::STATIC_ASSETS)
+        {
             return Err(StorageError::OlderRelease);
         }
         let until = match request.expires_in.unwrap_or(0) {
@@ -53,7 +58,7 @@ impl Storage {
         };
         let record = self.status(caller, &request.cid).await?;
         let content_type = match request.content_type.as_deref() {
-            None | Some("") => media_type::of_name(&record.name).to_owned(),
+            None | Some("") => media_type::from_file_name(&record.name).to_owned(),
             Some(given) => media_type::parse(given).ok_or_else(|| {
                 let rule = "a file's type is written like image/png, without parameters";
                 StorageError::Name(rule.into())

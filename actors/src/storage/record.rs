@@ -88,8 +88,7 @@ impl FileRecord {
     }
 
     /// When the file expires, or `None` if it is pinned.
-    // RENAME ends_at expires_at
-    pub fn ends_at(&self) -> Option<Timestamp> {
+    pub fn expires_at(&self) -> Option<Timestamp> {
         self.ends.map(Timestamp)
     }
 }
@@ -109,7 +108,7 @@ impl Inner {
     ) -> Result<Vec<T>, StorageError> {
         let (read, deadline) = (ReadOptions::default(), Instant::now() + DATABASE_TIMEOUT);
         let query = platform_query(sql, args);
-        let rows = self.sql.rows_own(caller, query, read, deadline).await;
+        let rows = self.sql.internal_rows(caller, query, read, deadline).await;
         rows.map_err(StorageError::Record)
     }
 
@@ -118,7 +117,7 @@ impl Inner {
         caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
     ) -> Result<Vec<OpDone>, StorageError> {
-        let written = self.sql.execute_own(
+        let written = self.sql.execute_internal(
             caller,
             ops,
             Headroom::None,

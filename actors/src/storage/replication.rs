@@ -96,7 +96,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
         };
         let nodes = storage.nodes().await;
         let (meta, data) = (storage.cluster.meta(), storage.cluster.data());
-        let led = data.led().into_iter().collect();
+        let led = data.led_groups().into_iter().collect();
         let databases = NamespaceFlag::FILES.databases(meta, &led);
         seen.retain(|database, _| databases.contains(database));
         passes.retain(|database, pass| {

@@ -96,7 +96,7 @@ impl Inner {
         };
         let entry = self.cluster.meta().namespace(&database.namespace);
         let files = self.files.clone();
-        if entry.is_none_or(|entry| entry.created_at != database.born) {
+        if entry.is_none_or(|entry| entry.created_at != database.created_at) {
             let directory = directory.to_owned();
             let deleted = tokio::task::spawn_blocking(move || files.delete_all(&directory));
             let deleted = deleted.await.map_err(|e| e.to_string())?;
@@ -151,6 +151,6 @@ fn namespace(directory: &str) -> Option<DatabaseId> {
     let (name, born) = directory.rsplit_once('@')?;
     Some(DatabaseId {
         namespace: Namespace::parse(name).ok()?,
-        born: Timestamp(born.parse().ok()?),
+        created_at: Timestamp(born.parse().ok()?),
     })
 }

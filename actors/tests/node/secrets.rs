@@ -156,7 +156,7 @@ fn interleaved_calls_of_two_namespaces_never_mix() {
         }
         assert_eq!(seen, CALLS);
         for name in ["aa", "bb"] {
-            let query = JournalQuery::of(ns(name), function("read"), 500);
+            let query = JournalQuery::for_function(ns(name), function("read"), 500);
             let records = node.platform.logs().query(query).await.unwrap().records;
             assert_eq!(records.len(), 500);
             for record in records {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use orama_actors::deploy::{Deploy, FunctionSettings, Triggers};
 use orama_actors::instrumentation::journal::Logs;
-use orama_actors::invoke::{Completed, Invoke};
+use orama_actors::invoke::{Invoke, InvokeOutput};
 use orama_actors::outbound::AllowRule;
 use orama_actors::platform::StartError;
 use orama_actors::push::PushDefaults;
@@ -117,7 +117,7 @@ impl Node {
         let options = PlatformOptions {
             compiled_dir: dir.compiled(),
             files_dir: dir.files(),
-            compiler: Compiler::Here,
+            compiler: Compiler::InProcess,
             master_keys: MasterKeys::parse(&settings.master_keys).unwrap(),
             admin_token: Zeroizing::new(ADMIN.to_owned()),
             max_running: settings.max_running,
@@ -133,7 +133,7 @@ impl Node {
             egress_allow: AllowRule::loopback().into(),
             push: settings.push.clone(),
             telemetry: Default::default(),
-            logs_kept: Duration::from_secs(3600),
+            log_retention: Duration::from_secs(3600),
         };
         match Platform::start(options, cluster.clone(), blobs, journal, &registry).await {
             Ok(platform) => Ok(Self {
@@ -171,7 +171,7 @@ impl Node {
         spec: FunctionSpec,
     ) -> Result<FunctionVersion, ApiError> {
         let deploy = Deploy {
-            pages: None,
+            assets: None,
             namespace: ns(namespace),
             function: FunctionSettings {
                 name: function(name),
@@ -196,7 +196,7 @@ impl Node {
         name: &str,
         principal: Principal,
         input: &[u8],
-    ) -> impl Future<Output = Result<Completed, ApiError>> + use<> {
+    ) -> impl Future<Output = Result<InvokeOutput, ApiError>> + use<> {
         let invoke = self.invoke(namespace, name, principal, input);
         let platform = self.platform.clone();
         async move { platform.invoker().invoke(invoke).await }
@@ -233,7 +233,7 @@ impl Node {
     }
 
     pub async fn all_logs(&self, namespace: &str, name: &str) -> Logs {
-        let query = JournalQuery::of(ns(namespace), function(name), 50);
+        let query = JournalQuery::for_function(ns(namespace), function(name), 50);
         self.platform.logs().query(query).await.unwrap()
     }
 

@@ -26,8 +26,7 @@ pub struct Packet {
 /// The injected outcome of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(dead_code, reason = "each crate's tests meet some of them")]
-// RENAME Fate CallOutcome
-pub enum Fate {
+pub enum CallOutcome {
     /// The call succeeds.
     Arrives,
     /// There is no link.
@@ -41,8 +40,7 @@ pub enum Fate {
     /// The link breaks before the request arrives, and the call fails at once.
     Lost,
     /// The request is handled, then the link breaks.
-    // RENAME Unanswered ResponseLost
-    Unanswered,
+    ResponseLost,
     /// The request is handled, but its response misses the deadline.
     Late,
     /// The request is dropped, and the call times out.
@@ -53,7 +51,7 @@ pub enum Fate {
 
 /// The handlers of one node.
 type NodeHandlers = BTreeMap<Service, Arc<dyn Handler>>;
-type Rule = Box<dyn FnMut(&Packet) -> Fate + Send>;
+type Rule = Box<dyn FnMut(&Packet) -> CallOutcome + Send>;
 
 /// All nodes and the links between them.
 #[derive(Default)]
@@ -98,12 +96,11 @@ impl FakeNetwork {
         self.cut.lock().clear();
     }
     /// Installs a rule that decides the outcome of every call.
-    pub fn rule(&self, rule: impl FnMut(&Packet) -> Fate + Send + 'static) {
+    pub fn rule(&self, rule: impl FnMut(&Packet) -> CallOutcome + Send + 'static) {
         *self.rule.lock() = Some(Box::new(rule));
     }
     /// Removes the rule.
-    // RENAME no_rule clear_rule
-    pub fn no_rule(&self) {
+    pub fn clear_rule(&self) {
         *self.rule.lock() = None;
     }
 
@@ -130,25 +127,25 @@ impl FakeNetwork {
         };
         let fate = match &mut *self.rule.lock() {
             Some(rule) => rule(&packet),
-            None => Fate::Arrives,
+            None => CallOutcome::Arrives,
         };
         match fate {
-            Fate::NotSent => return Err(CallError::NotSent(to)),
-            Fate::Busy => return Err(CallError::Busy(to)),
-            Fate::TooLarge => return Err(CallError::TooLarge { bytes: 2, limit: 1 }),
-            Fate::Declined => {
+            CallOutcome::NotSent => return Err(CallError::NotSent(to)),
+            CallOutcome::Busy => return Err(CallError::Busy(to)),
+            CallOutcome::TooLarge => return Err(CallError::TooLarge { bytes: 2, limit: 1 }),
+            CallOutcome::Declined => {
                 let why = "it cannot be read".to_owned();
                 return Err(CallError::Declined { node: to, why });
             }
-            Fate::Lost => return Err(CallError::Lost(to)),
-            Fate::Silent => return time_out(to, deadline).await,
-            Fate::Damaged => {
+            CallOutcome::Lost => return Err(CallError::Lost(to)),
+            CallOutcome::Silent => return time_out(to, deadline).await,
+            CallOutcome::Damaged => {
                 let mut bytes = packet.body.to_vec();
                 let end = bytes.len() - 5;
                 bytes[end] ^= 0x20;
                 packet.body = bytes.into();
             }
-            Fate::Arrives | Fate::Unanswered | Fate::Late => {}
+            CallOutcome::Arrives | CallOutcome::ResponseLost | CallOutcome::Late => {}
         }
         if self.stopped.lock().contains(&from) {
             return Err(CallError::NotSent(to));
@@ -170,8 +167,8 @@ impl FakeNetwork {
         let response = tokio::time::timeout_at(deadline.into(), response).await;
         let response = response.map_err(|_| CallError::Deadline(to))?;
         match fate {
-            Fate::Unanswered => return Err(CallError::Lost(to)),
-            Fate::Late => return Err(CallError::Deadline(to)),
+            CallOutcome::ResponseLost => return Err(CallError::Lost(to)),
+            CallOutcome::Late => return Err(CallError::Deadline(to)),
             _ => {}
         }
         // A node that was stopped meanwhile sends no response.

@@ -26,8 +26,7 @@ pub(super) enum GossipCommand {
 
 /// A received frame.
 #[derive(Debug)]
-// RENAME Heard GossipFrame
-pub struct Heard {
+pub struct GossipFrame {
     /// The peer that passed the frame on, which need not be the node that published it.
     pub from: NodeId,
     /// The frame.
@@ -38,13 +37,13 @@ pub struct Heard {
 pub(super) struct GossipHandle {
     commands: mpsc::Sender<GossipCommand>,
     /// The received frames, taken by their one reader.
-    received: Mutex<Option<mpsc::Receiver<Heard>>>,
+    received: Mutex<Option<mpsc::Receiver<GossipFrame>>>,
 }
 
 /// The side of the gossip channels that the swarm's task uses.
 pub(super) struct GossipChannels {
     pub(super) commands: mpsc::Receiver<GossipCommand>,
-    pub(super) received: mpsc::Sender<Heard>,
+    pub(super) received: mpsc::Sender<GossipFrame>,
 }
 
 pub(super) fn channels() -> (GossipHandle, GossipChannels) {
@@ -63,7 +62,7 @@ pub(super) fn channels() -> (GossipHandle, GossipChannels) {
 
 impl Mesh {
     /// The received frames; `None` when they were taken already.
-    pub fn listen_to_gossip(&self) -> Option<mpsc::Receiver<Heard>> {
+    pub fn listen_to_gossip(&self) -> Option<mpsc::Receiver<GossipFrame>> {
         self.shared.gossip.received.lock().take()
     }
     /// Subscribes to a topic.

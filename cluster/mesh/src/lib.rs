@@ -127,8 +127,7 @@ impl Mesh {
     }
     /// Stays connected to a node, redialling with backoff. These addresses replace earlier ones, and the addresses that
     /// the peer advertises are tried too.
-    // RENAME keep keep_connected
-    pub fn keep(&self, node: NodeId, addresses: &[String]) {
+    pub fn keep_connected(&self, node: NodeId, addresses: &[String]) {
         if node == self.shared.id || self.shared.is_closed() {
             return;
         }

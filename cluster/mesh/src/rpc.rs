@@ -159,10 +159,10 @@ pub async fn gather<T, F>(topology: &Topology, call: impl Fn(NodeId) -> F) -> (V
 where
     F: Future<Output = Option<T>>,
 {
-    let calls: Vec<F> = topology.everyone().map(|node| call(node.id)).collect();
+    let calls: Vec<F> = topology.all_nodes().map(|node| call(node.id)).collect();
     let responses = futures::future::join_all(calls).await;
     let missing = topology
-        .everyone()
+        .all_nodes()
         .zip(&responses)
         .filter(|(_, response)| response.is_none());
     let mut names: Vec<_> = missing.map(|(node, _)| node.name.clone()).collect();

@@ -72,7 +72,7 @@ impl Node {
     }
 
     pub(super) fn keep(&self, other: &Node) {
-        self.mesh.keep(other.id, &other.mesh.addresses());
+        self.mesh.keep_connected(other.id, &other.mesh.addresses());
     }
 
     /// Waits until a condition on the links holds.

@@ -27,11 +27,9 @@ pub enum Admission {
     /// again.
     Later {
         /// Receives the permit.
-        // RENAME pass permit
-        pass: oneshot::Receiver<AdmissionPermit>,
+        permit: oneshot::Receiver<AdmissionPermit>,
         /// When to try again if the permit does not come in time.
-        // RENAME again retry_after
-        again: Duration,
+        retry_after: Duration,
     },
     /// The command is rejected, and may be retried after this delay.
     Busy(Duration),
@@ -57,7 +55,10 @@ impl Group {
         match driver.disk_machine.admit(command, self.term()) {
             Admission::Now(pass) => Ok(pass),
             Admission::Busy(again) => Err(NotAdmitted::Fault(ProposeFault::Busy(again))),
-            Admission::Later { pass, again } => {
+            Admission::Later {
+                permit: pass,
+                retry_after: again,
+            } => {
                 let now = Instant::now();
                 let wait = (until.saturating_duration_since(now) / 2).min(ADMISSION_TIMEOUT);
                 match tokio::time::timeout(wait, pass).await {

@@ -13,7 +13,7 @@ use openraft::storage::ApplyResponder;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::disk_machine::{CommittedEntry, QueueKey, Resumed};
+use super::disk_machine::{CommittedEntry, QueueKey, ResumePoint};
 use super::types::{MembershipRecord, Position, Types};
 
 /// Memory for a group's unfinished entries. Beyond it dispatching waits, which delays every queue. On the leader, the
@@ -110,9 +110,9 @@ impl State {
     }
 
     /// The point before the first unfinished entry, if there is such an entry.
-    pub(super) fn before_unfinished(&self) -> Option<Resumed> {
+    pub(super) fn before_unfinished(&self) -> Option<ResumePoint> {
         let (_, ((at, members), _)) = self.unfinished.first_key_value()?;
-        Some(Resumed {
+        Some(ResumePoint {
             at: *at,
             membership: MembershipRecord::clone(members),
         })
@@ -170,7 +170,7 @@ impl ApplyQueues {
     }
 
     /// Continues after a point that a start or a snapshot has reached. The queues must be drained.
-    pub(super) fn restart(&self, at: &Resumed) {
+    pub(super) fn restart(&self, at: &ResumePoint) {
         self.state.lock().dispatched = (at.at, Arc::new(at.membership.clone()));
         self.announce();
     }
@@ -217,7 +217,7 @@ impl ApplyQueues {
             && let Some(queued) = queue.waiting.pop_front()
         {
             bytes += size(&queued.0);
-            replies += usize::from(queued.0.asked);
+            replies += usize::from(queued.0.needs_reply);
             batch.push(queued);
         }
         batch

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use openraft::RaftSnapshotBuilder;
 use orama_proto::GroupId;
 
-use super::disk_machine::Resumed;
+use super::disk_machine::ResumePoint;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::log::GroupLog;
 use super::machine::blocking;
@@ -30,7 +30,7 @@ pub(super) enum Source {
 pub struct Builder {
     pub(super) group: GroupId,
     pub(super) source: Option<Source>,
-    pub(super) resumed: Resumed,
+    pub(super) resumed: ResumePoint,
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) log: GroupLog,
     pub(super) metrics: Metrics,

@@ -23,8 +23,7 @@ pub struct CommittedEntry {
     /// The command. An entry that only marks a new leader has neither a command nor a membership.
     pub command: Option<Vec<u8>>,
     /// Whether a proposer is waiting for the reply. If not, only the effect matters.
-    // RENAME asked needs_reply
-    pub asked: bool,
+    pub needs_reply: bool,
 }
 
 /// Names a queue of entries. Entries of different queues must not depend on each other, because they are applied
@@ -56,8 +55,7 @@ impl Route {
 
 /// The log position and membership that a disk machine has persisted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-// RENAME Resumed ResumePoint
-pub struct Resumed {
+pub struct ResumePoint {
     pub at: Option<Position>,
     pub membership: MembershipRecord,
 }
@@ -85,16 +83,15 @@ pub trait CommandLog: Send + Sync {
 pub trait DiskMachine: Send + Sync + 'static {
     /// Opens the state on disk. Called once, before any other method. The inner error explains why the state cannot be
     /// trusted, and leads to [`Self::rebuild`].
-    fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<Resumed, String>, StorageFault>;
+    fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<ResumePoint, String>, StorageFault>;
 
     /// Discards the state and restores a local snapshot, or starts empty. The error kinds listed at
     /// [`Self::write_body`] mean that the snapshot is corrupt, and the call is repeated with the older snapshot.
-    fn rebuild(&self, snapshot: Option<(&Manifest, &Resumed)>) -> io::Result<()>;
+    fn rebuild(&self, snapshot: Option<(&Manifest, &ResumePoint)>) -> io::Result<()>;
 
     /// The highest index applied to any file. After a crash it may exceed both the result of [`Self::open`] and the end
     /// of the log. Called after `open`, while no entry is being applied.
-    // RENAME reach highest_applied_index
-    fn reach(&self) -> io::Result<u64>;
+    fn highest_applied_index(&self) -> io::Result<u64>;
 
     /// Selects the queue for a command, whose bytes are untrusted. Must not block.
     fn route(&self, _command: &[u8]) -> Route {
@@ -114,15 +111,13 @@ pub trait DiskMachine: Send + Sync + 'static {
 
     /// Makes the state durable up to `at`, which is already applied, so that a restart resumes there or later. Also
     /// writes a durable snapshot and returns its manifest.
-    fn save(&self, at: &Resumed) -> io::Result<Manifest>;
+    fn save(&self, at: &ResumePoint) -> io::Result<Manifest>;
 
     /// Deletes the snapshot files that none of these manifests lists. Also called after `open`.
-    // RENAME keep retain_snapshots
-    fn keep(&self, manifests: &[Manifest]) -> io::Result<()>;
+    fn retain_snapshots(&self, manifests: &[Manifest]) -> io::Result<()>;
 
     /// Whether a snapshot is worth its cost, given the entries, command bytes and seconds since the last snapshot.
-    // RENAME due is_snapshot_due
-    fn due(&self, entries: u64, bytes: u64, seconds: u64) -> bool;
+    fn is_snapshot_due(&self, entries: u64, bytes: u64, seconds: u64) -> bool;
 
     /// Bytes that [`Self::save`] will write at most, beside the manifest.
     fn save_bytes(&self) -> u64;
@@ -138,7 +133,7 @@ pub trait DiskMachine: Send + Sync + 'static {
     fn unpack(&self, body: &mut dyn io::Read) -> io::Result<Manifest>;
     /// Replaces the current state with an unpacked snapshot, atomically even across a crash. Also called after `open`
     /// if a crash interrupted the installation.
-    fn adopt(&self, manifest: &Manifest, at: &Resumed) -> io::Result<()>;
+    fn adopt(&self, manifest: &Manifest, at: &ResumePoint) -> io::Result<()>;
 
     /// Adds the values that only the leader may choose, just before a command is appended. The bytes are untrusted, and
     /// a retry passes the original bytes again. An error rejects the command, which could not be removed from the log

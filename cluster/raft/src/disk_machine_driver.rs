@@ -17,7 +17,7 @@ use orama_proto::GroupId;
 use parking_lot::{Mutex, RwLock};
 
 use super::container::{self, Header, is_missing_or_corrupt};
-use super::disk_machine::{CommittedEntry, DiskMachine, Manifest, Resumed};
+use super::disk_machine::{CommittedEntry, DiskMachine, Manifest, ResumePoint};
 use super::outgoing_snapshots::{Body, OutgoingSnapshots};
 use super::snapshot::{SnapshotFile, SnapshotStore};
 use orama_sql::disk;
@@ -155,9 +155,11 @@ impl DiskMachineDriver {
         let is_postponed = self.outgoing.is_in_use() && bytes < SENDING_BYTES;
         entries > 0
             && !is_postponed
-            && self
-                .disk_machine
-                .due(entries, bytes, last_snapshot.at.elapsed().as_secs())
+            && self.disk_machine.is_snapshot_due(
+                entries,
+                bytes,
+                last_snapshot.at.elapsed().as_secs(),
+            )
     }
 
     /// Restarts the snapshot interval at this index, after a snapshot was started or postponed.
@@ -183,7 +185,7 @@ impl DiskMachineDriver {
     ///
     /// It writes the machine's files, then the manifest, and then deletes the files of older snapshots. A crash before
     /// the manifest leaves unreferenced files, which the next startup deletes.
-    pub(super) fn build(&self, at: &Resumed) -> io::Result<Option<SnapshotFile>> {
+    pub(super) fn build(&self, at: &ResumePoint) -> io::Result<Option<SnapshotFile>> {
         let _saving = self.saving.lock();
         if !*self.open.read() {
             return Err(closed());
@@ -214,7 +216,7 @@ impl DiskMachineDriver {
         }
         let pinned = pins.iter().filter_map(Weak::upgrade);
         manifests.extend(pinned.map(|manifest| (*manifest).clone()));
-        self.disk_machine.keep(&manifests)
+        self.disk_machine.retain_snapshots(&manifests)
     }
 
     /// Deletes the packed body and the files of older snapshots, once they are no longer in use.
@@ -304,7 +306,7 @@ impl DiskMachineDriver {
     /// - The manifest is written. After a crash, startup finds a snapshot ahead of the state and adopts it first.
     /// - The machine adopts the snapshot atomically. After a crash, the log is purged up to the snapshot.
     /// - Older manifests are deleted, then their files. After a crash, the next snapshot or startup deletes the rest.
-    pub(super) fn install(&self, snapshot: &SnapshotFile) -> io::Result<Resumed> {
+    pub(super) fn install(&self, snapshot: &SnapshotFile) -> io::Result<ResumePoint> {
         let _saving = self.saving.lock();
         let resumed = snapshot.resumed();
         let manifest = match &snapshot.unpacked {

@@ -143,7 +143,8 @@ impl Group {
     async fn snapshot_after(&self, newest: Option<u64>, no_op: &[u8]) -> io::Result<()> {
         if let Some(driver) = self.inner.driver.clone() {
             // With these arguments, a disk machine only declines while it needs its old snapshots.
-            let is_allowed = blocking(move || Ok(driver.disk_machine.due(1, 0, u64::MAX)));
+            let is_allowed =
+                blocking(move || Ok(driver.disk_machine.is_snapshot_due(1, 0, u64::MAX)));
             if !is_allowed.await? {
                 return Err(io::Error::other("a fenced database postpones snapshots"));
             }

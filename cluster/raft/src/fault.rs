@@ -71,8 +71,7 @@ pub enum StorageFault {
         "the state of group {group} must be rebuilt ({why}), but the log starts after index {purged} and no valid snapshot reaches that far{}",
         damaged.iter().map(|d| format!("; {d}")).collect::<String>()
     )]
-    // RENAME NoBridge SnapshotGap
-    NoBridge {
+    SnapshotGap {
         group: GroupId,
         /// Why the state cannot be used.
         why: String,
@@ -83,8 +82,7 @@ pub enum StorageFault {
     },
     /// The directory belongs to another node.
     #[error("the Raft log of group {group} does not list this node ({node}) as a member")]
-    // RENAME Foreign WrongNode
-    Foreign { group: GroupId, node: NodeId },
+    WrongNode { group: GroupId, node: NodeId },
     /// The state machine cannot load the stored state.
     #[error("the state of group {group}: {what}")]
     State { group: GroupId, what: String },
@@ -127,8 +125,7 @@ pub enum ProposeFault {
     TooLarge(usize),
     /// The leader's disk machine rejected the command. Nothing was appended.
     #[error("the leader rejected the change: {0}")]
-    // RENAME Refused Rejected
-    Refused(String),
+    Rejected(String),
     /// The leader did not admit the command in time, and nothing was appended. Contains the retry delay.
     #[error("the leader is throttling writes")]
     Busy(Duration),
@@ -153,7 +150,7 @@ impl ProposeFault {
             Self::Stopped(_) => "stopped",
             Self::Unknown(_) => "unknown",
             Self::TooLarge(_) => "too_large",
-            Self::Refused(_) => "refused",
+            Self::Rejected(_) => "refused",
             Self::Busy(_) => "busy",
         }
     }

@@ -28,11 +28,9 @@ const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// How to start a group that has no data on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME Begin StartMode
-pub enum Begin {
+pub enum StartMode {
     /// Initialize the log, with this node as the only voter.
-    // RENAME Found Bootstrap
-    Found,
+    Bootstrap,
     /// Wait until its leader makes this node a learner.
     Wait,
 }
@@ -137,7 +135,7 @@ impl Groups {
         id: GroupId,
         backend: Backend,
         options: &GroupOptions,
-        begin: Begin,
+        begin: StartMode,
     ) -> Result<Group, OpenFault> {
         if let Some(group) = self.get(id) {
             return Ok(group);

@@ -61,13 +61,13 @@ mod wire;
 
 pub use admission::{Admission, AdmissionPermit};
 pub use disk_machine::{
-    Backend, CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, Resumed, Route,
+    Backend, CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, ResumePoint, Route,
 };
 pub use divergence::LogDivergence;
 pub use fault::{OpenFault, ProposeFault, ReadFault, StorageFault};
 pub use group::{ENTRY_MAX_BYTES, Group, GroupOptions, GroupView};
 pub use group_export::ExportedGroups;
-pub use groups::{Begin, Groups};
+pub use groups::{Groups, StartMode};
 #[doc(hidden)]
 pub use log::LogProbe;
 pub use machine::{Applied, Machine};

@@ -17,7 +17,7 @@ use super::acknowledgements::AckTracker;
 use super::apply_pool::{Applier, ApplyPool};
 use super::apply_queues::{ApplyQueues, State};
 use super::build::{Builder, Source};
-use super::disk_machine::{CommittedEntry, Resumed};
+use super::disk_machine::{CommittedEntry, ResumePoint};
 use super::disk_machine_driver::{DiskMachineDriver, is_closed};
 use super::fault::{HaltReason, is_full};
 use super::hashes::RecentHashes;
@@ -90,7 +90,7 @@ pub enum Store {
     /// Files of a disk machine, and the last entry that was dispatched to its queues.
     Files {
         driver: Arc<DiskMachineDriver>,
-        resumed: Resumed,
+        resumed: ResumePoint,
     },
 }
 
@@ -177,9 +177,9 @@ impl GroupMachine {
     }
 
     /// The position up to which every entry has been applied.
-    fn finished(&self) -> Resumed {
+    fn finished(&self) -> ResumePoint {
         let before = self.published.queues.inspect(State::before_unfinished);
-        before.unwrap_or_else(|| Resumed {
+        before.unwrap_or_else(|| ResumePoint {
             at: self.store.at(),
             membership: self.store.membership().clone(),
         })
@@ -255,7 +255,7 @@ impl GroupMachine {
                 at,
                 membership,
                 command,
-                asked: responder.is_some(),
+                needs_reply: responder.is_some(),
             };
             entries.push((entry, responder));
         }
@@ -333,7 +333,7 @@ fn install_pairs(
         snapshots.adopt(snapshot)?;
         snapshots.keep_newest_only()?;
     }
-    let Resumed { at, membership } = snapshot.resumed();
+    let ResumePoint { at, membership } = snapshot.resumed();
     state.replace(&pairs, at, membership)?;
     machine
         .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))

@@ -23,8 +23,7 @@ pub struct LogEnd {
     /// The last entry of its log.
     pub last: Position,
     /// The newest command that its log still has.
-    // RENAME newest newest_command
-    pub newest: Option<Vec<u8>>,
+    pub newest_command: Option<Vec<u8>>,
 }
 
 /// An open directory. Everything here blocks.
@@ -44,13 +43,15 @@ impl OfflineStorage {
     }
 
     /// The end of a group's log, or `None` if this directory has no replica of the group.
-    // RENAME copy log_end
-    pub fn copy(&self, group: GroupId) -> Result<Option<LogEnd>, StorageFault> {
+    pub fn log_end(&self, group: GroupId) -> Result<Option<LogEnd>, StorageFault> {
         let (_, Some(last)) = self.log.ends(group)? else {
             return Ok(None);
         };
         let newest = self.log.newest_command(group)?;
-        Ok(Some(LogEnd { last, newest }))
+        Ok(Some(LogEnd {
+            last,
+            newest_command: newest,
+        }))
     }
 
     /// Loads the group's newest snapshot into `machine`, and replays the log after it.
@@ -60,7 +61,7 @@ impl OfflineStorage {
         let (newest, damaged) = newest(&self.snapshots, group)?;
         let at = newest.as_ref().and_then(|s| s.header.at);
         if let Some(purged) = purged.filter(|p| at.is_none_or(|at| at.index < p.index)) {
-            return Err(StorageFault::NoBridge {
+            return Err(StorageFault::SnapshotGap {
                 group,
                 why: "only the log and the snapshots are read".into(),
                 purged: purged.index,

@@ -155,7 +155,7 @@ impl Group {
         if let Some(driver) = &self.inner.driver
             && let Err(why) = driver.disk_machine.stamp(&mut command)
         {
-            return Attempt::Done(Err(ProposeFault::Refused(why)));
+            return Attempt::Done(Err(ProposeFault::Rejected(why)));
         }
         let within = timeout_for(until, COMMIT_TIMEOUT);
         let raft = self.inner.raft.clone();
@@ -223,7 +223,7 @@ impl Group {
             // A stopped leader has appended nothing, and the other voters will elect a new leader.
             Ok(GroupResponse::NotLeader | GroupResponse::Stopped(_)) => Attempt::NotLeader(None),
             Ok(GroupResponse::Full) => Attempt::Done(Err(ProposeFault::Full)),
-            Ok(GroupResponse::Rejected(why)) => Attempt::Done(Err(ProposeFault::Refused(why))),
+            Ok(GroupResponse::Rejected(why)) => Attempt::Done(Err(ProposeFault::Rejected(why))),
             Ok(GroupResponse::Busy(millis)) => {
                 let retry_after = Duration::from_millis(millis);
                 Attempt::Done(Err(ProposeFault::Busy(retry_after)))
@@ -296,7 +296,7 @@ impl Group {
                 ProposeFault::Stopped(why) => GroupResponse::Unknown(why),
                 ProposeFault::Unknown(why) => GroupResponse::Unknown(why),
                 ProposeFault::TooLarge(bytes) => GroupResponse::TooLarge(bytes as u64),
-                ProposeFault::Refused(why) => GroupResponse::Rejected(why),
+                ProposeFault::Rejected(why) => GroupResponse::Rejected(why),
             },
         }
     }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use openraft::RaftLogReader;
 use orama_proto::{GroupId, NodeId};
 
-use super::disk_machine::{Backend, CommittedEntry, DiskMachine, Manifest, Resumed};
+use super::disk_machine::{Backend, CommittedEntry, DiskMachine, Manifest, ResumePoint};
 use super::disk_machine_driver::DiskMachineDriver;
 use super::fault::{HaltReason, StorageFault};
 use super::group_export::{ExportedGroups, copy_group};
@@ -79,7 +79,8 @@ impl QuorumRecovery {
             )));
         };
         let shared_driver = Arc::clone(&driver);
-        let reach = machine::blocking(move || shared_driver.disk_machine.reach()).await;
+        let reach =
+            machine::blocking(move || shared_driver.disk_machine.highest_applied_index()).await;
         let at = self
             .restart_position(&machine, reach.map_err(fault(group))?)
             .await?;
@@ -235,10 +236,10 @@ fn reset_files(
         at,
         membership: Some(membership.clone()),
         command: Some(last),
-        asked: false,
+        needs_reply: false,
     }])?;
     let at = Some(at);
-    driver.build(&Resumed { at, membership })?;
+    driver.build(&ResumePoint { at, membership })?;
     driver.close();
     Ok(())
 }

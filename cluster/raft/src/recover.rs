@@ -240,7 +240,7 @@ fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovere
         log: storage.log.group(group)?,
     };
     if storage.owner.is_some_and(|owner| owner != node) {
-        return Err(StorageFault::Foreign { group, node });
+        return Err(StorageFault::WrongNode { group, node });
     }
     let dir = &storage.paths.snapshots;
     let (snapshots, rejected) = SnapshotStore::open(dir, group)?;
@@ -283,7 +283,7 @@ fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovere
     };
     // Check the members only if no owner is recorded, because a removed replica still belongs to this node.
     if storage.owner.is_none() && !store.membership().admits(node) {
-        return Err(StorageFault::Foreign { group, node });
+        return Err(StorageFault::WrongNode { group, node });
     }
     let log = recovery.log;
     let (_, last) = log.ends();
@@ -408,7 +408,7 @@ impl Recovery<'_> {
         let base = snapshot
             .filter(|s| purged.is_none_or(|p| s.header.at.is_some_and(|at| at.index >= p.index)));
         if let (None, Some(purged)) = (&base, purged) {
-            return Err(StorageFault::NoBridge {
+            return Err(StorageFault::SnapshotGap {
                 group,
                 why: why.to_owned(),
                 purged: purged.index,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::container::is_missing_or_corrupt;
-use super::disk_machine::{CommandLog, DiskMachine, Resumed};
+use super::disk_machine::{CommandLog, DiskMachine, ResumePoint};
 use super::fault::StorageFault;
 use super::pairs_state::Unusable;
 use super::recover::Recovery;
@@ -25,7 +25,7 @@ impl Recovery<'_> {
         &self,
         disk_machine: &Arc<dyn DiskMachine>,
         found: LocalSnapshots,
-    ) -> Result<(Resumed, bool), StorageFault> {
+    ) -> Result<(ResumePoint, bool), StorageFault> {
         let log: Arc<dyn CommandLog> = Arc::new(self.log.clone());
         let why = match disk_machine.open(log)? {
             Err(why) => why,
@@ -42,9 +42,9 @@ impl Recovery<'_> {
     fn reconcile(
         &self,
         disk_machine: &Arc<dyn DiskMachine>,
-        mut resumed: Resumed,
+        mut resumed: ResumePoint,
         newest: Option<SnapshotFile>,
-    ) -> Result<Result<Resumed, Unusable>, StorageFault> {
+    ) -> Result<Result<ResumePoint, Unusable>, StorageFault> {
         self.check_log_covers("the state", resumed.at, &resumed.membership)?;
         let installed = newest.as_ref().and_then(|s| s.header.at);
         // A locally built snapshot is never ahead of the machine. So either the node crashed while installing the
@@ -73,7 +73,7 @@ impl Recovery<'_> {
         disk_machine: &Arc<dyn DiskMachine>,
         why: &str,
         mut found: LocalSnapshots,
-    ) -> Result<Resumed, StorageFault> {
+    ) -> Result<ResumePoint, StorageFault> {
         let group = self.group;
         let fault = |what: String| StorageFault::State { group, what };
         let (purged, _) = self.log.ends();
@@ -99,7 +99,7 @@ impl Recovery<'_> {
             }
         }
         if let Some(purged) = purged {
-            return Err(StorageFault::NoBridge {
+            return Err(StorageFault::SnapshotGap {
                 group,
                 why: why.to_owned(),
                 purged: purged.index,
@@ -110,6 +110,6 @@ impl Recovery<'_> {
         disk_machine
             .rebuild(None)
             .map_err(|e| fault(format!("it cannot be rebuilt: {e}")))?;
-        Ok(Resumed::default())
+        Ok(ResumePoint::default())
     }
 }

@@ -13,7 +13,7 @@ use orama_proto::GroupId;
 use parking_lot::Mutex;
 
 use super::container::{Header, damaged, is_corruption, parse, take, verify, write_file};
-use super::disk_machine::{Manifest, Resumed};
+use super::disk_machine::{Manifest, ResumePoint};
 use super::fault::StorageFault;
 use super::log::PurgeLimit;
 use super::types::{MembershipRecord, Position, RaftSnapshotMeta};
@@ -32,8 +32,8 @@ pub struct SnapshotFile {
 
 impl SnapshotFile {
     /// The snapshot's position and membership.
-    pub(super) fn resumed(&self) -> Resumed {
-        Resumed {
+    pub(super) fn resumed(&self) -> ResumePoint {
+        ResumePoint {
             at: self.header.at,
             membership: self.header.membership.clone(),
         }

@@ -17,7 +17,7 @@ use super::divergence::History;
 use super::fault::{HaltReason, OpenFault, StorageFault};
 use super::freshness::LeaderContact;
 use super::group::{Group, GroupOptions, Inner, Shared};
-use super::groups::Begin;
+use super::groups::StartMode;
 use super::log::GroupLog;
 use super::machine::{GroupMachine, Published};
 use super::network::Network;
@@ -104,7 +104,7 @@ impl Group {
         id: GroupId,
         recovered: Recovered,
         options: &GroupOptions,
-        mode: Begin,
+        mode: StartMode,
     ) -> Result<Self, OpenFault> {
         let start = Instant::now();
         let node = shared.node;
@@ -115,7 +115,7 @@ impl Group {
         }
         let failed = |what: String| OpenFault::Storage(StorageFault::Start { group: id, what });
         let pristine = recovered.log.is_pristine();
-        if pristine && mode == Begin::Found {
+        if pristine && mode == StartMode::Bootstrap {
             initialize_log(recovered.log.clone(), node)
                 .await
                 .map_err(|e| failed(e.to_string()))?;

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::disk_machine::Backend;
 use super::group::GroupOptions;
-use super::groups::{Begin, Groups};
+use super::groups::{Groups, StartMode};
 use super::log::{GroupLog, RaftLog};
 use super::machine::{Applied, GroupMachine, Machine, Published};
 use super::metrics::Metrics;
@@ -95,7 +95,7 @@ async fn group_starts_after_a_crash_before_its_first_election() {
     assert!(!groups.is_pristine(GroupId(3)).unwrap());
     let machine = Backend::Pairs(Arc::new(NoCommands));
     let group = groups
-        .start(GroupId(3), machine, &options, Begin::Found)
+        .start(GroupId(3), machine, &options, StartMode::Bootstrap)
         .await
         .unwrap();
     assert_eq!(group.propose(vec![1]).await.unwrap().index, 2);

@@ -13,7 +13,7 @@ use rusqlite::hooks::{AuthAction, AuthContext};
 pub(super) use self::functions::check_alter_functions;
 use self::functions::check_function;
 use self::pragmas::check_pragma;
-pub use self::pragmas::refused_pragma;
+pub use self::pragmas::pragma_rejection;
 pub(super) use self::pragmas::{CHECKS_ROWS, is_skipped};
 use super::tokens::{Token, Tokens};
 

@@ -42,7 +42,7 @@ use rusqlite::StatementStatus;
 use self::budget::Shared;
 use self::changes::Changes;
 use super::authorizer::{self, FirstWord, Mode};
-use super::dump::sql_pieces;
+use super::dump::sql_statements;
 use super::functions::Generator;
 use super::raw::ScratchLimits;
 use super::statements::StatementTiming;
@@ -173,7 +173,7 @@ impl Connection {
         let _tenant = self.shared.mode(self.tenant);
         let statement = self.conn.prepare_cached(sql);
         self.shared.prepared();
-        let statement = statement.map_err(|error| match sql_pieces(sql).nth(1) {
+        let statement = statement.map_err(|error| match sql_statements(sql).nth(1) {
             // The second statement may have failed to compile only because the first has not run.
             Some(_) => Failure::Statement(failure::multiple_statements()),
             None => self.failure(error),

@@ -17,18 +17,18 @@ pub const BULK_RESERVED_BYTES: u64 = 2 * RESERVED_BYTES;
 
 /// Whether `bytes` fit on the file system of `path` besides the reserve. True if the free space is unknown.
 pub fn has_room(path: &Path, bytes: u64) -> bool {
-    leaves(path, bytes, RESERVED_BYTES)
+    leaves_free(path, bytes, RESERVED_BYTES)
 }
 
 /// Whether `bytes` of bulk data fit besides the space reserved for metadata.
 pub fn has_space_for_bulk(path: &Path, bytes: u64) -> bool {
-    leaves(path, bytes, BULK_RESERVED_BYTES)
+    leaves_free(path, bytes, BULK_RESERVED_BYTES)
 }
 
 /// Whether `bytes` of a tenant's file fit and leave a tenth of the disk, up to 1 GiB. Databases need that space, and
 /// deleting a file is a database write.
 pub fn has_space_for_files(path: &Path, bytes: u64) -> bool {
-    leaves(path, bytes, reserve_for_files(path))
+    leaves_free(path, bytes, reserve_for_files(path))
 }
 
 /// The free space that tenants' files and histories leave.
@@ -38,8 +38,7 @@ pub(crate) fn reserve_for_files(path: &Path) -> u64 {
 }
 
 /// Whether `reserve` stays free after `bytes` were written.
-// RENAME leaves leaves_free
-pub fn leaves(path: &Path, bytes: u64, reserve: u64) -> bool {
+pub fn leaves_free(path: &Path, bytes: u64, reserve: u64) -> bool {
     free_bytes(path).is_none_or(|free| free >= reserve.saturating_add(bytes))
 }
 

@@ -25,7 +25,7 @@ use self::schema::{Schema, Table};
 pub use self::search::is_search_table;
 pub(super) use self::search::{external_content, inserts_document};
 pub use self::split::{
-    KeyPragma, SqlPiece, builds_index, first_word, split_sql, sql_pieces, turns_foreign_keys_off,
+    KeyPragma, SqlSpan, builds_index, first_word, split_sql, sql_statements, turns_foreign_keys_off,
 };
 pub(super) use self::split::{pragma_of, without_literals, without_quoted_strings};
 use super::raw;
@@ -106,14 +106,13 @@ impl Dump {
 
     /// Runs the output of sqlite3's `.dump` in a temporary database, and dumps that. The shell writes a virtual table
     /// as a row of the schema and the rows of its shadow tables, which no tenant may write.
-    // RENAME of_shell_dump from_shell_dump
-    pub fn of_shell_dump(text: &str) -> Result<Self, DumpError> {
+    pub fn from_shell_dump(text: &str) -> Result<Self, DumpError> {
         raw::register().map_err(|fault| DumpError::File(fault.to_string()))?;
         let conn = Connection::open("")?;
         // Without ATTACH, the text reaches no other file.
         conn.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         crate::functions::vector::install(&conn)?;
-        for statement in sql_pieces(text) {
+        for statement in sql_statements(text) {
             conn.execute_batch(statement.sql).map_err(|error| {
                 let why = match error {
                     rusqlite::Error::SqlInputError { msg, .. } => msg,

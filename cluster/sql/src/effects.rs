@@ -74,7 +74,7 @@ mod tests {
         SqlTransaction {
             database: DatabaseId {
                 namespace: Namespace::parse("ns").unwrap(),
-                born: Timestamp(1),
+                created_at: Timestamp(1),
             },
             request_id: RequestId::random(),
             limits: SqlLimits { pages: 1, steps: 1 },

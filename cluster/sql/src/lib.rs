@@ -29,21 +29,21 @@ mod statements;
 mod tokens;
 mod writer;
 
-pub use authorizer::{needs_search_rules, refused_pragma};
+pub use authorizer::{needs_search_rules, pragma_rejection};
 pub use compaction::COMPACT;
 pub use databases::{
     Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, Histories,
     HistoryOptions, Metrics, PastError, RestoreFiles, SaveFault, Staged,
 };
 pub use dump::{
-    Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlPiece, SqlStatement, SqlTooLong,
-    builds_index, first_word, is_search_table, split_sql, sql_pieces, turns_foreign_keys_off,
+    Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlSpan, SqlStatement, SqlTooLong,
+    builds_index, first_word, is_search_table, split_sql, sql_statements, turns_foreign_keys_off,
     with_arguments,
 };
 pub use durable_tables::concerns_queue;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
-pub use platform_rows::{PlatformRows, restoring};
+pub use platform_rows::{PlatformRows, restore_row_op};
 pub use reader::{Query, query_file};
 pub use restore::{Restore, RestoreError, RestoreFile, read_copy, restores};
 pub use scrub::{SCRUB, scrubs};

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use orama_proto::backup::OwnRow;
+use orama_proto::backup::PlatformRow;
 use orama_proto::sql::{OpKind, SqlOp, SqlValue};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
@@ -92,8 +92,7 @@ const BACKUP_TABLES: [BackupTable; 12] = [
 ];
 
 /// The statement that writes a row of a backup; `None` for a table that this release does not know.
-// RENAME restoring restore_row_op
-pub fn restoring(row: OwnRow) -> Option<SqlOp> {
+pub fn restore_row_op(row: PlatformRow) -> Option<SqlOp> {
     let backup = BACKUP_TABLES
         .iter()
         .find(|backup| backup.table == row.table)?;
@@ -121,7 +120,7 @@ impl PlatformRows {
     /// Stops at the first error from the file or from `take`.
     pub fn each<E: From<DumpError>>(
         &self,
-        mut take: impl FnMut(OwnRow) -> Result<(), E>,
+        mut take: impl FnMut(PlatformRow) -> Result<(), E>,
     ) -> Result<(), E> {
         let file = |error: rusqlite::Error| DumpError::from(error);
         for backup in &BACKUP_TABLES {
@@ -135,7 +134,7 @@ impl PlatformRows {
             while let Some(row) = rows.next().map_err(file)? {
                 let values = (0..columns).map(|column| row.get_ref(column).map(value));
                 let values: Result<Vec<SqlValue>, rusqlite::Error> = values.collect();
-                take(OwnRow {
+                take(PlatformRow {
                     table: backup.table.to_owned(),
                     values: values.map_err(file)?,
                 })?;
@@ -175,7 +174,7 @@ mod tests {
         conn
     }
 
-    fn rows(path: &Path) -> Vec<OwnRow> {
+    fn rows(path: &Path) -> Vec<PlatformRow> {
         let mut rows = Vec::new();
         let backup = PlatformRows::open(path).unwrap();
         backup
@@ -210,7 +209,7 @@ mod tests {
         assert_eq!(backup.len(), BACKUP_TABLES.len());
         let conn = database(&to);
         for row in backup.iter().chain(&backup) {
-            let op = restoring(row.clone()).unwrap();
+            let op = restore_row_op(row.clone()).unwrap();
             let args = op.args.into_iter().map(|arg| match arg {
                 SqlValue::Null => Value::Null,
                 SqlValue::Integer(number) => Value::Integer(number),
@@ -241,11 +240,13 @@ mod tests {
 
     #[test]
     fn other_tables_are_not_written_to() {
-        let row = |table: &str| OwnRow {
+        let row = |table: &str| PlatformRow {
             table: table.to_owned(),
             values: Vec::new(),
         };
-        assert!(restoring(row("_orama_events")).is_some());
-        assert!(restoring(row("_orama_files")).is_none() && restoring(row("notes")).is_none());
+        assert!(restore_row_op(row("_orama_events")).is_some());
+        assert!(
+            restore_row_op(row("_orama_files")).is_none() && restore_row_op(row("notes")).is_none()
+        );
     }
 }

@@ -105,7 +105,7 @@ pub(super) fn collect(
     let mut rows = statement.raw_query();
     while let Some(row) = rows.next()? {
         if result.count as usize >= caps.rows {
-            result.cut = true;
+            result.truncated = true;
             break;
         }
         // Only now: before its first step a cached statement may have the columns of an older schema.
@@ -122,7 +122,7 @@ pub(super) fn collect(
         // limit bounds these copies.
         if !raw::uncounted(|| encoder.row(row, &mut result.json, bytes))? {
             result.json.truncate(before);
-            result.cut = true;
+            result.truncated = true;
             break;
         }
         result.count += 1;
@@ -134,7 +134,7 @@ pub(super) fn collect(
     }
     if names_bytes(&result.columns) > caps.bytes {
         result.columns.clear();
-        result.cut = true;
+        result.truncated = true;
     }
     Ok(result)
 }

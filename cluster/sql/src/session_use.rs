@@ -18,8 +18,7 @@ pub struct SessionUse {
 }
 
 impl SessionUse {
-    // RENAME of from_sql
-    pub fn of(sql: &str) -> Self {
+    pub fn from_sql(sql: &str) -> Self {
         let mut tokens = Tokens(sql.as_bytes());
         let mut verb = tokens.next();
         let is_verb = |verb: &Option<Token<'_>>, words: &[&[u8]]| {
@@ -83,7 +82,7 @@ mod tests {
                 "",
             ),
         ] {
-            let it = SessionUse::of(sql);
+            let it = SessionUse::from_sql(sql);
             let flags = [
                 it.reads_rowid,
                 it.reads_changes,
@@ -104,8 +103,8 @@ mod tests {
         #[test]
         fn a_string_never_counts(text in "(changes|last_insert_rowid|insert|[()é' \n])*") {
             let sql = format!("SELECT random(), '{}'", text.replace('\'', "''"));
-            prop_assert_eq!(SessionUse::of(&sql), SessionUse::default());
-            SessionUse::of(&text);
+            prop_assert_eq!(SessionUse::from_sql(&sql), SessionUse::default());
+            SessionUse::from_sql(&text);
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use orama_proto::sql::StatementUse;
+use orama_proto::sql::StatementStats;
 
 use super::dump::{without_literals, without_quoted_strings};
 
@@ -45,7 +45,7 @@ pub(super) fn without_values(sql: &str) -> String {
 
 /// The statements of one database, by their texts.
 #[derive(Default)]
-pub(super) struct Statements(HashMap<String, StatementUse>);
+pub(super) struct Statements(HashMap<String, StatementStats>);
 
 impl Statements {
     pub(super) fn add(&mut self, timings: Vec<StatementTiming>) {
@@ -57,11 +57,11 @@ impl Statements {
                 least.and_then(|text| self.0.remove(&text));
             }
             let stats = self.0.entry(timing.text);
-            let stats = stats.or_insert_with_key(|sql| StatementUse {
+            let stats = stats.or_insert_with_key(|sql| StatementStats {
                 sql: sql.clone(),
-                ..StatementUse::default()
+                ..StatementStats::default()
             });
-            stats.add(&StatementUse {
+            stats.add(&StatementStats {
                 sql: String::new(),
                 runs: 1,
                 micros,
@@ -71,9 +71,9 @@ impl Statements {
         }
     }
 
-    pub(super) fn all(&self) -> Vec<StatementUse> {
+    pub(super) fn all(&self) -> Vec<StatementStats> {
         // Not when a statement runs, because this is slow.
-        let shown = |stats: &StatementUse| StatementUse {
+        let shown = |stats: &StatementStats| StatementStats {
             sql: without_quoted_strings(&stats.sql),
             ..stats.clone()
         };

@@ -41,7 +41,7 @@ pub struct Item<'a> {
     pub transaction: &'a SqlTransaction,
     /// Whether a caller on this node waits for the result. Otherwise its rows are discarded, because a batch may have
     /// gigabytes of them.
-    pub asked: bool,
+    pub needs_reply: bool,
 }
 
 /// The result of applying one entry.
@@ -340,7 +340,7 @@ fn advance_mark(
 ) -> Applied {
     mark.applied = item.index;
     mark.hash = effects::chain(mark.hash, item.index, effects, item.transaction, &outcome);
-    let outcome = match item.asked {
+    let outcome = match item.needs_reply {
         true => outcome,
         false => without_rows(outcome),
     };

@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use super::layout::{Header, OpenBlob, Split};
 use super::metrics::Metrics;
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
-use orama_sql::disk::{leaves, make_dir, sync_dir};
+use orama_sql::disk::{leaves_free, make_dir, sync_dir};
 
 /// The number of locks. It is large enough that two blobs in use at once seldom share a lock.
 const STRIPES: usize = 64;
@@ -173,7 +173,7 @@ impl Files {
     /// Creates a temporary file and allocates `bytes` for it, unless that would use the disk's reserve.
     fn create_temp(&self, temp: &Path, bytes: u64) -> io::Result<File> {
         let _guard = self.allocation.lock();
-        if !leaves(&self.dir, bytes, self.reserve) {
+        if !leaves_free(&self.dir, bytes, self.reserve) {
             return Err(ErrorKind::StorageFull.into());
         }
         let file = OpenOptions::new()
@@ -268,7 +268,7 @@ impl Files {
     }
 
     pub(super) fn has_space(&self, bytes: u64) -> bool {
-        leaves(&self.dir, bytes, self.reserve)
+        leaves_free(&self.dir, bytes, self.reserve)
     }
 
     /// Sets aside the shared part of a damaged blob if that is at fault, and otherwise the blob's own file. Intact

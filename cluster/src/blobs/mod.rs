@@ -122,7 +122,7 @@ impl BlobStore {
         let cluster = self.cluster.get().and_then(Weak::upgrade);
         cluster.is_some_and(|cluster| {
             let topology = cluster.topology();
-            !topology.nodes.is_empty() && topology.all_know(Release::SHARED_ENGINES)
+            !topology.nodes.is_empty() && topology.members_support(Release::SHARED_ENGINES)
         })
     }
 

@@ -128,8 +128,7 @@ impl BlobNet {
     ///
     /// # Errors
     /// [`TooFewCopies`] at the deadline.
-    // RENAME spread replicate
-    pub async fn spread(&self, cid: ContentId, deadline: Instant) -> Result<(), TooFewCopies> {
+    pub async fn replicate(&self, cid: ContentId, deadline: Instant) -> Result<(), TooFewCopies> {
         self.inner.replicate(cid, deadline).await
     }
 }

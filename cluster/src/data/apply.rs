@@ -33,7 +33,7 @@ struct PendingTransaction {
     index: u64,
     stamp: Stamp,
     transaction: SqlTransaction,
-    asked: bool,
+    needs_reply: bool,
 }
 
 /// Called with the time that each newly applied entry took, and the part of the sum that is billed.
@@ -123,7 +123,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                             index,
                             stamp,
                             transaction,
-                            asked: entry.asked,
+                            needs_reply: entry.needs_reply,
                         });
                 }
                 Command::Drop(id) => {
@@ -179,7 +179,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                 index: w.index,
                 stamp: w.stamp,
                 transaction: &w.transaction,
-                asked: w.asked,
+                needs_reply: w.needs_reply,
             })
             .collect();
         let (Some(first), Some(last)) = (items.first(), items.last()) else {
@@ -248,7 +248,7 @@ fn billed(
     let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
     let billed = fresh
         .zip(costs)
-        .filter(|((w, _), _)| w.asked && !w.transaction.ops.iter().any(compacts));
+        .filter(|((w, _), _)| w.needs_reply && !w.transaction.ops.iter().any(compacts));
     billed.map(|(_, (_, took))| *took).sum()
 }
 

@@ -295,7 +295,7 @@ mod tests {
     fn database() -> DatabaseId {
         DatabaseId {
             namespace: Namespace::parse("acme").unwrap(),
-            born: Timestamp(7),
+            created_at: Timestamp(7),
         }
     }
 

@@ -29,7 +29,7 @@ pub(super) async fn run(inner: Weak<Inner>, every: Duration) {
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
         cooldowns.retain(|_, until| *until > Instant::now());
-        for group in groups.led() {
+        for group in groups.led_groups() {
             let Some(id) = groups.most_wasteful(group, &cooldowns).await else {
                 continue;
             };

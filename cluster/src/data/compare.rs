@@ -274,7 +274,7 @@ mod tests {
         let info = |applied, passed: u64| DatabaseInfo {
             id: DatabaseId {
                 namespace: Namespace::parse("acme").unwrap(),
-                born: Timestamp(1),
+                created_at: Timestamp(1),
             },
             mark: mark(applied),
             passed: (passed > 0).then(|| mark(passed)),

@@ -134,7 +134,7 @@ impl Copies {
 
     pub(super) fn has_room(&self, bytes: u64) -> bool {
         let dir = self.dir.parent().unwrap_or(&self.dir);
-        disk::leaves(dir, bytes, disk::BULK_RESERVED_BYTES)
+        disk::leaves_free(dir, bytes, disk::BULK_RESERVED_BYTES)
     }
 }
 

@@ -80,7 +80,7 @@ impl Tombstones {
         let mut text = String::with_capacity(self.all.len() * 48);
         for (index, id) in &self.all {
             // Writing into a string does not fail.
-            let _ = writeln!(text, "{index} {} {}", id.born.0, id.namespace);
+            let _ = writeln!(text, "{index} {} {}", id.created_at.0, id.namespace);
         }
         Some((KEY.to_owned(), text))
     }
@@ -91,7 +91,13 @@ fn line(line: &str) -> Option<(u64, DatabaseId)> {
     let index = parts.next()?.parse().ok()?;
     let born = Timestamp(parts.next()?.parse().ok()?);
     let namespace = Namespace::parse(parts.next()?).ok()?;
-    Some((index, DatabaseId { namespace, born }))
+    Some((
+        index,
+        DatabaseId {
+            namespace,
+            created_at: born,
+        },
+    ))
 }
 
 /// The outcome of a transaction on a dropped database.
@@ -111,7 +117,7 @@ mod tests {
     fn id(n: u64) -> DatabaseId {
         DatabaseId {
             namespace: Namespace::parse(&format!("ns-{}", n % 7)).unwrap(),
-            born: Timestamp(n),
+            created_at: Timestamp(n),
         }
     }
 
@@ -122,7 +128,13 @@ mod tests {
         for n in 0..=DROPPED_MAX as u64 {
             let namespace = Namespace::parse(&format!("{n:040}")).unwrap();
             let born = Timestamp(u64::MAX - n);
-            dropped.note(u64::MAX - n, DatabaseId { namespace, born });
+            dropped.note(
+                u64::MAX - n,
+                DatabaseId {
+                    namespace,
+                    created_at: born,
+                },
+            );
         }
         let (_, text) = dropped.changed().unwrap();
         assert!(text.len() < 100 << 10, "{}", text.len());

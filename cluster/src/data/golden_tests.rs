@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use orama_proto::sql::{
     DatabaseId, OpDone, OpKind, ReadLevel, ReadOptions, Rows, SqlCode, SqlError, SqlHint,
-    SqlLimits, SqlOp, SqlOutcome, SqlRules, SqlTransaction, SqlValue, StatementUse,
+    SqlLimits, SqlOp, SqlOutcome, SqlRules, SqlTransaction, SqlValue, StatementStats,
 };
 use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp};
 use serde_bytes::ByteBuf;
@@ -20,7 +20,7 @@ const GROUP: GroupId = GroupId(300);
 fn database() -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse("acme").unwrap(),
-        born: Timestamp(1_700_000_000_000_000),
+        created_at: Timestamp(1_700_000_000_000_000),
     }
 }
 
@@ -65,7 +65,7 @@ fn rows() -> Rows {
         columns: vec!["a".into(), "a:1".into()],
         json: b"[{\"a\":1}]".to_vec(),
         count: 1,
-        cut: true,
+        truncated: true,
     }
 }
 
@@ -372,7 +372,7 @@ fn golden_data_responses() {
         sum: 1 << 99,
         at: 300,
     };
-    let used = StatementUse {
+    let used = StatementStats {
         sql: "SELECT ?".into(),
         runs: 300,
         micros: 301,

@@ -37,7 +37,7 @@ impl LimitCause {
             Self::RegisterCount => REGISTERS_MAX,
             Self::EntrySize => ENTRY_MAX_BYTES,
         };
-        DataError::Limit { what: self, limit }
+        DataError::Limit { cause: self, limit }
     }
 }
 

@@ -132,7 +132,11 @@ impl DataGroups {
         };
         let is_eligible =
             |node: &NodeId| view.voters.contains(node) && view.caught_up(*node, HAND_OVER_BEHIND);
-        for node in self.others_with(group).into_iter().filter(is_eligible) {
+        for node in self
+            .peers_with_replica(group)
+            .into_iter()
+            .filter(is_eligible)
+        {
             let deadline = Instant::now() + HEALTH_TIMEOUT;
             let response = self.call_node(node, body.clone(), deadline).await;
             if !matches!(response, Ok(Response::Healthy(true))) {
@@ -153,7 +157,7 @@ impl DataGroups {
 
     pub(super) fn is_orphan(&self, id: &DatabaseId) -> bool {
         let entry = self.0.meta.namespace(&id.namespace);
-        !id.is_platform() && entry.is_none_or(|entry| entry.created_at != id.born)
+        !id.is_platform() && entry.is_none_or(|entry| entry.created_at != id.created_at)
     }
 
     /// Drops the databases of deleted namespaces on all replicas. The leader repeats this periodically, because an

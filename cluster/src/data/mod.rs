@@ -54,8 +54,8 @@ use limiter::ConcurrencyLimiter;
 use metrics::Metrics;
 use orama_mesh::Mesh;
 use orama_raft::{
-    Backend, Begin, DiskMachine, Group, GroupOptions, Groups, OpenFault, ProposeFault, ReadFault,
-    StorageFault,
+    Backend, DiskMachine, Group, GroupOptions, Groups, OpenFault, ProposeFault, ReadFault,
+    StartMode, StorageFault,
 };
 use orama_sql::DatabasesOptions;
 use scheduler::QueueBudget;
@@ -90,10 +90,9 @@ pub enum DataError {
     Unknown(GroupId),
     /// A key or value over its limit (256 bytes, 4 KiB), too many registers (10,000 a
     /// group), or a transaction over 1 MiB.
-    #[error("{what}: the limit is {limit}")]
+    #[error("{cause}: the limit is {limit}")]
     Limit {
-        // RENAME what cause
-        what: LimitCause,
+        cause: LimitCause,
         /// The limit.
         limit: usize,
     },
@@ -137,7 +136,7 @@ impl DataError {
             ProposeFault::Stopped(why) => Self::Stopped { group, why },
             ProposeFault::Unknown(_) => Self::Unknown(group),
             ProposeFault::TooLarge(_) => LimitCause::EntrySize.exceeded(),
-            ProposeFault::Refused(why) => Self::Stale(why),
+            ProposeFault::Rejected(why) => Self::Stale(why),
         }
     }
 }
@@ -279,7 +278,7 @@ impl DataGroups {
     }
 
     /// Runs a group here, if it does not run yet.
-    pub(crate) async fn start(&self, group: GroupId, begin: Begin) -> Result<Group, OpenFault> {
+    pub(crate) async fn start(&self, group: GroupId, begin: StartMode) -> Result<Group, OpenFault> {
         if let Some(running) = self.0.groups.get(group) {
             return Ok(running);
         }
@@ -297,7 +296,7 @@ impl DataGroups {
         // An unknown namespace proves nothing, because nodes learn of it at different times.
         let is_stale = move |id: &DatabaseId| {
             let entry = meta.namespace(&id.namespace);
-            !id.is_platform() && entry.is_some_and(|entry| entry.created_at > id.born)
+            !id.is_platform() && entry.is_some_and(|entry| entry.created_at > id.created_at)
         };
         let meta = self.0.meta.clone();
         let rules = Arc::new(move || meta.topology().sql_rules());

@@ -322,7 +322,7 @@ impl DataGroups {
     ) -> Result<(Response, NodeId), DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
         let mut failed = fallback;
-        let nodes = self.others_with(group);
+        let nodes = self.peers_with_replica(group);
         let count = nodes.len();
         for (n, node) in nodes.into_iter().enumerate() {
             let until = attempt_deadline(deadline, count - n);
@@ -352,7 +352,7 @@ impl DataGroups {
         fallback: DataError,
     ) -> Result<Response, DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
-        for node in self.others_with(group) {
+        for node in self.peers_with_replica(group) {
             match self.call_node(node, body.clone(), deadline).await {
                 Ok(response) => return outcome(response, group),
                 Err(error) if error.maybe_handled() => return Err(DataError::Unknown(group)),
@@ -365,8 +365,7 @@ impl DataGroups {
     }
 
     /// The connected peers that hold a replica, healthy peers first. The order rotates to spread the load.
-    // RENAME others_with peers_with_replica
-    pub(crate) fn others_with(&self, group: GroupId) -> Vec<NodeId> {
+    pub(crate) fn peers_with_replica(&self, group: GroupId) -> Vec<NodeId> {
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());
         let mut nodes = replicas.unwrap_or_default();

@@ -298,7 +298,7 @@ impl ReplayBatch {
                 index: *index,
                 stamp: *stamp,
                 transaction,
-                asked: false,
+                needs_reply: false,
             })
             .collect();
         staged.apply(&items).map(drop).map_err(fault)

@@ -56,8 +56,7 @@ pub(crate) fn state_machine(
 }
 
 /// The command that makes a group keep databases which the metadata does not list.
-// RENAME keep_unknown pause_orphan_cleanup
-pub(crate) fn keep_unknown(node: NodeId) -> Result<Vec<u8>, String> {
+pub(crate) fn pause_orphan_cleanup(node: NodeId) -> Result<Vec<u8>, String> {
     let command = Command::Register {
         key: KEY.to_owned(),
         value: node.0.to_string(),

@@ -151,7 +151,7 @@ impl DataGroups {
             }
         }
         let applied = replica.group.applied_index();
-        let mut nodes = self.others_with(group);
+        let mut nodes = self.peers_with_replica(group);
         let leader = replica.group.view().leader;
         nodes.sort_by_key(|n| Some(*n) != leader);
         let mut failed = String::from("no other replica can be reached");
@@ -302,7 +302,13 @@ mod tests {
         let key = |n| {
             let namespace = Namespace::parse("acme").unwrap();
             let born = Timestamp(n);
-            (GroupId(1), DatabaseId { namespace, born })
+            (
+                GroupId(1),
+                DatabaseId {
+                    namespace,
+                    created_at: born,
+                },
+            )
         };
         let (mut retries, mut now) = (Retries::new(), Instant::now());
         let mut before = Duration::ZERO;

@@ -153,7 +153,10 @@ impl WriteScheduler {
             Decision::Unknown => Admission::Now(None),
             Decision::Wait(pass, again) => {
                 waits.with_label_values(&["waited"]).inc();
-                Admission::Later { pass, again }
+                Admission::Later {
+                    permit: pass,
+                    retry_after: again,
+                }
             }
             Decision::Rejected(again) => {
                 waits.with_label_values(&["refused"]).inc();

@@ -83,7 +83,7 @@ mod tests {
         SqlTransaction {
             database: DatabaseId {
                 namespace: Namespace::parse("acme").unwrap(),
-                born: Timestamp(7),
+                created_at: Timestamp(7),
             },
             request_id: RequestId::from("r"),
             limits: SqlLimits { pages: 1, steps: 1 },

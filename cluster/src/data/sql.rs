@@ -162,8 +162,7 @@ impl DataGroups {
     }
 
     /// The data groups that this node leads now, as far as it knows.
-    // RENAME led led_groups
-    pub fn led(&self) -> Vec<GroupId> {
+    pub fn led_groups(&self) -> Vec<GroupId> {
         let here: Vec<GroupId> = self.0.machines.read().keys().copied().collect();
         let leads = |group: &GroupId| {
             let replica = self.replica(*group);

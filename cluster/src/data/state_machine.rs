@@ -30,7 +30,7 @@ use floor::{Progress, resumed};
 pub(super) use locks::DatabaseLocks;
 use orama_raft::{
     Admission, CommandLog, CommittedEntry, DiskMachine, Manifest, MembershipRecord, Position,
-    QueueKey, Resumed, Route, StorageFault,
+    QueueKey, ResumePoint, Route, StorageFault,
 };
 use orama_sql::{Databases, DatabasesOptions, SaveFault};
 pub(super) use snapshots::POSTPONE_MIN_FREE_BYTES;
@@ -202,7 +202,7 @@ impl DataStateMachine {
         self.saved.lock().clone()
     }
 
-    fn try_open(&self) -> io::Result<Result<Resumed, String>> {
+    fn try_open(&self) -> io::Result<Result<ResumePoint, String>> {
         let options = self.options.databases.clone();
         let databases = match Databases::open(&self.dir, self.group, options, &self.counters)? {
             Ok(databases) => databases,
@@ -222,7 +222,7 @@ impl DataStateMachine {
     }
 
     /// Loads the in-memory state after the files were opened or replaced.
-    fn load_state(&self, databases: &Databases, at: &Resumed, progress: &mut Progress) {
+    fn load_state(&self, databases: &Databases, at: &ResumePoint, progress: &mut Progress) {
         *progress = Progress::from_resumed(at);
         self.locks.forget_up_to(u64::MAX);
         *self.dropped.lock() = Tombstones::read(databases);
@@ -234,13 +234,13 @@ impl DataStateMachine {
 }
 
 impl DiskMachine for DataStateMachine {
-    fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<Resumed, String>, StorageFault> {
+    fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<ResumePoint, String>, StorageFault> {
         let _ = self.log.set(log);
         self.try_open()
             .map_err(|e| StorageFault::io(self.dir.clone(), e))
     }
 
-    fn rebuild(&self, snapshot: Option<(&Manifest, &Resumed)>) -> io::Result<()> {
+    fn rebuild(&self, snapshot: Option<(&Manifest, &ResumePoint)>) -> io::Result<()> {
         if let Some(databases) = self.databases.write().take() {
             databases.close();
         }
@@ -259,7 +259,7 @@ impl DiskMachine for DataStateMachine {
         Ok(())
     }
 
-    fn reach(&self) -> io::Result<u64> {
+    fn highest_applied_index(&self) -> io::Result<u64> {
         self.opened()?.reach().map_err(super::apply::fault)
     }
 
@@ -309,7 +309,7 @@ impl DiskMachine for DataStateMachine {
         self.databases().map_or(0, |databases| databases.hash())
     }
 
-    fn save(&self, at: &Resumed) -> io::Result<Manifest> {
+    fn save(&self, at: &ResumePoint) -> io::Result<Manifest> {
         let databases = self.opened()?;
         self.raise(&databases, &Progress::from_resumed(at))?;
         let mut manifest = databases.save().map_err(save_fault)?;
@@ -325,7 +325,7 @@ impl DiskMachine for DataStateMachine {
         Ok(manifest)
     }
 
-    fn keep(&self, manifests: &[Manifest]) -> io::Result<()> {
+    fn retain_snapshots(&self, manifests: &[Manifest]) -> io::Result<()> {
         let mut kept: Vec<Saved> = manifests.iter().map(Saved::read).collect();
         {
             let mut saved = self.saved.lock();
@@ -341,7 +341,7 @@ impl DiskMachine for DataStateMachine {
         self.opened()?.keep(&pairs)
     }
 
-    fn due(&self, entries: u64, bytes: u64, seconds: u64) -> bool {
+    fn is_snapshot_due(&self, entries: u64, bytes: u64, seconds: u64) -> bool {
         self.snapshot_due(entries, bytes, seconds)
     }
 
@@ -361,7 +361,7 @@ impl DiskMachine for DataStateMachine {
         self.opened()?.unpack(body)
     }
 
-    fn adopt(&self, manifest: &Manifest, at: &Resumed) -> io::Result<()> {
+    fn adopt(&self, manifest: &Manifest, at: &ResumePoint) -> io::Result<()> {
         let databases = self.opened()?;
         let pairs = without_index(manifest);
         let floor = Progress::from_resumed(at).floor()?;

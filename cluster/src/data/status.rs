@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{DatabaseId, StatementUse};
+use orama_proto::sql::{DatabaseId, StatementStats};
 use orama_proto::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,7 @@ impl DataGroups {
     }
 
     /// A database's statement statistics from all replicas that respond within `wait`, by descending total time.
-    pub async fn statements(&self, database: &DatabaseId, wait: Duration) -> Vec<StatementUse> {
+    pub async fn statements(&self, database: &DatabaseId, wait: Duration) -> Vec<StatementStats> {
         let Ok(group) = self.group_of(database) else {
             return Vec::new();
         };
@@ -64,13 +64,13 @@ impl DataGroups {
                 parts.extend(statements);
             }
         }
-        let mut all = BTreeMap::<String, StatementUse>::new();
+        let mut all = BTreeMap::<String, StatementStats>::new();
         for part in parts {
             let total = all.entry(part.sql.clone()).or_default();
             total.add(&part);
             total.sql = part.sql;
         }
-        let mut all: Vec<StatementUse> = all.into_values().collect();
+        let mut all: Vec<StatementStats> = all.into_values().collect();
         all.sort_by_key(|statement| std::cmp::Reverse(statement.micros));
         all
     }
@@ -79,7 +79,7 @@ impl DataGroups {
         &self,
         group: GroupId,
         database: &DatabaseId,
-    ) -> Option<Vec<StatementUse>> {
+    ) -> Option<Vec<StatementStats>> {
         Some(
             self.replica(group)?
                 .machine
@@ -99,7 +99,7 @@ impl DataGroups {
         let Ok(body) = wire::encode(request) else {
             return Vec::new();
         };
-        let nodes = self.others_with(group).into_iter();
+        let nodes = self.peers_with_replica(group).into_iter();
         let calls = nodes.map(|node| self.call_node(node, body.clone(), deadline));
         let responses = futures::future::join_all(calls).await.into_iter();
         responses

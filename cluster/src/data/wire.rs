@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::sql::{
-    DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOutcome, SqlTransaction, StatementUse,
+    DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOutcome, SqlTransaction, StatementStats,
 };
 use orama_proto::sql_history::DatabaseHistory;
 use orama_proto::{GroupId, Timestamp, record};
@@ -175,7 +175,7 @@ pub(super) enum Response {
     },
     /// The write was throttled, and nothing was proposed. Carries the retry delay.
     Busy(Duration),
-    Statements(Vec<StatementUse>),
+    Statements(Vec<StatementStats>),
     History(DatabaseHistory),
     /// The receiver's history only begins at this time, or it has none.
     Before(Option<Timestamp>),

@@ -120,8 +120,7 @@ impl DataDir {
     }
 
     /// Records that the node has left its cluster, and that other nodes have its data.
-    // RENAME note_left mark_left
-    pub fn note_left(path: &Path) -> Result<(), DataDirError> {
+    pub fn mark_left(path: &Path) -> Result<(), DataDirError> {
         write_atomically(path, LEFT_FILE, "").map_err(|e| DataDirError::io(path, e))
     }
 

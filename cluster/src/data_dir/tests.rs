@@ -182,7 +182,7 @@ fn a_directory_is_set_aside_only_after_its_node_has_left() {
     assert_eq!(DataDir::open(&path).unwrap().node_id(), id);
     for _ in 0..2 {
         let id = DataDir::open(&path).unwrap().node_id();
-        DataDir::note_left(&path).unwrap();
+        DataDir::mark_left(&path).unwrap();
         DataDir::set_aside_if_left(&path).unwrap();
         assert_ne!(DataDir::open(&path).unwrap().node_id(), id);
         let aside = DataDir::open(&home.path().join("data.left")).unwrap();

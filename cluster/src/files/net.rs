@@ -178,7 +178,7 @@ impl Files {
         let mut writer: Writer = self.write()?;
         let chunks = file.range(0, file.bytes()).map(|(chunk, ..)| {
             let file = file.clone();
-            async move { file.piece(chunk).await }
+            async move { file.chunk(chunk).await }
         });
         let mut chunks = futures::stream::iter(chunks).buffered(CHUNKS_IN_FLIGHT);
         while let Some(chunk) = chunks.next().await {
@@ -218,7 +218,7 @@ impl Files {
 /// Whether all chunks of a file can be read.
 async fn is_intact(file: &super::OpenFile) -> bool {
     for (chunk, ..) in file.range(0, file.bytes()) {
-        if file.piece(chunk).await.is_err() {
+        if file.chunk(chunk).await.is_err() {
             return false;
         }
     }

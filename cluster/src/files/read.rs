@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::NodeId;
-use orama_proto::file::{FileId, PIECE_BYTES};
+use orama_proto::file::{CHUNK_BYTES, FileId};
 use orama_proto::sql::DatabaseId;
 
 use super::stored::Index;
@@ -84,8 +84,7 @@ impl OpenFile {
     ///
     /// # Errors
     /// [`FileError::Missing`] if no reachable copy has the chunk intact.
-    // RENAME piece chunk
-    pub async fn piece(&self, chunk: u64) -> Result<Bytes, FileError> {
+    pub async fn chunk(&self, chunk: u64) -> Result<Bytes, FileError> {
         let OpenFileState {
             files,
             database,
@@ -124,7 +123,7 @@ impl OpenFile {
         until: u64,
     ) -> impl Iterator<Item = (u64, usize, usize)> + use<> {
         let (from, until) = (from.min(until), until.min(self.bytes()));
-        let size = PIECE_BYTES as u64;
+        let size = CHUNK_BYTES as u64;
         let chunks = from / size..until.div_ceil(size);
         chunks.filter(move |_| from < until).map(move |chunk| {
             let begin = chunk * size;

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use orama_proto::file::{FileId, PIECE_BYTES, sha256};
+use orama_proto::file::{CHUNK_BYTES, FileId, sha256};
 use orama_proto::limits::FILE_MAX_BYTES;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -28,24 +28,24 @@ impl Index {
     /// Verifies an index from a peer or from disk. Returns `None` if it does not match the file's id.
     pub(super) fn verified(id: FileId, bytes: u64, digests: &[u8]) -> Option<Self> {
         let (digests, rest) = digests.as_chunks::<32>();
-        let chunks = bytes.div_ceil(PIECE_BYTES as u64);
+        let chunks = bytes.div_ceil(CHUNK_BYTES as u64);
         let whole = rest.is_empty() && digests.len() as u64 == chunks;
-        (whole && FileId::of_pieces(digests, bytes) == id).then(|| Self {
+        (whole && FileId::from_chunks(digests, bytes) == id).then(|| Self {
             bytes,
             digests: digests.to_vec(),
         })
     }
 
     pub(super) fn id(&self) -> FileId {
-        FileId::of_pieces(&self.digests, self.bytes)
+        FileId::from_chunks(&self.digests, self.bytes)
     }
 
     /// The length of a chunk, or 0 past the end of the file.
     pub(super) fn chunk_bytes(&self, chunk: u64) -> usize {
         let left = self
             .bytes
-            .saturating_sub(chunk.saturating_mul(PIECE_BYTES as u64));
-        usize::try_from(left).unwrap_or(usize::MAX).min(PIECE_BYTES)
+            .saturating_sub(chunk.saturating_mul(CHUNK_BYTES as u64));
+        usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_BYTES)
     }
 
     /// Whether the bytes have the chunk's length and digest.
@@ -96,7 +96,7 @@ impl StoredFile {
         if &end[16..] != MAGIC || bytes > FILE_MAX_BYTES.max(at) {
             return Err(damaged("its trailer is invalid"));
         }
-        let chunks = bytes.div_ceil(PIECE_BYTES as u64);
+        let chunks = bytes.div_ceil(CHUNK_BYTES as u64);
         if bytes + 32 * chunks != at {
             return Err(damaged("its length does not match its trailer"));
         }
@@ -115,7 +115,7 @@ impl StoredFile {
     pub(super) fn chunk(&self, chunk: u64) -> io::Result<Bytes> {
         let mut bytes = vec![0; self.index.chunk_bytes(chunk)];
         self.file
-            .read_exact_at(&mut bytes, chunk.saturating_mul(PIECE_BYTES as u64))?;
+            .read_exact_at(&mut bytes, chunk.saturating_mul(CHUNK_BYTES as u64))?;
         Ok(bytes.into())
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
-use orama_proto::file::PIECE_BYTES;
+use orama_proto::file::CHUNK_BYTES;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{Namespace, NodeId, Timestamp};
 use prometheus::Registry;
@@ -21,7 +21,7 @@ use crate::membership::ClusterOptions;
 fn database() -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse("shop").unwrap(),
-        born: Timestamp(7),
+        created_at: Timestamp(7),
     }
 }
 
@@ -50,34 +50,34 @@ async fn files_are_read_in_chunks_and_corruption_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, files) = single_node(dir.path()).await;
     let local = vec![cluster.node_id()];
-    for bytes in [0, 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES + 5] {
+    for bytes in [0, 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES + 5] {
         let content: Vec<u8> = (0..bytes).map(|at| (at % 251) as u8).collect();
         let id = store(&files, &content).await;
         let file = files.read(&database(), id, local.clone()).await.unwrap();
         assert_eq!(file.bytes(), bytes as u64);
         let mut read = Vec::new();
         for (chunk, from, until) in file.range(0, file.bytes()) {
-            read.extend_from_slice(&file.piece(chunk).await.unwrap()[from..until]);
+            read.extend_from_slice(&file.chunk(chunk).await.unwrap()[from..until]);
         }
         assert_eq!(read, content);
     }
-    let content = vec![7; 2 * PIECE_BYTES];
+    let content = vec![7; 2 * CHUNK_BYTES];
     let id = store(&files, &content).await;
     let file = files.read(&database(), id, local.clone()).await.unwrap();
     let parts: Vec<_> = file
-        .range(PIECE_BYTES as u64 - 2, PIECE_BYTES as u64 + 3)
+        .range(CHUNK_BYTES as u64 - 2, CHUNK_BYTES as u64 + 3)
         .collect();
-    assert_eq!(parts, [(0, PIECE_BYTES - 2, PIECE_BYTES), (1, 0, 3)]);
+    assert_eq!(parts, [(0, CHUNK_BYTES - 2, CHUNK_BYTES), (1, 0, 3)]);
     let on_disk = fs::OpenOptions::new()
         .write(true)
         .open(files.path(&database(), id));
     on_disk.unwrap().write_all_at(b"x", 5).unwrap();
-    assert_eq!(file.piece(0).await, Err(FileError::Missing));
-    assert_eq!(file.piece(1).await.unwrap().len(), PIECE_BYTES);
+    assert_eq!(file.chunk(0).await, Err(FileError::Missing));
+    assert_eq!(file.chunk(1).await.unwrap().len(), CHUNK_BYTES);
     // Storing the file again repairs it.
     assert_eq!(store(&files, &content).await, id);
     files.close(&database(), id);
-    assert!(file.piece(0).await.is_ok());
+    assert!(file.chunk(0).await.is_ok());
     cluster.shutdown().await;
 }
 
@@ -87,7 +87,7 @@ async fn interrupted_writes_and_deletions_leave_no_files() {
     let (cluster, files) = single_node(dir.path()).await;
     let temporary = || fs::read_dir(files.dir().join(TEMPORARY)).unwrap().count();
     let mut writer = files.write().unwrap();
-    writer.write(vec![1; 3 * PIECE_BYTES].into()).await.unwrap();
+    writer.write(vec![1; 3 * CHUNK_BYTES].into()).await.unwrap();
     assert_eq!(temporary(), 1);
     drop(writer);
     assert_eq!(temporary(), 0);
@@ -117,7 +117,7 @@ fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn golden_file_messages() {
     let mut golden = Golden::open("files");
-    let id = FileId::of_pieces(&[[1; 32], [2; 32]], 2 << 20);
+    let id = FileId::from_chunks(&[[1; 32], [2; 32]], 2 << 20);
     let requests = [
         ("index", RequestKind::Index),
         ("piece", RequestKind::Chunk(3)),

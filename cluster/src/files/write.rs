@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use orama_proto::file::{FileId, PIECE_BYTES, sha256};
+use orama_proto::file::{CHUNK_BYTES, FileId, sha256};
 use orama_proto::sql::DatabaseId;
 use tokio::task::JoinHandle;
 
@@ -59,7 +59,7 @@ impl Writer {
                 bytes: 0,
                 digests: Vec::new(),
             },
-            chunk: BytesMut::with_capacity(PIECE_BYTES),
+            chunk: BytesMut::with_capacity(CHUNK_BYTES),
             writing: None,
             file: Some(file.map_err(FileError::from_io)?),
         })
@@ -74,9 +74,9 @@ impl Writer {
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), FileError> {
         self.index.bytes += bytes.len() as u64;
         while !bytes.is_empty() {
-            let fits = bytes.len().min(PIECE_BYTES - self.chunk.len());
+            let fits = bytes.len().min(CHUNK_BYTES - self.chunk.len());
             self.chunk.extend_from_slice(&bytes.split_to(fits));
-            if self.chunk.len() == PIECE_BYTES {
+            if self.chunk.len() == CHUNK_BYTES {
                 self.flush_chunk().await?;
             }
         }
@@ -85,7 +85,7 @@ impl Writer {
 
     /// Writes a chunk in the background while the next chunk arrives.
     async fn flush_chunk(&mut self) -> Result<(), FileError> {
-        let next = BytesMut::with_capacity(PIECE_BYTES);
+        let next = BytesMut::with_capacity(CHUNK_BYTES);
         let chunk = std::mem::replace(&mut self.chunk, next).freeze();
         let Some(file) = self.wait_for_write().await? else {
             return Err(FileError::Disk("the upload was already aborted".into()));

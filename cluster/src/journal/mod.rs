@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_proto::invocation::{InvocationRecord, first_id_at};
-use orama_proto::journal::{JournalQuery, JournalRange, Used};
+use orama_proto::journal::{JournalQuery, JournalRange, UsedResource};
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::RwLock;
@@ -30,7 +30,7 @@ use parking_lot::RwLock;
 use self::file::JournalFile;
 use self::prune::{AFTER_ALL_IDS, PruneRule};
 use self::rewrite::Rewrite;
-use orama_sql::disk::{BULK_RESERVED_BYTES, leaves};
+use orama_sql::disk::{BULK_RESERVED_BYTES, leaves_free};
 
 /// Pruning is due when the size limit divided by this number has been added.
 const PRUNE_GROWTH_DIVISOR: u64 = 16;
@@ -52,8 +52,7 @@ pub enum JournalError {
 
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-// RENAME Found SearchPage
-pub struct Found {
+pub struct SearchPage {
     /// Newest first.
     pub records: Vec<InvocationRecord>,
     /// The cursor: this id and all newer ids were searched. `None` if there is nothing older.
@@ -138,7 +137,7 @@ impl JournalStore {
         }
         let parts = append::parts(records)?;
         let bytes = parts.iter().map(append::Part::bytes).sum();
-        if !leaves(&self.inner.dir, bytes, self.inner.reserve) {
+        if !leaves_free(&self.inner.dir, bytes, self.inner.reserve) {
             return Err(JournalError::Full);
         }
         let Inner { file, rewrite, .. } = &*self.inner;
@@ -148,11 +147,15 @@ impl JournalStore {
     }
 
     /// The newest matching records, newest first. The search stops after about `within`, and the next search can
-    /// continue from [`Found::next`].
-    pub fn search(&self, query: &JournalQuery, within: Duration) -> Result<Found, JournalError> {
+    /// continue from [`SearchPage::next`].
+    pub fn search(
+        &self,
+        query: &JournalQuery,
+        within: Duration,
+    ) -> Result<SearchPage, JournalError> {
         let limit = query.limit.min(LOGS_MAX);
         if limit == 0 {
-            return Ok(Found::default());
+            return Ok(SearchPage::default());
         }
         let until = Instant::now() + within;
         self.inner
@@ -237,7 +240,7 @@ impl JournalStore {
         let _exclusive = self.inner.removing.write();
         // redb rounds the size of a page up to a power of two.
         let bytes = self.stats()?.bytes.saturating_mul(2);
-        if !leaves(&self.inner.dir, bytes, self.inner.reserve) {
+        if !leaves_free(&self.inner.dir, bytes, self.inner.reserve) {
             return Err(JournalError::Full);
         }
         rewrite.run(file, |name, at| {
@@ -265,9 +268,11 @@ impl JournalStore {
     ///
     /// # Errors
     /// On error, nothing was recorded.
-    // RENAME note_uses record_uses
-    pub fn note_uses(&self, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError> {
-        if !leaves(&self.inner.dir, 0, self.inner.reserve) {
+    pub fn record_uses(
+        &self,
+        uses: &[(Namespace, UsedResource, Timestamp)],
+    ) -> Result<(), JournalError> {
+        if !leaves_free(&self.inner.dir, 0, self.inner.reserve) {
             return Err(JournalError::Full);
         }
         let Inner { file, rewrite, .. } = &*self.inner;
@@ -275,7 +280,10 @@ impl JournalStore {
     }
 
     /// When each function, secret and file of a namespace was last used on this node.
-    pub fn uses(&self, namespace: &Namespace) -> Result<Vec<(Used, Timestamp)>, JournalError> {
+    pub fn uses(
+        &self,
+        namespace: &Namespace,
+    ) -> Result<Vec<(UsedResource, Timestamp)>, JournalError> {
         self.inner.file.with(|db| uses::list(db, namespace))
     }
 

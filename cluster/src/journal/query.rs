@@ -12,7 +12,7 @@ use redb::{Database, ReadableDatabase, ReadableTable};
 use super::chunk::{self, Entry};
 use super::file::Fault;
 use super::tables::{self, CHUNKS, TOTALS};
-use super::{Found, QUERY_MAX_BYTES, UnreadableCounter};
+use super::{QUERY_MAX_BYTES, SearchPage, UnreadableCounter};
 
 /// The newest `limit` matching records, newest first.
 ///
@@ -20,7 +20,7 @@ use super::{Found, QUERY_MAX_BYTES, UnreadableCounter};
 /// chunks can therefore be returned. Other matches are buffered: at most one chunk per returned record and per
 /// function.
 ///
-/// The search stops at `until` even without results. It reads at least one chunk, so that continuing from `Found::next`
+/// The search stops at `until` even without results. It reads at least one chunk, so that continuing from `SearchPage::next`
 /// always makes progress.
 pub(super) fn search(
     db: &Database,
@@ -28,12 +28,12 @@ pub(super) fn search(
     limit: usize,
     until: Instant,
     unreadable: &UnreadableCounter,
-) -> Result<Found, Fault> {
+) -> Result<SearchPage, Fault> {
     let txn = db.begin_read()?;
     let table = txn.open_table(CHUNKS)?;
     let functions = functions(&txn.open_table(TOTALS)?, query)?;
     let before = query.before.as_deref().map(str::as_bytes);
-    let mut result = Found::default();
+    let mut result = SearchPage::default();
     // The newest unread chunk of each function: the id in its key, and the function.
     let mut unread = BinaryHeap::new();
     for (at, prefix) in functions.iter().enumerate() {

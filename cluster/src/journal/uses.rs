@@ -3,7 +3,7 @@
 //! Each has one row, `namespace 0 kind name`, with the time in microseconds. This table was added later than the
 //! others. A missing table is read as empty, and earlier releases ignore it.
 
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::{FunctionName, Namespace, SecretName, Timestamp};
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
 
@@ -14,15 +14,18 @@ const USES: TableDefinition<'_, &[u8], u64> = TableDefinition::new("uses");
 /// The maximum number of rows. Beyond it, the least recently used rows are evicted.
 pub(super) const USES_MAX: usize = 100_000;
 
-pub(super) fn note(db: &Database, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), Fault> {
+pub(super) fn note(
+    db: &Database,
+    uses: &[(Namespace, UsedResource, Timestamp)],
+) -> Result<(), Fault> {
     let txn = file::begin_write(db)?;
     {
         let mut table = txn.open_table(USES)?;
         for (namespace, used, at) in uses {
             let (kind, name) = match used {
-                Used::Function(name) => ("f", name.as_str()),
-                Used::Secret(name) => ("s", name.as_str()),
-                Used::File(cid) => ("o", cid.as_str()),
+                UsedResource::Function(name) => ("f", name.as_str()),
+                UsedResource::Secret(name) => ("s", name.as_str()),
+                UsedResource::File(cid) => ("o", cid.as_str()),
             };
             let key = [namespace.as_str(), "\0", kind, name].concat();
             table.insert(key.as_bytes(), at.0)?;
@@ -40,7 +43,10 @@ pub(super) fn note(db: &Database, uses: &[(Namespace, Used, Timestamp)]) -> Resu
     Ok(txn.commit()?)
 }
 
-pub(super) fn list(db: &Database, namespace: &Namespace) -> Result<Vec<(Used, Timestamp)>, Fault> {
+pub(super) fn list(
+    db: &Database,
+    namespace: &Namespace,
+) -> Result<Vec<(UsedResource, Timestamp)>, Fault> {
     let table = match db.begin_read()?.open_table(USES) {
         Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
         table => table?,
@@ -51,9 +57,13 @@ pub(super) fn list(db: &Database, namespace: &Namespace) -> Result<Vec<(Used, Ti
         let (key, at) = row?;
         let name = key.value().get(prefix.len()..).unwrap_or_default();
         let used = match (name.split_first(), std::str::from_utf8(name)) {
-            (Some((b'f', _)), Ok(name)) => FunctionName::parse(&name[1..]).map(Used::Function).ok(),
-            (Some((b's', _)), Ok(name)) => SecretName::parse(&name[1..]).map(Used::Secret).ok(),
-            (Some((b'o', _)), Ok(name)) => Some(Used::File(name[1..].to_owned())),
+            (Some((b'f', _)), Ok(name)) => FunctionName::parse(&name[1..])
+                .map(UsedResource::Function)
+                .ok(),
+            (Some((b's', _)), Ok(name)) => {
+                SecretName::parse(&name[1..]).map(UsedResource::Secret).ok()
+            }
+            (Some((b'o', _)), Ok(name)) => Some(UsedResource::File(name[1..].to_owned())),
             // A later release may record other kinds.
             _ => None,
         };

@@ -21,8 +21,7 @@ pub enum Change {
         key: LiveKey,
         value: LiveValue,
         /// `None` means that the entry never expires.
-        // RENAME lives ttl
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
     },
     Remove(LiveKey),
     /// Adds to a number. A missing entry counts as 0. The time at which the entry expires stays the
@@ -37,8 +36,7 @@ pub enum Change {
         key: LiveKey,
         value: LiveValue,
         /// `None` means that the entry stays as long as the client is connected.
-        // RENAME lives ttl
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
         /// The client that owns the entry from now on.
         client: ClientId,
     },
@@ -48,19 +46,16 @@ pub enum Change {
         client: ClientId,
     },
     /// Adds to a number, like [`Self::Add`]. The TTL applies only if this creates the entry.
-    // RENAME AddFor AddWithTtl
-    AddFor {
+    AddWithTtl {
         key: LiveKey,
         by: i64,
-        // RENAME lives ttl
-        lives: Duration,
+        ttl: Duration,
     },
     /// Sets an entry, like [`Self::Put`], unless it exists.
     PutIfAbsent {
         key: LiveKey,
         value: LiveValue,
-        // RENAME lives ttl
-        lives: Option<Duration>,
+        ttl: Option<Duration>,
     },
 }
 
@@ -145,7 +140,7 @@ impl Change {
             | Self::Add { key, .. }
             | Self::Own { key, .. }
             | Self::Disown { key, .. }
-            | Self::AddFor { key, .. }
+            | Self::AddWithTtl { key, .. }
             | Self::PutIfAbsent { key, .. } => key,
         }
     }
@@ -153,7 +148,7 @@ impl Change {
     /// The release that every node must run before this change may be sent.
     pub(super) fn min_release(&self) -> Release {
         match self {
-            Self::AddFor { .. } | Self::PutIfAbsent { .. } => Release::CACHE_WINDOWS,
+            Self::AddWithTtl { .. } | Self::PutIfAbsent { .. } => Release::CACHE_WINDOWS,
             _ => Release::LIVE,
         }
     }
@@ -163,7 +158,7 @@ impl Change {
             Self::Put { value, .. } | Self::Own { value, .. } | Self::PutIfAbsent { value, .. } => {
                 value.len()
             }
-            Self::Remove(_) | Self::Add { .. } | Self::AddFor { .. } | Self::Disown { .. } => 0,
+            Self::Remove(_) | Self::Add { .. } | Self::AddWithTtl { .. } | Self::Disown { .. } => 0,
         };
         CHANGE_OVERHEAD_BYTES + self.key().text().len() + value
     }
@@ -177,13 +172,11 @@ pub enum ChangeResult {
     Removed(bool),
     Number(i64),
     /// Nothing was changed: the entry is not an integer.
-    // RENAME NoNumber NotANumber
-    NoNumber,
+    NotANumber,
     /// Nothing was changed: the sum would not fit into 64 bits.
     Overflow,
     /// Nothing was changed: entries of clients have used up their share of the memory.
-    // RENAME NoRoom OutOfMemory
-    NoRoom,
+    OutOfMemory,
     /// Nothing was changed: there is an entry already.
     Exists,
 }

@@ -45,14 +45,12 @@ impl Entry {
 
 /// An entry in the listing of a map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-// RENAME Listed ListedEntry
-pub struct Listed {
+pub struct ListedEntry {
     /// Its name within the map.
     pub name: String,
     pub value: LiveValue,
     /// When the entry expires, by the leader's clock.
-    // RENAME ends expires_at
-    pub ends: Option<Timestamp>,
+    pub expires_at: Option<Timestamp>,
     /// The client that owns the entry, if one does.
     pub client: Option<ClientId>,
 }
@@ -344,15 +342,15 @@ impl Contents {
         after: Option<&str>,
         bytes: usize,
         now: Timestamp,
-    ) -> Vec<Listed> {
+    ) -> Vec<ListedEntry> {
         let names = self.names(map, after, bytes, now).into_iter();
         let mut left = bytes;
         let listed = names.filter_map(|name| {
             let entry = self.get(&map.key(&name), now)?;
-            Some(Listed {
+            Some(ListedEntry {
                 name,
                 value: entry.value.clone(),
-                ends: entry.expires_at,
+                expires_at: entry.expires_at,
                 client: entry.client,
             })
         });

@@ -158,11 +158,7 @@ impl<'a> Draft<'a> {
 
     pub(super) fn change(&mut self, change: Change) -> ChangeResult {
         match change {
-            Change::Put {
-                key,
-                value,
-                lives: ttl,
-            } => {
+            Change::Put { key, value, ttl } => {
                 self.put(key, value, self.expiry(ttl));
                 ChangeResult::Put
             }
@@ -176,12 +172,12 @@ impl<'a> Draft<'a> {
             Change::Own {
                 key,
                 value,
-                lives: ttl,
+                ttl,
                 client,
             } => {
                 let before = self.lookup(&key).map(|entry| entry.value.len());
                 if before.is_none_or(|before| value.len() > before) && !self.fits_budget(&key) {
-                    return ChangeResult::NoRoom;
+                    return ChangeResult::OutOfMemory;
                 }
                 let expires_at = self.expiry(ttl);
                 let exists = match self.changed.get(&key) {
@@ -218,16 +214,8 @@ impl<'a> Draft<'a> {
                 ChangeResult::Removed(own)
             }
             Change::Add { key, by } => self.add(key, by, None),
-            Change::AddFor {
-                key,
-                by,
-                lives: ttl,
-            } => self.add(key, by, Some(ttl)),
-            Change::PutIfAbsent {
-                key,
-                value,
-                lives: ttl,
-            } => {
+            Change::AddWithTtl { key, by, ttl } => self.add(key, by, Some(ttl)),
+            Change::PutIfAbsent { key, value, ttl } => {
                 if self.lookup(&key).is_some() {
                     return ChangeResult::Exists;
                 }
@@ -244,7 +232,7 @@ impl<'a> Draft<'a> {
             None => (Some(0), self.expiry(ttl)),
         };
         let Some(value) = value else {
-            return ChangeResult::NoNumber;
+            return ChangeResult::NotANumber;
         };
         let Some(sum) = value.checked_add(by) else {
             return ChangeResult::Overflow;

@@ -9,10 +9,10 @@ use serde::de::DeserializeOwned;
 use super::change::{
     Change, ChangeResult, DisconnectedClients, Effect, LeaderRequest, RemovalReason,
 };
-use super::contents::Listed;
+use super::contents::ListedEntry;
 use super::key::LiveKey;
 use super::replica::{Frame, Leadership, Position, Rejection};
-use super::value::{LiveValue, Shared};
+use super::value::{LiveValue, SharedBytes};
 use super::wire::{ReplicaCommand, Request, RequestKind, Response, decode, encode};
 use crate::golden::{Golden, has_every_variant};
 
@@ -45,7 +45,7 @@ fn effects() -> Vec<Effect> {
     vec![
         put(LiveValue::Number(-3), Some(Timestamp(5))),
         put(LiveValue::bytes("text"), None),
-        put(LiveValue::Json(Shared("[1]".into())), None),
+        put(LiveValue::Json(SharedBytes("[1]".into())), None),
         Effect::Remove(key()),
         Effect::RemoveAll("shop@1\0".into()),
         Effect::Own {
@@ -107,7 +107,7 @@ fn golden_requests_and_responses() {
     let put = Change::Put {
         key: key(),
         value: LiveValue::Number(1),
-        lives: Some(Duration::from_secs(2)),
+        ttl: Some(Duration::from_secs(2)),
     };
     let add = Change::Add { key: key(), by: -1 };
     let requests = [
@@ -142,7 +142,7 @@ fn golden_requests_and_responses() {
             RequestKind::Decide(LeaderRequest::Change(Change::Own {
                 key: key(),
                 value: LiveValue::Number(1),
-                lives: None,
+                ttl: None,
                 client: CLIENT,
             })),
         ),
@@ -155,10 +155,10 @@ fn golden_requests_and_responses() {
         ),
         (
             "add-for",
-            RequestKind::Decide(LeaderRequest::Change(Change::AddFor {
+            RequestKind::Decide(LeaderRequest::Change(Change::AddWithTtl {
                 key: key(),
                 by: 2,
-                lives: Duration::from_secs(60),
+                ttl: Duration::from_secs(60),
             })),
         ),
         (
@@ -166,7 +166,7 @@ fn golden_requests_and_responses() {
             RequestKind::Decide(LeaderRequest::Change(Change::PutIfAbsent {
                 key: key(),
                 value: LiveValue::bytes("text"),
-                lives: None,
+                ttl: None,
             })),
         ),
         (
@@ -213,22 +213,25 @@ fn golden_requests_and_responses() {
             Response::ChangeResult(ChangeResult::Removed(true)),
         ),
         ("number", Response::ChangeResult(ChangeResult::Number(-3))),
-        ("no-number", Response::ChangeResult(ChangeResult::NoNumber)),
+        (
+            "no-number",
+            Response::ChangeResult(ChangeResult::NotANumber),
+        ),
         ("overflow", Response::ChangeResult(ChangeResult::Overflow)),
         ("told-names", Response::Names(vec!["k".into()])),
         ("told-settled", Response::Settled(true)),
         ("not-leader", Response::NotLeader(Some(NodeId(2)))),
         ("unknown", Response::Unknown),
         ("busy", Response::Busy),
-        ("no-room", Response::ChangeResult(ChangeResult::NoRoom)),
+        ("no-room", Response::ChangeResult(ChangeResult::OutOfMemory)),
         ("exists", Response::ChangeResult(ChangeResult::Exists)),
         ("too-long", Response::TooLong),
         (
             "told-listed",
-            Response::Listed(vec![Listed {
+            Response::Listed(vec![ListedEntry {
                 name: "k".into(),
                 value: LiveValue::bytes("text"),
-                ends: Some(Timestamp(5)),
+                expires_at: Some(Timestamp(5)),
                 client: Some(CLIENT),
             }]),
         ),

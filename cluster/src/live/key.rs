@@ -150,7 +150,7 @@ mod tests {
     fn a_key_splits_into_its_original_parts() {
         let database = DatabaseId {
             namespace: Namespace::parse("shop").unwrap(),
-            born: Timestamp(7),
+            created_at: Timestamp(7),
         };
         let map = LiveMap::new(&database, MapKind::Cache, "carts");
         for name in ["", "a", "with\0nul", "ümläut"] {
@@ -166,7 +166,7 @@ mod tests {
     fn entries_of_a_topic_share_a_shard_key() {
         let database = DatabaseId {
             namespace: Namespace::parse("shop").unwrap(),
-            born: Timestamp(7),
+            created_at: Timestamp(7),
         };
         let topic = Topic::parse("room@1").unwrap();
         let subject = |key: &LiveKey| {

@@ -39,11 +39,11 @@ use orama_mesh::Mesh;
 use orama_raft::Groups;
 
 pub use change::{Change, ChangeResult, DisconnectedClients, RemovalReason};
-pub use contents::Listed;
+pub use contents::ListedEntry;
 pub use key::{LiveKey, LiveMap, MapKind};
 pub use notice::Notice;
 pub use record::RECORD_KEY;
-pub use value::{LiveValue, Shared};
+pub use value::{LiveValue, SharedBytes};
 
 /// The size limit of a node's queued changes across all groups, in KiB.
 const WAITING_KIB: usize = 64 << 10;
@@ -213,6 +213,6 @@ impl Inner {
 
     /// Whether every node supports live state. Earlier releases would reject all requests.
     fn all_know(&self) -> bool {
-        self.meta.topology().all_know(Release::LIVE)
+        self.meta.topology().members_support(Release::LIVE)
     }
 }

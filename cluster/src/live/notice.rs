@@ -18,8 +18,7 @@ pub struct Notice {
     pub name: String,
     pub client: ClientId,
     /// The new value, or why the entry was removed.
-    // RENAME news update
-    pub news: Result<LiveValue, RemovalReason>,
+    pub update: Result<LiveValue, RemovalReason>,
 }
 
 /// The notices that follow from a frame, in the order of its effects.
@@ -48,7 +47,7 @@ pub(super) fn from_frame(frame: &Frame) -> Vec<Notice> {
             topic,
             name: name.to_owned(),
             client,
-            news: update,
+            update,
         })
     });
     notices.collect()

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::change::{Change, ChangeResult, DisconnectedClients, LeaderRequest};
-use super::contents::{Contents, Listed};
+use super::contents::{Contents, ListedEntry};
 use super::key::{LiveKey, LiveMap};
 use super::leader::{Failure, PAUSE_MAX, Work};
 use super::local::Local;
@@ -76,7 +76,7 @@ impl LiveState {
         change: Change,
         deadline: Instant,
     ) -> Result<ChangeResult, LiveError> {
-        if !self.0.meta.topology().all_know(change.min_release()) {
+        if !self.0.meta.topology().members_support(change.min_release()) {
             return Err(LiveError::OlderRelease);
         }
         let group = self.0.group_of(change.key());
@@ -145,8 +145,8 @@ impl LiveState {
         map: &LiveMap,
         max: usize,
         deadline: Instant,
-    ) -> Result<Vec<Listed>, LiveError> {
-        let mut all: Vec<Listed> = Vec::new();
+    ) -> Result<Vec<ListedEntry>, LiveError> {
+        let mut all: Vec<ListedEntry> = Vec::new();
         let mut bytes = 0;
         while all.len() < max && bytes < RESPONSE_BYTES {
             let kind = RequestKind::List {
@@ -216,7 +216,7 @@ impl Inner {
         if let Some(running) = self.groups.get(group).filter(|g| !g.is_stopped()) {
             return running.leader();
         }
-        self.data.others_with(group).first().copied()
+        self.data.peers_with_replica(group).first().copied()
     }
 
     /// Whether this node has been without a quorum of the group for longer than an election takes.
@@ -230,7 +230,9 @@ impl Inner {
             .get(GroupId::META)
             .filter(|meta| meta.is_cut_off())
         {
-            Some(meta) => self.data.others_with(group).len() < 2 && meta.rejects_calls().await,
+            Some(meta) => {
+                self.data.peers_with_replica(group).len() < 2 && meta.rejects_calls().await
+            }
             None => false,
         }
     }

@@ -11,23 +11,22 @@ pub enum LiveValue {
     /// An integer, as used by counters.
     Number(i64),
     /// Text or any other bytes.
-    Bytes(Shared),
+    Bytes(SharedBytes),
     /// Any other JSON value, as its text.
-    Json(Shared),
+    Json(SharedBytes),
 }
 
 /// Bytes that copies of a value share.
 #[derive(Clone, PartialEq, Eq)]
-// RENAME Shared SharedBytes
-pub struct Shared(pub Bytes);
+pub struct SharedBytes(pub Bytes);
 
-impl Serialize for Shared {
+impl Serialize for SharedBytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for Shared {
+impl<'de> Deserialize<'de> for SharedBytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let bytes = serde_bytes::ByteBuf::deserialize(deserializer)?;
         Ok(Self(bytes.into_vec().into()))
@@ -37,7 +36,7 @@ impl<'de> Deserialize<'de> for Shared {
 impl LiveValue {
     /// Text or any other bytes.
     pub fn bytes(bytes: impl Into<Bytes>) -> Self {
-        Self::Bytes(Shared(bytes.into()))
+        Self::Bytes(SharedBytes(bytes.into()))
     }
 
     /// The size of the value's heap data.

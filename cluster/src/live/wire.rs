@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::change::{ChangeResult, Effect, LeaderRequest};
-use super::contents::Listed;
+use super::contents::ListedEntry;
 use super::key::LiveKey;
 use super::replica::{Frame, Leadership, Position, Rejection};
 use super::value::LiveValue;
@@ -86,7 +86,7 @@ pub(super) enum Response {
     Unknown,
     /// Too many changes are queued; nothing was done.
     Busy,
-    Listed(Vec<Listed>),
+    Listed(Vec<ListedEntry>),
     /// The requested values are too large for one response.
     TooLong,
 }

@@ -203,7 +203,7 @@ fn connect_to(mesh: &Mesh, known: &[NodeAddresses]) {
         .take(limits::MEMBERS_MAX)
         .filter(|k| k.node != mesh.node_id() && k.is_within_limits() && !mesh.linked(k.node));
     for known in unlinked {
-        mesh.keep(known.node, &known.addresses);
+        mesh.keep_connected(known.node, &known.addresses);
     }
 }
 

@@ -121,7 +121,7 @@ async fn reconcile_meta_members(
     gone: &BTreeSet<NodeId>,
     locations: &Locations,
 ) -> bool {
-    let hold: BTreeSet<NodeId> = topology.everyone().map(|node| node.id).collect();
+    let hold: BTreeSet<NodeId> = topology.all_nodes().map(|node| node.id).collect();
     let in_state = |wanted: &[NodeState]| -> BTreeSet<NodeId> {
         let nodes = topology.nodes.values();
         nodes

@@ -180,7 +180,7 @@ impl Core {
     pub(super) fn linked_nodes(&self, topology: &Topology) -> BTreeSet<NodeId> {
         let mut linked = BTreeSet::from([self.node]);
         if let Some(mesh) = &self.mesh {
-            let nodes = topology.everyone().map(|node| node.id);
+            let nodes = topology.all_nodes().map(|node| node.id);
             linked.extend(nodes.filter(|n| mesh.linked(*n) && !self.starts.is_stale(*n)));
         }
         linked
@@ -191,7 +191,7 @@ impl Core {
         let linked = self.linked(topology).into_iter();
         let knows = |node: &NodeId| {
             let member = topology.nodes.get(node);
-            member.is_some_and(|m| Release::of(&m.version) >= release)
+            member.is_some_and(|m| Release::from_version(&m.version) >= release)
         };
         linked
             .filter(|node| *node != self.node && knows(node))
@@ -210,7 +210,7 @@ impl Core {
     pub(super) fn may_vote(&self, topology: &Topology) -> bool {
         let mut others = topology.nodes.values().filter(|m| m.id != self.node);
         self.starts.is_confirmed(START_CONFIRMATION_TIMEOUT)
-            || !others.any(|m| Release::of(&m.version) >= Release::PROVEN_COPIES)
+            || !others.any(|m| Release::from_version(&m.version) >= Release::PROVEN_COPIES)
     }
 
     /// Records which members and workers are reachable now.
@@ -218,7 +218,7 @@ impl Core {
         let (now, linked) = (Instant::now(), self.linked_nodes(topology));
         let mut contact = self.contact.lock();
         contact.retain(|n, _| topology.knows(*n));
-        for node in topology.everyone().map(|node| node.id) {
+        for node in topology.all_nodes().map(|node| node.id) {
             let seen = contact.entry(node).or_insert(now);
             if linked.contains(&node) {
                 *seen = now;

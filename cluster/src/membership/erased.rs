@@ -28,8 +28,7 @@ impl Cluster {
     }
 
     /// Records that the data of these deletions is erased. Blocks.
-    // RENAME note_erased record_erased
-    pub fn note_erased(&self, deletions: &Deletions) -> io::Result<()> {
+    pub fn record_erased(&self, deletions: &Deletions) -> io::Result<()> {
         write_atomically(self.data_dir(), FILE, &deletions.0)
     }
 

@@ -301,10 +301,10 @@ pub(super) async fn gather(
     within: Duration,
 ) -> BTreeMap<NodeId, Vec<String>> {
     let linked = core.linked_nodes(topology);
-    let peers = topology.everyone().filter(|node| {
+    let peers = topology.all_nodes().filter(|node| {
         node.id != core.node
             && linked.contains(&node.id)
-            && Release::of(&node.version) >= Release::ERASURE
+            && Release::from_version(&node.version) >= Release::ERASURE
     });
     let responses = peers.map(|node| async move {
         match core.call(node.id, &Request::ErasureOverdue, within).await {

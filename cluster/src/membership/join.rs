@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use orama_proto::command::{MetaCommand, MetaRefusal};
+use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sql::SqlRules;
 use orama_proto::topology::{ClusterId, Member, NodeState, Release, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp};
@@ -100,8 +100,8 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
     }
     // As a leader, it would drop the platform's database like that of a deleted namespace. It could not
     // decode audited commands either.
-    if Release::of(&member.version) < Release::PLATFORM_DATABASE
-        && topology.all_know(Release::PLATFORM_DATABASE)
+    if Release::from_version(&member.version) < Release::PLATFORM_DATABASE
+        && topology.members_support(Release::PLATFORM_DATABASE)
         && !topology.groups.is_empty()
     {
         return Response::Rejected(format!(
@@ -151,10 +151,10 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
     };
     match core.propose(command).await {
         Ok(_) => joined_response(core),
-        Err(ProposeError::Refused(rejection @ MetaRefusal::Conflict { .. })) => {
+        Err(ProposeError::Rejected(rejection @ MetaRejection::Conflict { .. })) => {
             Response::RetryLater(rejection.to_string())
         }
-        Err(ProposeError::Refused(rejection)) => Response::Rejected(rejection.to_string()),
+        Err(ProposeError::Rejected(rejection)) => Response::Rejected(rejection.to_string()),
         Err(error) => Response::RetryLater(error.to_string()),
     }
 }
@@ -247,7 +247,7 @@ pub(super) fn joined_response(core: &Core) -> Response {
 
 /// Why a node is too old for a cluster that has gained data groups.
 pub(super) fn lacks_added_groups(topology: &Topology, node: &Member) -> Option<String> {
-    let is_old = Release::of(&node.version) < Release::ADDED_GROUPS;
+    let is_old = Release::from_version(&node.version) < Release::ADDED_GROUPS;
     (is_old && topology.added_groups.is_some()).then(|| {
         format!(
             "the cluster has added data groups, which version {} does not support",
@@ -287,14 +287,14 @@ pub(super) async fn request(
                 match call(mesh, target, &request, REQUEST_TIMEOUT).await {
                     Ok(Response::Joined { cluster, members }) => {
                         for known in members.iter().filter(|k| k.node != core.node) {
-                            mesh.keep(known.node, &known.addresses);
+                            mesh.keep_connected(known.node, &known.addresses);
                         }
                         core.learn_addresses(members);
                         return Ok(cluster);
                     }
                     Ok(Response::Redirect(leader)) => {
                         if !leader.addresses.is_empty() && leader.is_within_limits() {
-                            mesh.keep(leader.node, &leader.addresses);
+                            mesh.keep_connected(leader.node, &leader.addresses);
                         }
                         hint = Some(leader.node);
                         if !mesh.linked(leader.node) {
@@ -305,7 +305,7 @@ pub(super) async fn request(
                         }
                         format!("the leader {} cannot be reached", leader.node)
                     }
-                    Ok(Response::Rejected(why)) => return Err(ClusterError::Refused(why)),
+                    Ok(Response::Rejected(why)) => return Err(ClusterError::Rejected(why)),
                     Ok(Response::RetryLater(why)) => why,
                     Ok(_) => "cannot decode the response".into(),
                     Err(error) => error.to_string(),

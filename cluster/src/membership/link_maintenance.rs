@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::NodeId;
-use orama_proto::command::{MetaCommand, MetaRefusal};
+use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::topology::{Release, Topology};
 use tokio::sync::watch;
 
@@ -100,10 +100,10 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
 }
 
 fn keep(core: &Core, mesh: &Mesh, topology: &Topology, kept: &mut BTreeMap<NodeId, Vec<String>>) {
-    for member in topology.everyone().filter(|m| m.id != core.node) {
+    for member in topology.all_nodes().filter(|m| m.id != core.node) {
         let addresses = core.addresses_of(member);
         if kept.get(&member.id) != Some(&addresses) {
-            mesh.keep(member.id, &addresses);
+            mesh.keep_connected(member.id, &addresses);
             kept.insert(member.id, addresses);
         }
     }
@@ -202,7 +202,7 @@ async fn update_own_record(core: &Core, topology: &Topology) -> Result<(), Strin
     };
     match core.propose(command(member.clone())).await {
         Ok(_) => Ok(()),
-        Err(ProposeError::Refused(MetaRefusal::Exists { name, .. })) => {
+        Err(ProposeError::Rejected(MetaRejection::Exists { name, .. })) => {
             let used = format!("another member is called {name:?}; this node keeps its old name");
             member.name.clone_from(&recorded.name);
             if member != *recorded {

@@ -73,7 +73,7 @@ pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) ->
 /// Refreshes outdated locations. An unreachable member keeps its last location. While any member's release lacks zones,
 /// all members get the same location.
 pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -> Locations {
-    if !topology.all_know(Release::ZONES) {
+    if !topology.members_support(Release::ZONES) {
         let members = topology.nodes.keys();
         return members.map(|node| (*node, Location::default())).collect();
     }

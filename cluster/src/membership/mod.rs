@@ -153,8 +153,7 @@ pub enum ClusterError {
     Mesh(#[from] orama_mesh::MeshError),
     /// The cluster rejects this node: its name is in use, it was removed, or its version is incompatible.
     #[error("the cluster refuses this node: {0}")]
-    // RENAME Refused Rejected
-    Refused(String),
+    Rejected(String),
     /// The settings are invalid, or conflict with the data directory.
     #[error("{0}")]
     Settings(String),
@@ -166,8 +165,7 @@ pub struct Departure {
     /// The member's id, resolved in metadata that a quorum had confirmed.
     pub id: NodeId,
     /// Whether it has left already. If not, its removal continues in the background.
-    // RENAME gone has_left
-    pub gone: bool,
+    pub has_left: bool,
 }
 
 /// Why an operation on the cluster was not carried out.
@@ -178,8 +176,7 @@ pub enum OperationError {
     Missing(String),
     /// The operation would endanger the cluster, or has no effect now.
     #[error("{0}")]
-    // RENAME Refused Rejected
-    Refused(String),
+    Rejected(String),
     /// No leader could be reached in time.
     #[error("{0}")]
     Unavailable(String),
@@ -223,8 +220,7 @@ impl Cluster {
     /// Waits until the databases of every data group can be read and written through this node. It gives up with a
     /// warning if a group is unavailable for 30 s, or if this node's replicas make no progress for ten minutes. Await
     /// it once, before the node reports ready.
-    // RENAME usable wait_until_usable
-    pub async fn usable(&self) {
+    pub async fn wait_until_usable(&self) {
         readiness::usable(&self.core).await;
     }
     pub fn node_id(&self) -> NodeId {
@@ -279,13 +275,12 @@ impl Cluster {
         others
     }
     /// The members and workers that have a link to this node now.
-    // RENAME everyone_linked linked_nodes
-    pub fn everyone_linked(&self) -> Vec<Member> {
+    pub fn linked_nodes(&self) -> Vec<Member> {
         let Some(mesh) = &self.core.mesh else {
             return Vec::new();
         };
         let topology = self.topology();
-        let linked = topology.everyone().filter(|node| mesh.linked(node.id));
+        let linked = topology.all_nodes().filter(|node| mesh.linked(node.id));
         linked.cloned().collect()
     }
     /// Whether calls reach a node over links that neither flap nor lose packets. True for this node.
@@ -309,8 +304,7 @@ impl Cluster {
         self.core.options.worker
     }
     /// The members that this node has been unable to reach for long enough that they are replaced.
-    // RENAME lost replaceable_members
-    pub fn lost(&self) -> std::collections::BTreeSet<NodeId> {
+    pub fn replaceable_members(&self) -> std::collections::BTreeSet<NodeId> {
         self.core.replaceable(&self.topology(), None)
     }
     /// The voters of the metadata group, this node included when it is one.

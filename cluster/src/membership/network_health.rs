@@ -130,12 +130,12 @@ pub(super) async fn problems(
         return problems;
     };
     let linked = core.linked_nodes(topology);
-    let mut nodes = Vec::from_iter(topology.everyone());
+    let mut nodes = Vec::from_iter(topology.all_nodes());
     nodes.sort_by_key(|node| &node.name);
     let responses = nodes.iter().map(|node| async {
         match node.id {
             id if id == core.node => Some(own(core, mesh)),
-            _ if Release::of(&node.version) < Release::LINK_HEALTH => None,
+            _ if Release::from_version(&node.version) < Release::LINK_HEALTH => None,
             id => core.call(id, &Request::Network, within).await.ok(),
         }
     });
@@ -183,7 +183,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
     loop {
         let (topology, links) = (core.meta.topology(), Links::last_probed(&mesh));
         let gauges = &core.metrics.link_states;
-        let peers = || topology.everyone().filter(|node| node.id != core.node);
+        let peers = || topology.all_nodes().filter(|node| node.id != core.node);
         for peer in peers() {
             let state = match links.is_degraded(core.node, peer.id) {
                 true => 1,

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::meta::ConfirmError;
 use orama_mesh::Mesh;
-use orama_raft::Begin;
+use orama_raft::StartMode;
 
 /// How long one attempt to confirm that the metadata is up to date may take.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -84,8 +84,8 @@ async fn start_core(
         false => None,
     };
     let mode = match choice {
-        Some(BootstrapChoice::Found) => Begin::Found,
-        _ => Begin::Wait,
+        Some(BootstrapChoice::Found) => StartMode::Bootstrap,
+        _ => StartMode::Wait,
     };
     // A node with state must not vote until its peers confirm that its data directory is current.
     opened.groups.set_votes(pristine);
@@ -164,7 +164,7 @@ async fn become_member(
 fn reject_foreign_seeds(seed_search: &SeedSearch, own: ClusterId) -> Result<(), ClusterError> {
     match seed_search.foreign(own) {
         None => Ok(()),
-        Some((name, other)) => Err(ClusterError::Refused(format!(
+        Some((name, other)) => Err(ClusterError::Rejected(format!(
             "this data directory belongs to cluster {own}, but the seed {name} belongs to \
              {other}; use the seeds of its own cluster, or an empty directory"
         ))),
@@ -209,7 +209,7 @@ async fn wait_until_member(
         let is_member = topology.knows(core.node);
         core.watch_membership(&topology);
         if let Some(why) = core.expelled.get() {
-            return Err(ClusterError::Refused((*why).to_owned()));
+            return Err(ClusterError::Rejected((*why).to_owned()));
         }
         if let Some(divergence) = core.meta_group.divergence() {
             return Err(storage(divergence));

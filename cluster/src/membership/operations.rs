@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use orama_proto::command::{MetaCommand, MetaRefusal};
+use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::topology::{Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId, RequestId};
 
@@ -39,10 +39,10 @@ fn find<'a>(topology: &'a Topology, text: &str) -> Result<&'a Member, OperationE
 
 fn failed(error: ProposeError) -> OperationError {
     match error {
-        ProposeError::Refused(MetaRefusal::Missing { what, name }) => {
+        ProposeError::Rejected(MetaRejection::Missing { what, name }) => {
             OperationError::Missing(format!("{what} {name}"))
         }
-        ProposeError::Refused(rejection) => OperationError::Refused(rejection.to_string()),
+        ProposeError::Rejected(rejection) => OperationError::Rejected(rejection.to_string()),
         other => OperationError::Unavailable(other.to_string()),
     }
 }
@@ -69,11 +69,11 @@ pub(super) async fn drain(
     let member = find(&topology, node)?;
     let name = &member.name;
     if member.state == NodeState::Leaving {
-        return Err(OperationError::Refused(format!("{name} is leaving")));
+        return Err(OperationError::Rejected(format!("{name} is leaving")));
     }
     let mut others = topology.nodes.values().filter(|m| m.id != member.id);
     if !undo && !others.any(|m| m.state == NodeState::Active) {
-        return Err(OperationError::Refused(format!(
+        return Err(OperationError::Rejected(format!(
             "{name} is the only active node"
         )));
     }
@@ -146,7 +146,7 @@ pub(super) async fn leave(
         voters.insert(GroupId::META, core.meta_group.view().voters);
         if let Some(why) = reason_to_stay(&topology, &voters, &core.linked(&topology), id) {
             let name = &member.name;
-            return Err(OperationError::Refused(format!(
+            return Err(OperationError::Rejected(format!(
                 "{name} cannot leave: {why}"
             )));
         }
@@ -168,7 +168,7 @@ pub(super) async fn leave(
     let gone = tokio::time::timeout_at(deadline.into(), gone).await;
     Ok(Departure {
         id,
-        gone: gone.unwrap_or(false),
+        has_left: gone.unwrap_or(false),
     })
 }
 
@@ -182,12 +182,12 @@ pub(super) async fn grow_data_groups(
     let present = confirmed(core).await?.data_groups;
     if total < present {
         let why = format!("the cluster has {present} data groups, and groups cannot be removed");
-        return Err(OperationError::Refused(why));
+        return Err(OperationError::Rejected(why));
     }
     if total > present {
         if core.mesh.is_none() {
             let why = "a standalone node gains nothing from more data groups";
-            return Err(OperationError::Refused(why.into()));
+            return Err(OperationError::Rejected(why.into()));
         }
         let command = MetaCommand::GrowDataGroups { total, open: 0 };
         core.meta
@@ -224,7 +224,7 @@ pub(super) async fn transfer(
     let to = member.id;
     let name = &member.name;
     if member.state != NodeState::Active {
-        return Err(OperationError::Refused(format!(
+        return Err(OperationError::Rejected(format!(
             "{name} is {} and cannot lead a group",
             member.state.as_str()
         )));
@@ -247,7 +247,7 @@ pub(super) async fn transfer(
         return Ok(());
     }
     if !view.voters.contains(&to) {
-        return Err(OperationError::Refused(format!(
+        return Err(OperationError::Rejected(format!(
             "{name} is not a voter of {group}"
         )));
     }

@@ -98,7 +98,7 @@ impl ClusterView<'_> {
 
     fn grow(&self) -> Option<Action> {
         let topology = self.topology;
-        if topology.groups.is_empty() || !topology.everyone_knows(Release::ADDED_GROUPS) {
+        if topology.groups.is_empty() || !topology.all_nodes_support(Release::ADDED_GROUPS) {
             return None;
         }
         let members = topology.nodes.keys().filter(|n| self.eligible(**n)).count();

@@ -13,7 +13,7 @@ use super::locations::Locations;
 use super::quorum::{MembershipPlanner, Step};
 use super::{controller, network_health, status};
 use crate::meta::ProposeError;
-use orama_raft::{Begin, Group, GroupView, OpenFault};
+use orama_raft::{Group, GroupView, OpenFault, StartMode};
 
 /// How often the replicas are checked when no change is announced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -72,7 +72,7 @@ pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
         let result = if found && !stored(core, group) {
             found_group(core, group).await
         } else {
-            core.data.start(group, Begin::Wait).await.map(drop)
+            core.data.start(group, StartMode::Wait).await.map(drop)
         };
         if let Err(error) = result {
             tracing::error!(%group, %error, "a replica cannot be started");
@@ -95,7 +95,7 @@ async fn found_group(core: &Core, group: GroupId) -> Result<(), OpenFault> {
             return Ok(());
         }
     }
-    core.data.start(group, Begin::Found).await.map(drop)
+    core.data.start(group, StartMode::Bootstrap).await.map(drop)
 }
 
 /// Marks the groups that this node has founded as formed.
@@ -125,7 +125,7 @@ async fn announce_founded(core: &Core) {
         for result in futures::future::join_all(proposals).await {
             match result {
                 Ok(_) => {}
-                Err(ProposeError::Refused(_)) => conflict = true,
+                Err(ProposeError::Rejected(_)) => conflict = true,
                 Err(error) => {
                     tracing::info!(%error, "cannot mark a new group as formed; will retry");
                     return;

@@ -118,7 +118,7 @@ async fn search(
         let found = !seen.peers.is_empty();
         for peer in &seen.peers {
             // The members are not known yet, so stay linked to every node found.
-            mesh.keep(peer.id, &peer.addresses);
+            mesh.keep_connected(peer.id, &peer.addresses);
         }
         seen.clusters = std::mem::take(&mut state.lock().clusters);
         let known = seen.peers.iter();

@@ -9,12 +9,12 @@ use orama_proto::topology::Placement;
 use super::core::Core;
 use super::start::{StartingNode, open_error, random_cluster_id, storage};
 use super::{Cluster, ClusterError, replicas};
-use orama_raft::Begin;
+use orama_raft::StartMode;
 
 /// Runs the metadata and every data group here.
 pub(super) async fn start(opened: StartingNode) -> Result<Cluster, ClusterError> {
     let groups = opened.groups.clone();
-    let core = match opened.run_meta(Begin::Found).await {
+    let core = match opened.run_meta(StartMode::Bootstrap).await {
         Ok(core) => core,
         Err(error) => return Err(error),
     };
@@ -49,7 +49,9 @@ async fn initialize(core: &Core) -> Result<(), ClusterError> {
         None => core.options.data_groups,
     };
     let ids: Vec<GroupId> = (1..=count).map(GroupId).collect();
-    let starts = ids.iter().map(|g| core.data.start(*g, Begin::Found));
+    let starts = ids
+        .iter()
+        .map(|g| core.data.start(*g, StartMode::Bootstrap));
     for started in futures::future::join_all(starts).await {
         started.map_err(open_error)?;
     }

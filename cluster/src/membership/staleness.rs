@@ -33,8 +33,7 @@ impl Cluster {
     }
 
     /// Waits until [`Self::is_stale`].
-    // RENAME turns_stale wait_until_stale
-    pub async fn turns_stale(&self) {
+    pub async fn wait_until_stale(&self) {
         while !self.is_stale() {
             match self.stale_at() {
                 // Boxed, because every WebSocket holds this future.

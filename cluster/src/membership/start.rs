@@ -17,7 +17,7 @@ use crate::live::LiveState;
 use crate::meta::{MetaMachine, MetaStore};
 use crate::pubsub::PubSub;
 use orama_mesh::{Mesh, MeshError, MeshOptions, NodeKey};
-use orama_raft::{Begin, GroupOptions, Groups, OpenFault, Paths, StorageFault};
+use orama_raft::{GroupOptions, Groups, OpenFault, Paths, StartMode, StorageFault};
 
 pub(super) fn storage(what: impl ToString) -> ClusterError {
     ClusterError::Storage(what.to_string())
@@ -26,8 +26,8 @@ pub(super) fn storage(what: impl ToString) -> ClusterError {
 pub(super) fn open_error(fault: OpenFault) -> ClusterError {
     match fault {
         OpenFault::NotReady(after) => ClusterError::NotReady(after),
-        OpenFault::Storage(StorageFault::Foreign { group, .. }) if group == GroupId::META => {
-            ClusterError::Refused("it was removed from the cluster".into())
+        OpenFault::Storage(StorageFault::WrongNode { group, .. }) if group == GroupId::META => {
+            ClusterError::Rejected("it was removed from the cluster".into())
         }
         OpenFault::Storage(fault) => storage(fault),
     }
@@ -67,7 +67,7 @@ impl StartingNode {
         self.options.worker
     }
 
-    pub(super) async fn run_meta(self, begin: Begin) -> Result<Arc<Core>, ClusterError> {
+    pub(super) async fn run_meta(self, begin: StartMode) -> Result<Arc<Core>, ClusterError> {
         let group_options = GroupOptions {
             snapshot_every: self.options.snapshot_every,
             ready_within: self.options.ready_within,

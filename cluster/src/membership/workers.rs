@@ -30,8 +30,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// [`ClusterError::Refused`].
 pub(super) fn check_releases(peers: &[Peer]) -> Result<(), ClusterError> {
     let mut members = peers.iter().filter(|peer| peer.cluster.is_some());
-    match members.find(|peer| Release::of(&peer.version) < Release::WORKERS) {
-        Some(older) => Err(ClusterError::Refused(format!(
+    match members.find(|peer| Release::from_version(&peer.version) < Release::WORKERS) {
+        Some(older) => Err(ClusterError::Rejected(format!(
             "{} runs release {}, which does not support workers: upgrade all members first",
             older.name, older.version
         ))),
@@ -63,7 +63,7 @@ pub(super) async fn admit(core: &Core, from: NodeId, worker: Member) -> Response
             tracing::info!(node = %from, name, "a worker joined");
             joined_response(core)
         }
-        Err(ProposeError::Refused(rejection)) => Response::Rejected(rejection.to_string()),
+        Err(ProposeError::Rejected(rejection)) => Response::Rejected(rejection.to_string()),
         Err(error) => Response::RetryLater(error.to_string()),
     }
 }
@@ -72,7 +72,7 @@ fn rejection_reason(topology: &Topology, from: NodeId, worker: &Member) -> Optio
     if worker.id != from {
         return Some("the member record does not belong to the caller".into());
     }
-    let release = |member: &Member| Release::of(&member.version);
+    let release = |member: &Member| Release::from_version(&member.version);
     let oldest = topology.nodes.values().min_by_key(|m| release(m))?;
     if release(oldest) < Release::WORKERS {
         return Some(format!(

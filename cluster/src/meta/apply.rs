@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use orama_proto::command::{MetaCommand, MetaEnvelope, MetaRefusal, MetaResponse};
+use orama_proto::command::{MetaCommand, MetaEnvelope, MetaRejection, MetaResponse};
 use orama_proto::function::{FunctionOptions, FunctionStatus};
 use orama_proto::limits;
 use orama_proto::{Namespace, Timestamp};
@@ -20,13 +20,13 @@ use orama_raft::Change;
 #[derive(Debug)]
 pub(super) enum ApplyError {
     /// A rule forbids the command. Nothing changed, and every replica rejects it too.
-    Rejected(MetaRefusal),
+    Rejected(MetaRejection),
     /// An internal error, after which the group must stop.
     Fault(String),
 }
 
-impl From<MetaRefusal> for ApplyError {
-    fn from(rejection: MetaRefusal) -> Self {
+impl From<MetaRejection> for ApplyError {
+    fn from(rejection: MetaRejection) -> Self {
         Self::Rejected(rejection)
     }
 }
@@ -34,14 +34,14 @@ impl From<MetaRefusal> for ApplyError {
 pub(super) type Outcome = Result<MetaResponse, ApplyError>;
 
 pub(super) fn missing(what: &str, name: impl ToString) -> ApplyError {
-    ApplyError::Rejected(MetaRefusal::Missing {
+    ApplyError::Rejected(MetaRejection::Missing {
         what: what.into(),
         name: name.to_string(),
     })
 }
 
 pub(super) fn exists(what: &str, name: impl ToString) -> ApplyError {
-    ApplyError::Rejected(MetaRefusal::Exists {
+    ApplyError::Rejected(MetaRejection::Exists {
         what: what.into(),
         name: name.to_string(),
     })
@@ -51,7 +51,7 @@ pub(super) fn check_limit(what: &str, count: usize, limit: usize) -> Result<(), 
     if count < limit {
         return Ok(());
     }
-    Err(ApplyError::Rejected(MetaRefusal::LimitReached {
+    Err(ApplyError::Rejected(MetaRejection::LimitReached {
         what: what.into(),
         limit: limit as u64,
     }))
@@ -73,7 +73,7 @@ pub(super) fn apply(
     };
     match applier.run(envelope.command) {
         Ok(reply) => Ok(reply),
-        Err(ApplyError::Rejected(rejection)) => Ok(MetaResponse::Refused(rejection)),
+        Err(ApplyError::Rejected(rejection)) => Ok(MetaResponse::Rejected(rejection)),
         Err(ApplyError::Fault(what)) => Err(what),
     }
 }
@@ -315,5 +315,5 @@ impl Applier<'_> {
 }
 
 pub(super) fn conflict(what: &str) -> ApplyError {
-    ApplyError::Rejected(MetaRefusal::Conflict { what: what.into() })
+    ApplyError::Rejected(MetaRejection::Conflict { what: what.into() })
 }

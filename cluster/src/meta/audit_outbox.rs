@@ -45,7 +45,7 @@ impl Applier<'_> {
         };
         let response = applier.run(command)?;
         let created_at = before.or_else(|| self.catalog.namespace_created_at(&record));
-        record.born = created_at.unwrap_or_default();
+        record.namespace_created_at = created_at.unwrap_or_default();
         let outbox = &mut self.catalog.outbox;
         for record in record.for_response(&response) {
             let position = outbox.last().saturating_add(1);

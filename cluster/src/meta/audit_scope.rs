@@ -106,7 +106,7 @@ impl MetaStore {
         let response = self.propose_at(request_id, now, command).await?;
         let created_at =
             before.or_else(|| self.read(|catalog| catalog.namespace_created_at(&record)));
-        record.born = created_at.unwrap_or_default();
+        record.namespace_created_at = created_at.unwrap_or_default();
         if let Some(scope) = scope {
             let records = record.for_response(&response);
             let mut request = scope.0.lock();
@@ -122,8 +122,8 @@ impl MetaStore {
     fn uses_outbox(&self, record: &AuditRecord) -> Result<bool, ProposeError> {
         self.read(|catalog| {
             // Workers apply the log too.
-            let mut nodes = catalog.topology.everyone();
-            if nodes.any(|node| Release::of(&node.version) < Release::PLATFORM_DATABASE) {
+            let mut nodes = catalog.topology.all_nodes();
+            if nodes.any(|node| Release::from_version(&node.version) < Release::PLATFORM_DATABASE) {
                 return Ok(false);
             }
             let waiting = &catalog.outbox.records;

@@ -130,7 +130,7 @@ pub(super) fn request_record(
 
 /// The resource of a change to a setting. The names of most settings mean nothing to users.
 fn of_setting(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> Option<String> {
-    match Domain::of_setting(name) {
+    match Domain::from_setting(name) {
         _ if BOOKKEEPING.contains(&name.as_str()) || super::pins::pinned(name).is_some() => None,
         Some(domain) => Some(domain.to_string()),
         None if draft.resource.is_empty() => Some(namespace.to_string()),
@@ -147,7 +147,9 @@ pub(super) fn membership_record(topology: &Topology, command: &MetaCommand) -> O
         MetaCommand::RemoveMember { node } => (NODE_REMOVE, topology.nodes.get(node)?),
         _ => return None,
     };
-    if topology.groups.is_empty() || Release::of(&member.version) < Release::PLATFORM_DATABASE {
+    if topology.groups.is_empty()
+        || Release::from_version(&member.version) < Release::PLATFORM_DATABASE
+    {
         return None;
     }
     let mut record = AuditRecord {

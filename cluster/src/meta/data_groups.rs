@@ -29,7 +29,7 @@ impl Catalog {
             return Some(self.hashed_group(&database.namespace));
         }
         let contents = self.namespaces.get(&database.namespace)?;
-        (contents.entry.created_at == database.born).then(|| self.group_of(contents))
+        (contents.entry.created_at == database.created_at).then(|| self.group_of(contents))
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
                     None => self.1.remove(&change.key),
                 };
             }
-            !matches!(response.unwrap(), MetaResponse::Refused(_))
+            !matches!(response.unwrap(), MetaResponse::Rejected(_))
         }
 
         fn join(&mut self, id: u64, version: &str) -> bool {
@@ -149,7 +149,7 @@ mod tests {
         fn groups(catalog: &Catalog) -> BTreeMap<DatabaseId, GroupId> {
             let databases = catalog.namespaces.values().map(|contents| DatabaseId {
                 namespace: contents.entry.name.clone(),
-                born: contents.entry.created_at,
+                created_at: contents.entry.created_at,
             });
             let databases = databases.chain([DatabaseId::platform()]);
             databases

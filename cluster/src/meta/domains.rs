@@ -8,7 +8,7 @@ use super::catalog::Catalog;
 
 impl Catalog {
     pub(super) fn setting_changed(&mut self, name: &SecretName) {
-        if Domain::of_setting(name).is_some() {
+        if Domain::from_setting(name).is_some() {
             self.index_domains();
         }
     }
@@ -17,7 +17,7 @@ impl Catalog {
     pub(super) fn index_domains(&mut self) {
         self.domains.clear();
         for (namespace, contents) in &self.namespaces {
-            for domain in contents.settings.keys().filter_map(Domain::of_setting) {
+            for domain in contents.settings.keys().filter_map(Domain::from_setting) {
                 let entry = self.domains.entry(domain.to_string());
                 entry.or_insert_with(|| namespace.clone());
             }

@@ -84,7 +84,7 @@ fn items() -> Vec<(&'static str, Item)> {
         id: "a-1".into(),
         at: Timestamp(4),
         namespace: Some(namespace.clone()),
-        born: Timestamp(3),
+        namespace_created_at: Timestamp(3),
         actor: "key_1".into(),
         label: "ci".into(),
         action: "secret.delete".into(),

@@ -34,7 +34,7 @@ mod triggers;
 
 use std::time::Duration;
 
-use orama_proto::command::{MetaCommand, MetaRefusal};
+use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
@@ -81,8 +81,7 @@ pub enum OpenError {
 pub enum ProposeError {
     /// The state machine rejected the command, and nothing changed.
     #[error(transparent)]
-    // RENAME Refused Rejected
-    Refused(#[from] MetaRefusal),
+    Rejected(#[from] MetaRejection),
     /// There is no leader now; nothing was proposed.
     #[error("the metadata group has no leader")]
     NoLeader,
@@ -97,8 +96,7 @@ pub enum ProposeError {
     Unknown(String),
     /// Members with an older release could not decode the command.
     #[error("the cluster has members of an older release than {}.{}.{}", .0.0, .0.1, .0.2)]
-    // RENAME TooEarly UpgradeRequired
-    TooEarly(Release),
+    UpgradeRequired(Release),
     /// Too many audit records wait for the platform's database; nothing was proposed.
     #[error("the audit outbox is full")]
     AuditBacklog,

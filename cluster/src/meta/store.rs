@@ -12,8 +12,8 @@ use super::machine::{MetaMachine, decode_response};
 use super::{ConfirmError, MetaOptions, OpenError, ProposeError, command_name};
 use crate::data_dir::DataDir;
 use orama_raft::{
-    Backend, Begin, ENTRY_MAX_BYTES, Group, GroupOptions, Groups, Machine, Metrics, OpenFault,
-    Paths, ProposeFault, ReadFault,
+    Backend, ENTRY_MAX_BYTES, Group, GroupOptions, Groups, Machine, Metrics, OpenFault, Paths,
+    ProposeFault, ReadFault, StartMode,
 };
 
 /// Handle of the metadata group. Cheap to clone. Reads never leave local
@@ -62,7 +62,7 @@ impl MetaStore {
             .await
             .map_err(|fault| OpenError::Storage(fault.to_string()))?;
         let group = match groups
-            .start(GroupId::META, shared, &options, Begin::Found)
+            .start(GroupId::META, shared, &options, StartMode::Bootstrap)
             .await
         {
             Ok(group) => group,
@@ -102,12 +102,12 @@ impl MetaStore {
         let has_older_worker = || {
             let topology = self.topology();
             let mut workers = topology.workers.values();
-            workers.any(|worker| Release::of(&worker.version) < since)
+            workers.any(|worker| Release::from_version(&worker.version) < since)
         };
-        if (since > Release::FIRST && !self.topology().all_know(since))
+        if (since > Release::FIRST && !self.topology().members_support(since))
             || (command.needs_upgraded_workers() && has_older_worker())
         {
-            return Err(ProposeError::TooEarly(since));
+            return Err(ProposeError::UpgradeRequired(since));
         }
         let envelope = MetaEnvelope {
             request_id: request_id.clone(),
@@ -122,7 +122,7 @@ impl MetaStore {
             match fault {
                 ProposeFault::NoLeader | ProposeFault::Busy(_) => ProposeError::NoLeader,
                 ProposeFault::Full => ProposeError::Full,
-                ProposeFault::Stopped(why) | ProposeFault::Refused(why) => {
+                ProposeFault::Stopped(why) | ProposeFault::Rejected(why) => {
                     ProposeError::Stopped(why)
                 }
                 ProposeFault::Unknown(why) => ProposeError::Unknown(why),
@@ -133,10 +133,10 @@ impl MetaStore {
             }
         })?;
         let reply = decode_response(&committed.reply).map_err(ProposeError::Stopped)?;
-        let refused = matches!(reply, MetaResponse::Refused(_));
+        let refused = matches!(reply, MetaResponse::Rejected(_));
         tracing::debug!(request_id = %request_id, command = name, index = committed.index, refused, "applied");
         match reply {
-            MetaResponse::Refused(rejection) => Err(rejection.into()),
+            MetaResponse::Rejected(rejection) => Err(rejection.into()),
             reply => Ok(reply),
         }
     }

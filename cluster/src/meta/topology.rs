@@ -59,7 +59,7 @@ pub(super) fn apply(
     }
     // An older node would look for a namespace in the group of its hash.
     let topology = &draft.topology;
-    if topology.added_groups.is_some() && !topology.everyone_knows(Release::ADDED_GROUPS) {
+    if topology.added_groups.is_some() && !topology.all_nodes_support(Release::ADDED_GROUPS) {
         return Err(conflict("the release of a node"));
     }
     if !is_about_workers {

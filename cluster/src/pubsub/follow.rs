@@ -17,7 +17,7 @@ use super::frame::Frame;
 use super::network::{Network, REQUEST_TIMEOUT};
 use super::sequence::Sequence;
 use super::wire::{Request, Response};
-use orama_mesh::gossip::Heard;
+use orama_mesh::gossip::GossipFrame;
 
 /// How often the task checks for missing frames when nothing arrives.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -83,7 +83,7 @@ enum Outcome {
 
 pub(super) struct Follower {
     network: Arc<Network>,
-    gossip: mpsc::Receiver<Heard>,
+    gossip: mpsc::Receiver<GossipFrame>,
     commands: mpsc::Receiver<Command>,
     buckets: HashMap<u32, FollowedBucket>,
     publishers: HashMap<NodeId, Publisher>,
@@ -93,7 +93,7 @@ pub(super) struct Follower {
 impl Follower {
     pub(super) fn new(
         network: Arc<Network>,
-        gossip: mpsc::Receiver<Heard>,
+        gossip: mpsc::Receiver<GossipFrame>,
         commands: mpsc::Receiver<Command>,
     ) -> Self {
         Self {
@@ -165,7 +165,7 @@ impl Follower {
         }
     }
 
-    fn on_gossip(&mut self, gossip: Heard) {
+    fn on_gossip(&mut self, gossip: GossipFrame) {
         let Some(frame) = Frame::decode(gossip.frame) else {
             return;
         };

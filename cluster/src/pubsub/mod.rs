@@ -98,8 +98,7 @@ impl Delivery {
     }
 
     /// The message as encoded for clients. It is encoded once for all subscribers on this node.
-    // RENAME shown encoded
-    pub fn shown(&self, encode: impl FnOnce(&Self) -> Bytes) -> Bytes {
+    pub fn encoded(&self, encode: impl FnOnce(&Self) -> Bytes) -> Bytes {
         self.encoded.get_or_init(|| encode(self)).clone()
     }
 }
@@ -192,7 +191,7 @@ impl PubSub {
             topics: self.topics_of(namespace),
             topic: topic.clone(),
         };
-        let (_, ready) = subscription.topics.begin(topic);
+        let (_, ready) = subscription.topics.subscribe(topic);
         ready.await;
         subscription
     }
@@ -230,8 +229,7 @@ pub struct Topics {
 impl Topics {
     /// Subscribes to a topic. Returns whether the topic is new to this stream, and a future. Messages published on any
     /// node after that future completes are delivered.
-    // RENAME begin subscribe
-    pub fn begin(&self, topic: &Topic) -> (bool, impl Future<Output = ()> + use<>) {
+    pub fn subscribe(&self, topic: &Topic) -> (bool, impl Future<Output = ()> + use<>) {
         let subscribers = &self.pubsub.0.subscribers;
         let mut topics = self.topics.lock();
         let is_new = topics.insert(topic.clone());

@@ -125,9 +125,9 @@ impl Network {
     /// The other linked members and workers that support pub/sub.
     pub(super) fn members(&self) -> Vec<NodeId> {
         let topology = self.meta.topology();
-        let members = topology.everyone().filter(|member| {
+        let members = topology.all_nodes().filter(|member| {
             // Earlier releases would reject every request.
-            let knows = Release::of(&member.version) >= Release::EVENTS;
+            let knows = Release::from_version(&member.version) >= Release::EVENTS;
             member.id != self.node && knows && self.mesh.linked(member.id)
         });
         members.map(|member| member.id).collect()

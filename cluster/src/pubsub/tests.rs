@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::frame::bucket_of;
 use super::{Event, Message, PublishError, SUBSCRIBER_MESSAGES, Subscription};
-use crate::membership::tests::{Site, kill, stop, three, until};
+use crate::membership::tests::{TestNode, kill, start_three_nodes, stop, until};
 use crate::membership::{Cluster, ClusterOptions};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(40);
@@ -75,7 +75,7 @@ async fn check(subscription: &mut Subscription, mut until: BTreeMap<&str, u32>) 
 
 #[tokio::test]
 async fn a_standalone_node_delivers_messages() {
-    let site = Site::new("alone");
+    let site = TestNode::new("alone");
     let node = site.start(ClusterOptions::default()).await.unwrap();
     let mut shop = subscribe(&node, "shop", "t").await;
     let mut other = subscribe(&node, "other", "t").await;
@@ -98,7 +98,7 @@ async fn a_standalone_node_delivers_messages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_gets_every_message_once_and_in_order() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     let mut subscriptions = Vec::new();
     for node in nodes.iter().chain(&nodes) {
         subscriptions.push(subscribe(node, "shop", "t").await);
@@ -118,7 +118,7 @@ async fn every_node_gets_every_message_once_and_in_order() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn frames_missed_by_gossip_are_fetched() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     let mut without_gossip = subscribe(&nodes[0], "shop", "t").await;
     let network = nodes[0].pubsub().0.network.as_ref().unwrap();
     let bucket = bucket_of("shop", &topic("t"));
@@ -140,7 +140,7 @@ async fn frames_missed_by_gossip_are_fetched() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_crash_loses_no_messages_of_other_nodes() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     let mut first = subscribe(&nodes[0], "shop", "t").await;
     let mut second = subscribe(&nodes[1], "shop", "t").await;
     let third = nodes.pop().unwrap();
@@ -154,7 +154,7 @@ async fn a_node_crash_loses_no_messages_of_other_nodes() {
         kill(third),
     );
     // The restarted node numbers its messages from zero, and they are delivered at once.
-    let others: Vec<&Site> = sites.iter().take(2).collect();
+    let others: Vec<&TestNode> = sites.iter().take(2).collect();
     let third = sites[2].join(&others).await;
     let mut own = subscribe(&third, "shop", "t").await;
     count(&third, 0..500).await;
@@ -169,7 +169,7 @@ async fn a_node_crash_loses_no_messages_of_other_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_subscriber_does_not_block_others() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     let mut stalled = subscribe(&nodes[1], "shop", "t").await;
     let mut active = subscribe(&nodes[1], "shop", "t").await;
     for round in 0..3 {

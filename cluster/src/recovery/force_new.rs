@@ -8,7 +8,9 @@ use std::{fs, io};
 
 use orama_proto::{GroupId, NodeId};
 
-use super::{DirectoryReport, RecoveryError, furthest, inspect_dir, missing, require_same_cluster};
+use super::{
+    DirectoryReport, RecoveryError, inspect_dir, missing, most_recent, require_same_cluster,
+};
 use crate::data_dir::{DataDir, DataDirError, recovery_marker};
 use crate::membership::random_cluster_id;
 use crate::meta::MetaMachine;
@@ -42,7 +44,7 @@ pub async fn force_new_cluster(
     let mut wanted: BTreeMap<&Path, Vec<GroupId>> = BTreeMap::new();
     for group in report.groups.iter().map(|g| g.group) {
         if group != GroupId::META
-            && let Some(source) = furthest(&all, group)
+            && let Some(source) = most_recent(&all, group)
         {
             here.insert(group);
             // A tie goes to the first directory, which is the node's own.
@@ -98,7 +100,7 @@ async fn reset_groups(
     for &group in groups {
         let machine = data::recovered::state_machine(group, paths.files_of(group))
             .map_err(|e| RecoveryError::Storage(e.to_string()))?;
-        let last = data::recovered::keep_unknown(target).map_err(RecoveryError::Storage)?;
+        let last = data::recovered::pause_orphan_cleanup(target).map_err(RecoveryError::Storage)?;
         recovery.reset_disk_group(group, machine, last).await?;
     }
     Ok(recovery)

@@ -18,8 +18,7 @@ use super::prompt;
 use super::table::Table;
 use super::target::Target;
 
-// RENAME operator admin_client
-pub(super) fn operator(app: &App) -> Result<(Target, Client), CliError> {
+pub(super) fn admin_client(app: &App) -> Result<(Target, Client), CliError> {
     let target = app.target()?;
     let token = target.require_admin()?;
     let client = Client::new(target.url.clone(), Some(token))?;
@@ -60,7 +59,7 @@ pub(super) enum Viewer {
 impl Viewer {
     /// Uses the admin token if there is one, and otherwise the API key of the named namespace, or the default key.
     pub(super) fn resolve(app: &mut App, name: Option<&Namespace>) -> Result<Self, CliError> {
-        match operator(app) {
+        match admin_client(app) {
             Err(missing @ CliError::Operator(_)) => {
                 app.global.namespace = name.map(Namespace::to_string);
                 let client = app.client();
@@ -76,8 +75,11 @@ impl Viewer {
 }
 
 /// Prints the response of a request that returns only a confirmation.
-// RENAME done print_confirmation
-pub(super) fn done(app: &mut App, response: &Response, sentence: String) -> Result<(), CliError> {
+pub(super) fn print_confirmation(
+    app: &mut App,
+    response: &Response,
+    sentence: String,
+) -> Result<(), CliError> {
     let message = response.parse::<Message>().map_or(sentence, |m| m.message);
     app.out.body_or_line(response, message)
 }
@@ -86,7 +88,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
     match command {
         NamespaceCommand::Create { name, save } => {
             let name = required_namespace(app, &name)?.to_string();
-            let (target, client) = operator(app)?;
+            let (target, client) = admin_client(app)?;
             let body = CreateNamespaceRequest { name };
             let response = client
                 .json(Method::POST, &["admin", "namespaces"], &body)
@@ -116,7 +118,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             Ok(())
         }
         NamespaceCommand::List => {
-            let (_, client) = operator(app)?;
+            let (_, client) = admin_client(app)?;
             let response = client.get(&["admin", "namespaces"], &[]).await?;
             app.out.response(&response, |out, list: NamespaceList| {
                 let mut table = Table::new(&[
@@ -155,7 +157,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
         NamespaceCommand::Resume { name } => change_state(app, &name, "resume").await,
         NamespaceCommand::Delete { name, force } => {
             let name = required_namespace(app, &name)?;
-            let (target, client) = operator(app)?;
+            let (target, client) = admin_client(app)?;
             let question = format!(
                 "Delete namespace {name:?} with all its functions, secrets, keys and logs?"
             );
@@ -171,7 +173,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             {
                 Credentials::update(&app.home, |all| Ok(all.forget(&url, Some(name.as_str()))))?;
             }
-            done(app, &response, format!("Namespace {name:?} deleted."))
+            print_confirmation(app, &response, format!("Namespace {name:?} deleted."))
         }
     }
 }
@@ -194,12 +196,12 @@ async fn change_suspension(
 /// Pauses, resumes, suspends or unsuspends a namespace.
 async fn change_state(app: &mut App, name: &str, action: &str) -> Result<(), CliError> {
     let name = required_namespace(app, name)?;
-    let (_, client) = operator(app)?;
+    let (_, client) = admin_client(app)?;
     let path = ["admin", "namespaces", name.as_str(), action];
     let response = client
         .json(Method::POST, &path, &serde_json::json!({}))
         .await?;
-    done(
+    print_confirmation(
         app,
         &response,
         format!("Namespace {name:?}: {action} done."),
@@ -207,7 +209,7 @@ async fn change_state(app: &mut App, name: &str, action: &str) -> Result<(), Cli
 }
 
 pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
-    let (target, client) = operator(app)?;
+    let (target, client) = admin_client(app)?;
     match command {
         KeyCommand::Create {
             label,
@@ -269,7 +271,7 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
             prompt::confirm(app, force, &question).await?;
             let path = ["admin", "namespaces", namespace.as_str(), "keys", &id];
             let response = client.delete(&path).await?;
-            done(app, &response, format!("Key {id:?} revoked."))
+            print_confirmation(app, &response, format!("Key {id:?} revoked."))
         }
         KeyCommand::RotateMaster => {
             app.out

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-use super::environments::key_of;
+use super::environments::normalized_url;
 use super::error::{ApiFailure, CliError};
 use super::target::Token;
 
@@ -95,7 +95,7 @@ impl Client {
 
     /// The gateway's URL.
     pub fn url(&self) -> String {
-        key_of(&self.base)
+        normalized_url(&self.base)
     }
 
     pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Response, CliError> {
@@ -379,7 +379,7 @@ pub async fn check_listening(url: &Url) -> Result<(), CliError> {
     match TcpStream::connect((host.trim_matches(['[', ']']), port)).await {
         Ok(_) => Ok(()),
         Err(error) => Err(CliError::Unreachable {
-            url: key_of(url),
+            url: normalized_url(url),
             reason: error.to_string(),
         }),
     }

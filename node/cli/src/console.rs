@@ -4,11 +4,11 @@ use orama_proto::api::node::ConsoleLink;
 use reqwest::Method;
 
 use super::App;
-use super::admin::operator;
+use super::admin::admin_client;
 use super::error::CliError;
 
 pub(super) async fn run(app: &mut App) -> Result<(), CliError> {
-    let (_, client) = operator(app)?;
+    let (_, client) = admin_client(app)?;
     let (path, body) = (["admin", "console", "link"], serde_json::json!({}));
     let response = client.json(Method::POST, &path, &body).await?;
     app.out

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::environments::{base_url, key_of};
+use super::environments::{base_url, normalized_url};
 use super::error::CliError;
 use super::files::Home;
 
@@ -74,7 +74,7 @@ impl Credentials {
         all.gateways = std::mem::take(&mut all.gateways)
             .into_iter()
             .map(|(url, gateway)| match base_url(&url) {
-                Ok(parsed) => (key_of(&parsed), gateway),
+                Ok(parsed) => (normalized_url(&parsed), gateway),
                 Err(_) => (url, gateway),
             })
             .collect();

@@ -10,7 +10,7 @@ use orama_proto::Timestamp;
 use super::args::Cli;
 use super::client::Client;
 use super::credentials::{Credentials, Default as DefaultKey};
-use super::environments::{Environments, LOCAL, base_url, key_of};
+use super::environments::{Environments, LOCAL, base_url, normalized_url};
 use super::error::CliError;
 use super::files::Home;
 use super::output::Output;
@@ -92,7 +92,7 @@ async fn register_in(
     admin_token: &str,
 ) -> Result<RegisteredNode, CliError> {
     let parsed = base_url(url)?;
-    let url = key_of(&parsed);
+    let url = normalized_url(&parsed);
     let port = parsed.port_or_known_default().unwrap_or_default();
     let other = is_another_node_running(&home, port).await?;
     // Credentials are stored first, so that an active environment always has its key.
@@ -129,7 +129,7 @@ async fn is_another_node_running(home: &Home, port: u16) -> Result<bool, CliErro
         return Ok(false);
     };
     let credentials = Credentials::load(home)?;
-    let Some(key) = credentials.key(&key_of(&url), None) else {
+    let Some(key) = credentials.key(&normalized_url(&url), None) else {
         return Ok(false);
     };
     if url.port_or_known_default() == Some(port) {

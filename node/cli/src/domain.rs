@@ -6,7 +6,7 @@ use orama_proto::domain::Domain;
 use reqwest::Method;
 
 use super::App;
-use super::admin::{done, operator};
+use super::admin::{admin_client, print_confirmation};
 use super::error::CliError;
 use super::table::Table;
 
@@ -35,7 +35,7 @@ fn parse_domain(domain: &str) -> Result<String, CliError> {
 }
 
 pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> {
-    let (_, client) = operator(app)?;
+    let (_, client) = admin_client(app)?;
     match command {
         DomainCommand::Add { domain } => {
             let domain = parse_domain(&domain)?;
@@ -49,7 +49,7 @@ pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> 
             let response = client
                 .json(Method::POST, &["admin", "domains"], &body)
                 .await?;
-            done(app, &response, "Added.".into())
+            print_confirmation(app, &response, "Added.".into())
         }
         DomainCommand::List => {
             let response = client.get(&["admin", "domains"], &[]).await?;
@@ -65,7 +65,7 @@ pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> 
             let response = client
                 .delete(&["admin", "domains", &parse_domain(&domain)?])
                 .await?;
-            done(app, &response, "Removed.".into())
+            print_confirmation(app, &response, "Removed.".into())
         }
     }
 }

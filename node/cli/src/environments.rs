@@ -98,7 +98,7 @@ impl Environments {
         let url = base_url(url)?;
         match self.environments.iter_mut().find(|e| e.name == name) {
             Some(known) => {
-                known.gateway_url = key_of(&url);
+                known.gateway_url = normalized_url(&url);
                 if !description.is_empty() {
                     known.description = description.to_owned();
                 }
@@ -106,7 +106,7 @@ impl Environments {
             }
             None => {
                 self.environments
-                    .push(entry(name, &key_of(&url), description));
+                    .push(entry(name, &normalized_url(&url), description));
                 Ok(true)
             }
         }
@@ -195,8 +195,7 @@ pub fn base_url(text: &str) -> Result<Url, CliError> {
 
 /// Normalises the URL of a gateway, under which its credentials are stored: scheme and host in lower case, no
 /// default port, no slash at the end.
-// RENAME key_of normalized_url
-pub fn key_of(url: &Url) -> String {
+pub fn normalized_url(url: &Url) -> String {
     url.as_str().trim_end_matches('/').to_owned()
 }
 
@@ -262,7 +261,7 @@ mod tests {
             ("127.0.0.1:6001", "http://127.0.0.1:6001"),
             ("orama.example.com", "https://orama.example.com"),
         ] {
-            assert_eq!(key_of(&base_url(given).unwrap()), expected);
+            assert_eq!(normalized_url(&base_url(given).unwrap()), expected);
         }
     }
 }

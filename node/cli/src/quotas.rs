@@ -8,7 +8,7 @@ use orama_proto::quotas::Limit;
 use reqwest::Method;
 
 use super::App;
-use super::admin::{Viewer, namespace_argument, operator};
+use super::admin::{Viewer, admin_client, namespace_argument};
 use super::client::Response;
 use super::error::CliError;
 use super::table::Table;
@@ -97,7 +97,7 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
             Viewer::Tenant(client) => client.get(&OWN_LIMITS, &[]).await,
         };
     }
-    let (_, client) = operator(app)?;
+    let (_, client) = admin_client(app)?;
     if limits.is_empty() {
         return client.get(&path, &[]).await;
     }

@@ -9,7 +9,7 @@ use reqwest::Method;
 use zeroize::{Zeroize, Zeroizing};
 
 use super::App;
-use super::admin::done;
+use super::admin::print_confirmation;
 use super::args::SecretsCommand;
 use super::error::CliError;
 use super::logs::silent_nodes_warning;
@@ -77,7 +77,7 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             prompt::confirm(app, force, &question).await?;
             let path = ["functions", "secrets", name.as_str()];
             let response = client.delete(&path).await?;
-            done(app, &response, "Secret deleted".into())
+            print_confirmation(app, &response, "Secret deleted".into())
         }
     }
 }

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::args::GlobalArgs;
 use super::credentials::{Credentials, namespace_of};
-use super::environments::{Environments, base_url, key_of, unknown};
+use super::environments::{Environments, base_url, normalized_url, unknown};
 use super::error::CliError;
 use super::files::Home;
 
@@ -91,7 +91,7 @@ impl Target {
     pub fn resolve(home: &Home, vars: &Variables, global: &GlobalArgs) -> Result<Self, CliError> {
         let environments = Environments::load(home)?;
         let (url, source, environment) = choose_url(&environments, vars, global)?;
-        let key = key_of(&url);
+        let key = normalized_url(&url);
         let stored = Credentials::load(home)?;
         let namespace = global.namespace.clone();
         let credential = stored.key(&key, namespace.as_deref());
@@ -128,7 +128,7 @@ impl Target {
 
     /// The normalised URL under which credentials are stored.
     pub fn key(&self) -> String {
-        key_of(&self.url)
+        normalized_url(&self.url)
     }
 
     /// The namespace given with `--namespace`.
@@ -191,11 +191,11 @@ fn choose_url(
     match (&vars.api_url, &vars.gateway_url) {
         (Some(a), Some(b)) => {
             let (a, b) = (base_url(a)?, base_url(b)?);
-            if key_of(&a) != key_of(&b) {
+            if normalized_url(&a) != normalized_url(&b) {
                 return Err(CliError::Usage(format!(
                     "ORAMA_API_URL ({}) and ORAMA_GATEWAY_URL ({}) disagree; set one of them",
-                    key_of(&a),
-                    key_of(&b)
+                    normalized_url(&a),
+                    normalized_url(&b)
                 )));
             }
             Ok((a, "ORAMA_API_URL".into(), None))

@@ -3,11 +3,10 @@
 use std::io::{BufRead, Cursor, Read};
 
 use encoding_rs::UTF_8;
-pub use orama_proto::text::{NotText, decode, into_text};
+pub use orama_proto::text::{DecodeError, decode, into_text};
 
 /// A hint for files in a code page.
-// RENAME CODE_PAGE ENCODING_HINT
-pub const CODE_PAGE: &str =
+pub const ENCODING_HINT: &str =
     "if it uses a legacy encoding, name it (--encoding windows-1252), or save it as UTF-8";
 
 /// Reads piped text line by line as it arrives. UTF-16 is read to its end first, at most `limit` bytes, because

@@ -6,7 +6,7 @@ use orama_proto::api::usage::{Month, UsagePeriod, UsageReport, UsageRow};
 use orama_proto::{Namespace, Timestamp};
 
 use super::App;
-use super::admin::{Viewer, namespace_argument, operator};
+use super::admin::{Viewer, admin_client, namespace_argument};
 use super::csv_cell::csv_cell;
 use super::error::CliError;
 use super::output::short_time;
@@ -37,7 +37,9 @@ pub async fn run(app: &mut App, args: UsageArgs) -> Result<(), CliError> {
     if args.month.is_none() && args.by.is_none() && !args.csv {
         return disk_usage(app, name.as_ref()).await;
     }
-    let month = args.month.unwrap_or_else(|| Month::of(Timestamp::now()));
+    let month = args
+        .month
+        .unwrap_or_else(|| Month::containing(Timestamp::now()));
     let report = fetch(app, name.as_ref(), month, args.by.unwrap_or_default()).await?;
     if !report.silent.is_empty() {
         let silent = report.silent.join(", ");
@@ -145,7 +147,7 @@ fn table(report: &UsageReport) -> Table {
 }
 
 async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<(), CliError> {
-    let (_, client) = operator(app)?;
+    let (_, client) = admin_client(app)?;
     let response = client.get(&["admin", "usage"], &[]).await?;
     if app.out.json() && name.is_none() {
         return app.out.raw(&response.body);

@@ -92,7 +92,7 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
     let mut server = actix::spawn(server);
     let becomes_ready = async {
         health.set_waiting("its data groups are initializing, electing a leader, or catching up");
-        platform.cluster().usable().await;
+        platform.cluster().wait_until_usable().await;
         health.set_waiting("it is loading function modules");
         platform.deployer().warmed_up().await;
         health.set_ready();
@@ -142,7 +142,7 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
     stop::stop(parts, reason, times, &mut signals).await;
     if has_handed_over {
         // A later scale-up may recreate the pod with this volume.
-        DataDir::note_left(&data_dir).map_err(without_source)?;
+        DataDir::mark_left(&data_dir).map_err(without_source)?;
     }
     if is_worker && reason == Reason::Removed {
         // Exits with an error, so that the supervisor restarts the worker.
@@ -293,7 +293,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         storage_max_bytes: config.settings.storage_max_bytes,
         egress_allow: std::mem::take(&mut config.egress_allow),
         push: std::mem::take(&mut config.push),
-        logs_kept: config.settings.logs_max_age,
+        log_retention: config.settings.logs_max_age,
         telemetry: TelemetryOptions::from_environment(&super::environment),
     };
     let platform = Platform::start(options, cluster, blobs, journal, &registry)

@@ -263,8 +263,7 @@ pub(crate) fn broken(error: &PayloadError) -> ApiError {
 }
 
 /// Rejects a compressed body, for endpoints that must parse it.
-// RENAME refuse_encoding reject_encoding
-pub(crate) fn refuse_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
+pub(crate) fn reject_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
     match headers.get(CONTENT_ENCODING).map(|v| v.as_bytes()) {
         None | Some(b"identity") => Ok(()),
         Some(_) => Err(ApiError::validation(
@@ -372,7 +371,7 @@ mod tests {
                 &mut body,
                 limit,
                 "the body",
-                memory.of(&namespace),
+                memory.for_namespace(&namespace),
             )
             .await
         };

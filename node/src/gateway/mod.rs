@@ -134,7 +134,7 @@ pub fn start(
         registry,
     )?;
     let connections = options.workers * options.max_connections;
-    let instances = platform.conversations_max();
+    let instances = platform.socket_instances_max();
     let sockets = Arc::new(Sockets::register(
         connections,
         instances,

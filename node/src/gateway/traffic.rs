@@ -61,7 +61,7 @@ pub(super) fn count(metering: &Metering, request: &HttpRequest, namespace: &str)
         return;
     };
     let mut account = traffic.account.borrow_mut();
-    if !account.as_ref().is_some_and(|it| it.is_of(namespace)) {
+    if !account.as_ref().is_some_and(|it| it.belongs_to(namespace)) {
         *account = metering.account(namespace);
     }
     if let Some(account) = &*account {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use actix_web::dev::ServerHandle;
 use actix_web::http::{KeepAlive, Method, StatusCode};
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
-use orama_actors::outbound::OF_FUNCTIONS;
+use orama_actors::outbound::FUNCTION_HEADER;
 use orama_proto::error::ErrorEnvelope;
 use orama_proto::{ApiError, ErrorCode, RequestId};
 use prometheus::{Registry, TextEncoder};
@@ -102,7 +102,7 @@ pub fn start(
 
 impl State {
     fn handle(&self, request: &HttpRequest) -> HttpResponse {
-        if request.headers().contains_key(OF_FUNCTIONS) {
+        if request.headers().contains_key(FUNCTION_HEADER) {
             return error_response(ApiError::new(
                 ErrorCode::Forbidden,
                 "this port is closed to functions",
@@ -202,7 +202,9 @@ mod tests {
         let state = state();
         for path in ["/metrics", "/livez", "/readyz", "/other"] {
             let request = TestRequest::get().uri(path);
-            let request = request.insert_header((OF_FUNCTIONS, "1")).to_http_request();
+            let request = request
+                .insert_header((FUNCTION_HEADER, "1"))
+                .to_http_request();
             assert_eq!(state.handle(&request).status(), StatusCode::FORBIDDEN);
         }
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::Timestamp;
-use crate::sql::StatementUse;
+use crate::sql::StatementStats;
 
 /// A row: its columns by name.
 type Row = BTreeMap<String, Value>;
@@ -321,8 +321,8 @@ pub struct StatementInfo {
     pub scanned_rows: u64,
 }
 
-impl From<StatementUse> for StatementInfo {
-    fn from(used: StatementUse) -> Self {
+impl From<StatementStats> for StatementInfo {
+    fn from(used: StatementStats) -> Self {
         let millis = |micros: u64| micros as f64 / 1000.0;
         let runs = used.runs.max(1);
         Self {

@@ -19,8 +19,7 @@ pub struct Month(pub u32);
 
 impl Month {
     /// The month that contains a time.
-    // RENAME of containing
-    pub fn of(at: Timestamp) -> Self {
+    pub fn containing(at: Timestamp) -> Self {
         let at = OffsetDateTime::from_unix_timestamp(at.secs().cast_signed());
         let date = at.map_or(Date::MAX, OffsetDateTime::date);
         Self((date.year() - 1970).unsigned_abs() * 12 + u32::from(u8::from(date.month())) - 1)
@@ -182,7 +181,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn every_time_is_in_its_month(micros in 0..253_402_300_800_000_000_u64) {
-            let month = Month::of(Timestamp(micros));
+            let month = Month::containing(Timestamp(micros));
             assert!(month.hours().contains(&(micros / HOUR_MICROS)));
             assert_eq!(month.to_string().parse(), Ok(month));
         }

@@ -201,7 +201,7 @@ fn overdue(status: &ClusterStatus) -> impl Iterator<Item = String> {
 fn not_erasing(status: &ClusterStatus) -> Option<String> {
     let all_nodes = status.nodes.iter().chain(&status.workers);
     let (old, new): (Vec<_>, Vec<_>) =
-        all_nodes.partition(|n| Release::of(&n.version) < Release::ERASURE);
+        all_nodes.partition(|n| Release::from_version(&n.version) < Release::ERASURE);
     (!old.is_empty() && !new.is_empty()).then(|| {
         let names = list(old.iter().map(|n| n.name.as_str()));
         format!("the older release on {names} does not erase deleted data")

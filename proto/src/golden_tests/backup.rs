@@ -3,8 +3,8 @@
 use super::commands::{version_7, wrapped};
 use super::{check_record, namespace};
 use crate::backup::{
-    BACKUP_VERSION, FunctionRecord, Manifest, NamespaceBackup, NamespaceRecord, OwnRow, OwnRows,
-    PieceId, StoredFile, VersionRecord,
+    BACKUP_VERSION, ChunkId, FunctionRecord, Manifest, NamespaceBackup, NamespaceRecord,
+    PlatformRow, PlatformRows, StoredFile, VersionRecord,
 };
 use crate::command::ApiKeyRecord;
 use crate::function::FunctionStatus;
@@ -54,16 +54,16 @@ fn golden_records_of_backups() {
     };
     let backup = NamespaceBackup {
         record: record.clone(),
-        database: vec![PieceId([1; 32])],
+        database: vec![ChunkId([1; 32])],
         database_bytes: 300,
-        files: vec![PieceId([2; 32])],
+        files: vec![ChunkId([2; 32])],
     };
     let manifest = Manifest {
         begun_at: Timestamp(5),
         ended_at: Timestamp(6),
         release: "0.2.5".into(),
         cluster_keys: Some(wrapped("b1")),
-        namespaces: vec![(namespace(), vec![PieceId([3; 32])])],
+        namespaces: vec![(namespace(), vec![ChunkId([3; 32])])],
         platform_database: Vec::new(),
     };
     let files = vec![StoredFile {
@@ -72,8 +72,8 @@ fn golden_records_of_backups() {
         bytes: 300,
         pinned: true,
     }];
-    let rows = OwnRows {
-        rows: vec![OwnRow {
+    let rows = PlatformRows {
+        rows: vec![PlatformRow {
             table: "_orama_triggers".into(),
             values: vec![
                 SqlValue::Null,
@@ -88,7 +88,7 @@ fn golden_records_of_backups() {
     check_record(&mut golden, "namespace-record", BACKUP_VERSION, &record);
     check_record(&mut golden, "namespace", BACKUP_VERSION, &backup);
     let with_platform = Manifest {
-        platform_database: vec![PieceId([4; 32])],
+        platform_database: vec![ChunkId([4; 32])],
         ..manifest.clone()
     };
     for (sample, manifest) in [("manifest", manifest), ("manifest-2", with_platform)] {

@@ -3,7 +3,7 @@
 use super::{check_record, function, namespace};
 use crate::audit::AuditRecord;
 use crate::command::{
-    ApiKeyRecord, COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaRefusal, MetaResponse,
+    ApiKeyRecord, COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaRejection, MetaResponse,
 };
 use crate::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
 use crate::golden::{Golden, has_every_variant};
@@ -29,7 +29,7 @@ fn audit_record() -> AuditRecord {
         id: "a-1".into(),
         at: Timestamp(4),
         namespace: Some(namespace()),
-        born: Timestamp(3),
+        namespace_created_at: Timestamp(3),
         actor: "key_1".into(),
         label: "ci".into(),
         action: "secret.delete".into(),
@@ -424,25 +424,25 @@ fn golden_replies_of_the_metadata() {
         ),
         (
             "missing",
-            MetaResponse::Refused(MetaRefusal::Missing {
+            MetaResponse::Rejected(MetaRejection::Missing {
                 what: what(),
                 name: name(),
             }),
         ),
         (
             "exists",
-            MetaResponse::Refused(MetaRefusal::Exists {
+            MetaResponse::Rejected(MetaRejection::Exists {
                 what: what(),
                 name: name(),
             }),
         ),
         (
             "conflict",
-            MetaResponse::Refused(MetaRefusal::Conflict { what: what() }),
+            MetaResponse::Rejected(MetaRejection::Conflict { what: what() }),
         ),
         (
             "limit",
-            MetaResponse::Refused(MetaRefusal::LimitReached {
+            MetaResponse::Rejected(MetaRejection::LimitReached {
                 what: what(),
                 limit: 7,
             }),
@@ -450,7 +450,7 @@ fn golden_replies_of_the_metadata() {
     ];
     has_every_variant(replies.iter().map(|(_, it)| it));
     has_every_variant(replies.iter().filter_map(|(_, it)| match it {
-        MetaResponse::Refused(rejection) => Some(rejection),
+        MetaResponse::Rejected(rejection) => Some(rejection),
         _ => None,
     }));
     has_every_variant(replies.iter().filter_map(|(_, it)| match it {

@@ -13,7 +13,8 @@ use crate::gather::{
 use crate::golden::{Golden, has_every_variant};
 use crate::invocation::InvocationStatus;
 use crate::journal::{
-    FunctionCalls, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange, JournalRequest, Used,
+    FunctionCalls, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange, JournalRequest,
+    UsedResource,
 };
 use crate::load::{LOAD_VERSION, LoadReport};
 use crate::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION, RateLimitRule};
@@ -59,7 +60,7 @@ fn golden_messages_between_nodes() {
     };
     let replies = [
         ("blob-absent", BlobResponse::Absent),
-        ("blob-here", BlobResponse::Here { bytes: 9 }),
+        ("blob-here", BlobResponse::Present { bytes: 9 }),
         ("blob-chunk", BlobResponse::Chunk(chunk)),
         ("blob-held", BlobResponse::Held),
     ];
@@ -85,7 +86,7 @@ fn golden_messages_between_nodes() {
                 topic: topic.clone(),
                 key: "ada".into(),
                 payload: ByteBuf::from(b"typing"),
-                lives_ms: -1,
+                ttl_ms: -1,
             },
         ),
         (
@@ -101,14 +102,14 @@ fn golden_messages_between_nodes() {
         let request = ClientRequest {
             namespace: namespace(),
             client: client(),
-            order,
+            command: order,
         };
         check_record(golden, sample, CLIENT_VERSION, &request);
     }
     let responses = [
         ("client-done", ClientResponse::Done),
         ("client-full", ClientResponse::Full),
-        ("client-refused", ClientResponse::Refused("why".into())),
+        ("client-refused", ClientResponse::Rejected("why".into())),
     ];
     has_every_variant(responses.iter().map(|(_, it)| it));
     for (sample, response) in responses {
@@ -124,7 +125,7 @@ fn golden_messages_between_nodes() {
     check_record(golden, "gather-request", GATHER_VERSION, &request);
     let reply = GatherResponse {
         records: vec![ByteBuf::from(vec![1, 2, 3])],
-        cut: true,
+        truncated: true,
     };
     check_record(golden, "gather-reply", GATHER_VERSION, &reply);
     journal(golden);
@@ -197,7 +198,7 @@ fn journal(golden: &mut Golden) {
             "journal-note-uses",
             JournalRequest::NoteUses(vec![(
                 namespace(),
-                Used::Function(function()),
+                UsedResource::Function(function()),
                 Timestamp(7),
             )]),
         ),

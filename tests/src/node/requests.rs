@@ -49,8 +49,7 @@ impl Node {
     }
 
     /// A client that reaches an existing tenant's namespace through this node.
-    // RENAME tenant_of client_for
-    pub fn tenant_of(&self, tenant: &Tenant) -> Tenant {
+    pub fn client_for(&self, tenant: &Tenant) -> Tenant {
         Tenant::new(
             self.base.clone(),
             self.http.clone(),

@@ -206,7 +206,7 @@ impl Server {
 async fn registers_and_lists(flaw: Flaw) -> (usize, usize, usize) {
     let tenant = Server::start(flaw).await;
     let recorder = Recorder::default();
-    let nodes = [Database::of(&tenant), Database::of(&tenant)];
+    let nodes = [Database::for_tenant(&tenant), Database::for_tenant(&tenant)];
     for table in [rows::TABLE, lists::TABLE] {
         nodes[0].exec(table, vec![]).await.done();
     }
@@ -268,7 +268,7 @@ async fn stale_reads_and_lost_writes_are_found() {
 
 async fn bank(flaw: Flaw) -> Result<(), tokio::task::JoinError> {
     let tenant = Server::start(flaw).await;
-    let nodes = [Database::of(&tenant), Database::of(&tenant)];
+    let nodes = [Database::for_tenant(&tenant), Database::for_tenant(&tenant)];
     let bank = Bank::open(&nodes).await;
     let (stop, stopped) = watch::channel(false);
     let pause = Duration::from_millis(2);
@@ -292,7 +292,7 @@ async fn bank_workload_detects_torn_transactions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn dumps_show_every_row() {
     let tenant = Server::start(Flaw::None).await;
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     let ops = [
         Op::exec("CREATE TABLE b(v TEXT)", vec![]),
         Op::exec(

@@ -21,7 +21,7 @@ pub async fn fill(node: &Node, count: usize, concurrency: usize) -> Vec<Tenant> 
                     return created;
                 }
                 let tenant = node.tenant(&format!("many-{index}")).await;
-                let database = Database::of(&tenant);
+                let database = Database::for_tenant(&tenant);
                 database
                     .exec("CREATE TABLE mine(v TEXT)", vec![])
                     .await

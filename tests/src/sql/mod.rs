@@ -119,8 +119,7 @@ pub struct Database {
 
 impl Database {
     /// The tenant's database, reached through the tenant's node.
-    // RENAME of for_tenant
-    pub fn of(tenant: &Tenant) -> Self {
+    pub fn for_tenant(tenant: &Tenant) -> Self {
         Self {
             tenant: tenant.clone(),
             timeout: PATIENCE,

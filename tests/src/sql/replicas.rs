@@ -139,7 +139,7 @@ impl Cluster {
     pub async fn query_results_equal(&self, nodes: &[usize], tenant: &Tenant, sql: &str) {
         let mut first: Option<Vec<Value>> = None;
         for node in nodes {
-            let database = Database::of(&self.node(*node).tenant_of(tenant));
+            let database = Database::for_tenant(&self.node(*node).client_for(tenant));
             caught_up(&database).await;
             let rows = database.query_at("none", sql, vec![]).await.done();
             match &first {
@@ -154,7 +154,7 @@ impl Cluster {
     pub async fn dumps_equal(&self, nodes: &[usize], tenant: &Tenant) -> String {
         let mut first: Option<(usize, String)> = None;
         for node in nodes {
-            let database = Database::of(&self.node(*node).tenant_of(tenant));
+            let database = Database::for_tenant(&self.node(*node).client_for(tenant));
             let dump = dump(&database, "none").await;
             match &first {
                 None => first = Some((*node, dump)),

@@ -42,7 +42,7 @@ fn each_paging_alert_fires() {
         cluster.converged(THREE_NODES).await;
         let shop = cluster.node(0).tenant("shop").await;
         cluster.node(0).tenant("half-there").await;
-        let database = Database::of(&shop);
+        let database = Database::for_tenant(&shop);
         database
             .exec("CREATE TABLE t AS SELECT 1 AS n", vec![])
             .await

@@ -44,7 +44,7 @@ async fn audit_records_survive_an_outage_of_their_database() {
     cluster.converged(converged).await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.set_secret("BEFORE", "1").await;
-    let via_other_node = cluster.node(1).tenant_of(&shop);
+    let via_other_node = cluster.node(1).client_for(&shop);
     let expected = ["secret.set BEFORE"];
     assert_eq!(records(&via_other_node, "action=secret").await, expected);
 
@@ -58,7 +58,7 @@ async fn audit_records_survive_an_outage_of_their_database() {
     for i in &failed {
         cluster.kill(*i);
     }
-    let shop = cluster.node(leader).tenant_of(&shop);
+    let shop = cluster.node(leader).client_for(&shop);
     shop.set_secret("DURING", "1").await;
     let name = cluster.name(failed[0]);
     let drain = format!("/nodes/{name}/drain");
@@ -108,7 +108,7 @@ async fn audit_records_are_buffered_until_the_last_member_is_upgraded() {
         cluster.start_node(upgraded).await;
         if upgraded == 0 {
             shop.set_secret("MIXED", "1").await;
-            let older = cluster.node(1).tenant_of(&shop);
+            let older = cluster.node(1).client_for(&shop);
             assert_eq!(older.secrets().await, ["MIXED"]);
             let reply = shop.get("/v1/audit").await;
             reply.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
@@ -117,7 +117,7 @@ async fn audit_records_are_buffered_until_the_last_member_is_upgraded() {
             until("the record is logged", log).await;
         }
     }
-    let last = cluster.node(2).tenant_of(&shop);
+    let last = cluster.node(2).client_for(&shop);
     let stored = async || records(&last, "").await == ["secret.set MIXED"];
     until("the buffer is stored", stored).await;
 

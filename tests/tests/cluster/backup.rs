@@ -95,7 +95,10 @@ async fn upload(tenant: &Tenant, name: &str, bytes: Vec<u8>) -> String {
 }
 
 async fn numbers(tenant: &Tenant) -> BTreeSet<i64> {
-    let rows = Database::of(tenant).query(NUMBERS, Vec::new()).await.done();
+    let rows = Database::for_tenant(tenant)
+        .query(NUMBERS, Vec::new())
+        .await
+        .done();
     rows.iter().map(|row| row["n"].as_i64().unwrap()).collect()
 }
 
@@ -181,8 +184,11 @@ async fn backup_taken_under_load_restores_a_lost_cluster() {
     }
 
     let create = "CREATE TABLE notes(n INTEGER PRIMARY KEY, text TEXT)";
-    Database::of(&shop).exec(create, Vec::new()).await.done();
-    let databases = (0..3).map(|i| Database::of(&cluster.node(i).tenant_of(&shop)));
+    Database::for_tenant(&shop)
+        .exec(create, Vec::new())
+        .await
+        .done();
+    let databases = (0..3).map(|i| Database::for_tenant(&cluster.node(i).client_for(&shop)));
     let load = Load::start(databases.collect());
     while load.acknowledged().len() < 500 {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -207,7 +213,7 @@ async fn backup_taken_under_load_restores_a_lost_cluster() {
     assert_eq!(restored["restored"], json!(["post", "shop"]));
     // The cluster was empty, so the old keys are valid.
     assert_eq!(restored["api_keys"], json!({}));
-    let (shop, post) = (node.tenant_of(&shop), node.tenant_of(&post));
+    let (shop, post) = (node.client_for(&shop), node.client_for(&post));
     for (found, expected) in observable_state(&shop, &picture)
         .await
         .iter()
@@ -322,7 +328,7 @@ async fn verify_names_a_chunk_with_a_flipped_bit() {
     let orama = operator(cluster.node(1));
     orama.ok(&["restore", dir]).await;
     for i in 0..cluster.len() {
-        let tenant = cluster.node(i).tenant_of(&tenant);
+        let tenant = cluster.node(i).client_for(&tenant);
         assert_eq!(output_of(&tenant, "greet", "").await, b"\"hello\"");
     }
 }
@@ -359,7 +365,7 @@ async fn backup_and_restore_work_with_an_s3_bucket() {
     let node = Node::start().await;
     let orama = s3.for_cli(operator(&node));
     orama.ok(&["restore", &location]).await;
-    let tenant = node.tenant_of(&tenant);
+    let tenant = node.client_for(&tenant);
     assert!(tenant.get(&path).await.expect(200).body == expected);
     assert_eq!(output_of(&tenant, "greet", "").await, b"\"hello\"");
 
@@ -380,7 +386,10 @@ async fn interrupted_backup_and_restore_can_be_rerun() {
     let orama = operator(&node);
     let tenant = node.tenant("shop").await;
     let create = "CREATE TABLE notes(n INTEGER PRIMARY KEY)";
-    Database::of(&tenant).exec(create, Vec::new()).await.done();
+    Database::for_tenant(&tenant)
+        .exec(create, Vec::new())
+        .await
+        .done();
     let picture: Vec<u8> = (0u32..5_000_000).flat_map(u32::to_le_bytes).collect();
     upload(&tenant, "picture.raw", picture).await;
 

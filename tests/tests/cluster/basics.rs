@@ -22,7 +22,7 @@ async fn three() -> Cluster {
 /// A client of the tenant for each node.
 fn client_per_node(cluster: &Cluster, tenant: &Tenant) -> Vec<Tenant> {
     (0..cluster.len())
-        .map(|i| cluster.node(i).tenant_of(tenant))
+        .map(|i| cluster.node(i).client_for(tenant))
         .collect()
 }
 
@@ -199,6 +199,6 @@ async fn a_node_that_missed_a_deploy_fetches_the_module() {
         .deploy(Deploy::new("late", &guests::constant("\"here\"")))
         .await;
     cluster.start_node(2).await;
-    let reply = cluster.node(2).tenant_of(&tenant).invoke("late", "").await;
+    let reply = cluster.node(2).client_for(&tenant).invoke("late", "").await;
     assert_eq!(reply.output(), b"\"here\"");
 }

@@ -31,13 +31,16 @@ async fn groups(node: &Node) -> BTreeMap<String, u32> {
 async fn tenant_with_marker(node: &Node, name: String) -> Tenant {
     let tenant = node.tenant(&name).await;
     let create = format!("CREATE TABLE t AS SELECT 'marker-{name}' AS name");
-    Database::of(&tenant).exec(&create, vec![]).await.done();
+    Database::for_tenant(&tenant)
+        .exec(&create, vec![])
+        .await
+        .done();
     tenant
 }
 
 async fn verify(node: &Node, tenants: &[Tenant]) {
     for tenant in tenants {
-        let database = Database::of(&node.tenant_of(tenant));
+        let database = Database::for_tenant(&node.client_for(tenant));
         let name = database.value("SELECT name FROM t", vec![]).await;
         assert_eq!(name, format!("marker-{}", tenant.namespace));
     }
@@ -206,7 +209,7 @@ async fn nine_members_share_the_writes_of_thirty_namespaces() {
     let before = applied().await;
     let write = async |tenant| {
         for _ in 0..50 {
-            Database::of(tenant)
+            Database::for_tenant(tenant)
                 .exec("INSERT INTO t VALUES ('')", vec![])
                 .await
                 .done();

@@ -27,7 +27,7 @@ async fn three(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
     };
     cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("deploys").await;
-    let tenants = (0..NODES).map(|i| cluster.node(i).tenant_of(&tenant));
+    let tenants = (0..NODES).map(|i| cluster.node(i).client_for(&tenant));
     let tenants = tenants.collect();
     (cluster, tenants)
 }
@@ -275,7 +275,7 @@ async fn deploy_reports_older_nodes_without_waiting_for_them() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&tenant);
+        let new = cluster.node(upgraded).client_for(&tenant);
         let text = (10 + upgraded).to_string();
         let reply = new.try_deploy(deploy(&text)).await.expect(201);
         let deployed: DeployResponse = reply.parse();
@@ -287,11 +287,11 @@ async fn deploy_reports_older_nodes_without_waiting_for_them() {
         let through_older = (20 + upgraded).to_string();
         for (text, deployer) in [(text, None), (through_older, Some(0))] {
             if let Some(deployer) = deployer {
-                let deployer = cluster.node(deployer).tenant_of(&tenant);
+                let deployer = cluster.node(deployer).client_for(&tenant);
                 deployer.deploy(deploy(&text)).await;
             }
             for node in 0..NODES {
-                let via = cluster.node(node).tenant_of(&tenant);
+                let via = cluster.node(node).client_for(&tenant);
                 assert_eq!(via.invoke("f", "").await.expect(200).text(), text);
             }
         }

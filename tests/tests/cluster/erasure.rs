@@ -87,7 +87,7 @@ async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, St
     node.admin(Method::POST, &pause, None).await.expect(200);
     let mut file = String::new();
     for i in cluster.running() {
-        let via = cluster.node(i).tenant_of(&tenant);
+        let via = cluster.node(i).client_for(&tenant);
         let output = via.invoke("spread", "{}").await.output();
         let output: serde_json::Value = serde_json::from_slice(&output).unwrap();
         output["file"].as_str().unwrap().clone_into(&mut file);
@@ -154,12 +154,12 @@ async fn assert_intact(cluster: &Cluster, neighbour: &Tenant, file: &str) {
     let (row, content) = (format!("row_{NEIGHBOUR}"), format!("file_{NEIGHBOUR}"));
     let expected = json!([row, content, format!("env_{NEIGHBOUR}"), NEIGHBOUR]).to_string();
     for i in cluster.running() {
-        let via = cluster.node(i).tenant_of(neighbour);
+        let via = cluster.node(i).client_for(neighbour);
         let input = json!({ "file": file }).to_string();
         let output = via.invoke("spread", input).await.output();
         assert_eq!(String::from_utf8_lossy(&output), expected);
     }
-    let via = cluster.node(0).tenant_of(neighbour);
+    let via = cluster.node(0).client_for(neighbour);
     let records = via.logs("spread").await.invocations;
     let with_logs = records.iter().filter(|item| !item.wasm_logs.is_empty());
     assert_eq!(with_logs.count(), 4);

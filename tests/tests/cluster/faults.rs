@@ -171,7 +171,7 @@ async fn chaos(net: Net, length: Duration) {
     let tenant = cluster.node(0).tenant("chaos").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let tenants: Vec<Tenant> = (0..NODES)
-        .map(|i| cluster.node(i).tenant_of(&tenant).with_own_connections())
+        .map(|i| cluster.node(i).client_for(&tenant).with_own_connections())
         .collect();
 
     let gateways = (0..NODES).map(|i| cluster.node(i).gateway()).collect();

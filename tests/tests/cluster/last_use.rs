@@ -21,7 +21,7 @@ async fn listings_show_the_last_use_of_functions_secrets_and_files() {
         let stored = orama.json(&["storage", "put", name]).await;
         cids.push(stored["cid"].as_str().unwrap().to_owned());
     }
-    let other = cluster.node(1).tenant_of(&tenant);
+    let other = cluster.node(1).client_for(&tenant);
     other.invoke("reader", "TOKEN").await.expect(200);
     other
         .get(&format!("/v1/storage/get/{}", cids[0]))

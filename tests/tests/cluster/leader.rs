@@ -56,7 +56,7 @@ async fn failover_resumes_writes_and_does_not_fail_invocations() {
         let others: Vec<usize> = (0..3).filter(|i| *i != leader).collect();
         let load = Invocations::start("echo", 4, Duration::from_millis(2));
         for i in &others {
-            load.add(&cluster.name(*i), cluster.node(*i).tenant_of(&tenant));
+            load.add(&cluster.name(*i), cluster.node(*i).client_for(&tenant));
         }
         cluster.kill(leader);
         let killed = Instant::now();

@@ -47,7 +47,7 @@ async fn members_and_workers_share_one_limit() {
     let shop = cluster.node(0).tenant("shop").await;
     shop.deploy(Deploy::new("echo", &guests::echo())).await;
     shop.deploy(gate::function("waits", "")).await;
-    let shops = [0, 1, worker].map(|node| cluster.node(node).tenant_of(&shop));
+    let shops = [0, 1, worker].map(|node| cluster.node(node).client_for(&shop));
 
     set(cluster.node(1), LIMITS, json!({"requests": "3/h"}))
         .await

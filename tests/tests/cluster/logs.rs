@@ -22,7 +22,7 @@ async fn shop(cluster: &Cluster) -> Vec<Tenant> {
     let path = "/v1/functions/mailer/triggers";
     tenant.json(Method::POST, path, &source).await.expect(201);
     (0..3)
-        .map(|node| cluster.node(node).tenant_of(&tenant))
+        .map(|node| cluster.node(node).client_for(&tenant))
         .collect()
 }
 
@@ -164,7 +164,7 @@ async fn older_nodes_propagate_trace_ids_and_block_log_searches() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&tenants[0]);
+        let new = cluster.node(upgraded).client_for(&tenants[0]);
         if upgraded > 0 {
             let rejected = new.get("/v1/logs").await;
             rejected.expect_error(ErrorCode::ServiceUnavailable, &[]);
@@ -176,7 +176,7 @@ async fn older_nodes_propagate_trace_ids_and_block_log_searches() {
         customers += 1;
         // Nodes of both releases return the records, wherever the functions ran.
         for node in 0..3 {
-            let via = cluster.node(node).tenant_of(&tenants[0]);
+            let via = cluster.node(node).client_for(&tenants[0]);
             for function in ["order", "mailer"] {
                 let deadline = Instant::now() + PATIENCE;
                 while via.logs(function).await.count < customers {
@@ -186,7 +186,7 @@ async fn older_nodes_propagate_trace_ids_and_block_log_searches() {
             }
         }
     }
-    let via = cluster.node(1).tenant_of(&tenants[0]);
+    let via = cluster.node(1).client_for(&tenants[0]);
     let deadline = Instant::now() + PATIENCE;
     loop {
         let page = via.get(&format!("/v1/logs?trace={TRACE}")).await;

@@ -72,7 +72,7 @@ async fn forwarded_order() -> Vec<Span> {
     let mut cluster = Cluster::founder(options(&collector)).await;
     let worker = cluster.add_worker().await;
     let tenant = shop(&cluster, &upstream.url).await;
-    let via = cluster.node(worker).tenant_of(&tenant);
+    let via = cluster.node(worker).client_for(&tenant);
 
     // A worker forwards the first call of a module to a member, once the member has reported a free slot.
     let (deadline, mut round) = (Instant::now() + PATIENCE, 0);
@@ -150,7 +150,7 @@ async fn a_trace_continues_through_an_older_member() {
     node.reconfigure(|builder| builder.binary(orama_binary()));
     cluster.start_node(new).await;
 
-    let via = cluster.node(new).tenant_of(&tenant);
+    let via = cluster.node(new).client_for(&tenant);
     let reply = via.invoke("order", "").await.expect(200);
     let trace = trace_of(&mut collector, reply.request_id()).await;
     let deadline = Instant::now() + PATIENCE;

@@ -107,7 +107,7 @@ async fn rate_limit_requires_all_members_and_workers_to_be_upgraded() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&shop);
+        let new = cluster.node(upgraded).client_for(&shop);
         let reply = new.try_deploy(two_a_day()).await;
         match upgraded == worker {
             true => drop(reply.expect(201)),

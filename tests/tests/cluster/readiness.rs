@@ -22,7 +22,7 @@ async fn assert_serves(node: &Node, name: &str) {
         assert!([200, 201, 204].contains(&reply.status), "{name}: {reply:?}");
     }
     let tenant = node.tenant(name).await;
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     database.exec("CREATE TABLE t(x)", vec![]).await.done();
     let insert = database.exec("INSERT INTO t VALUES (?)", vec![json!(7)]);
     assert_eq!(insert.await.done().rows_affected, 1);

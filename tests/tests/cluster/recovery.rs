@@ -31,8 +31,8 @@ async fn upload(tenant: &Tenant) -> String {
 /// Asserts that node `i` serves the tenants' databases, functions, secrets and file.
 async fn assert_serves_all(cluster: &Cluster, i: usize, tenants: &[Tenant], file: &str) {
     for (number, tenant) in tenants.iter().enumerate() {
-        let tenant = cluster.node(i).tenant_of(tenant);
-        let database = Database::of(&tenant);
+        let tenant = cluster.node(i).client_for(tenant);
+        let database = Database::for_tenant(&tenant);
         let sum = database.value("SELECT sum(n) FROM t", vec![]).await;
         assert_eq!(sum, json!(100 + number), "{}", tenant.namespace);
         let reply = tenant.invoke("echo", "[1]").await;
@@ -40,7 +40,7 @@ async fn assert_serves_all(cluster: &Cluster, i: usize, tenants: &[Tenant], file
         let reply = tenant.invoke("reader", "KEY").await;
         assert!(reply.text().contains("mvalue"), "{reply:?}");
     }
-    let tenant = cluster.node(i).tenant_of(&tenants[0]);
+    let tenant = cluster.node(i).client_for(&tenants[0]);
     let read = tenant.get(&format!("/v1/storage/get/{file}")).await;
     assert_eq!(read.expect(200).body, FILE);
 }
@@ -78,7 +78,7 @@ async fn sole_survivor_recovers_and_new_nodes_join_it() {
         let reader = guests::secret_reader(&["malloc"]);
         tenant.deploy(Deploy::new("reader", &reader)).await;
         tenant.set_secret("KEY", "value").await;
-        let database = Database::of(&tenant);
+        let database = Database::for_tenant(&tenant);
         database
             .exec("CREATE TABLE t (n INTEGER)", vec![])
             .await
@@ -137,7 +137,7 @@ async fn sole_survivor_recovers_and_new_nodes_join_it() {
     let finished = recover(&cluster, &["--finish"]).await.expect_code(0);
     assert!(finished.stdout.contains("is enabled again"), "{finished:?}");
     // Once the file is replicated, the cluster no longer needs the recovered node.
-    await_replicated(&cluster.node(0).tenant_of(&tenants[0]), &file).await;
+    await_replicated(&cluster.node(0).client_for(&tenants[0]), &file).await;
     cluster.kill(SURVIVOR);
     assert_serves_all(&cluster, 0, &tenants, &file).await;
 }
@@ -294,7 +294,10 @@ async fn documented_steps_recover_from_the_loss_of_any_one_or_two_nodes() {
     cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("combined").await;
     let create = "CREATE TABLE t AS SELECT 7 AS n";
-    Database::of(&tenant).exec(create, vec![]).await.done();
+    Database::for_tenant(&tenant)
+        .exec(create, vec![])
+        .await
+        .done();
     cluster.converged(THREE_NODES).await;
     cluster.kill_all();
     let all = tempfile::tempdir().unwrap();
@@ -323,7 +326,7 @@ async fn documented_steps_recover_from_the_loss_of_any_one_or_two_nodes() {
             cluster.start_node(*i).await;
         }
         for i in 0..3 {
-            let database = Database::of(&cluster.node(i).tenant_of(&tenant));
+            let database = Database::for_tenant(&cluster.node(i).client_for(&tenant));
             let found = database.value("SELECT n FROM t", vec![]).await;
             assert_eq!(found, json!(7), "{lost:?} lost, node {i}");
         }
@@ -343,7 +346,10 @@ async fn four_with_tenants() -> (Cluster, Vec<Tenant>) {
     for number in 0..8 {
         let tenant = cluster.node(0).tenant(&format!("part{number}")).await;
         let create = "CREATE TABLE t AS SELECT 7 AS n";
-        Database::of(&tenant).exec(create, vec![]).await.done();
+        Database::for_tenant(&tenant)
+            .exec(create, vec![])
+            .await
+            .done();
         tenants.push(tenant);
     }
     (cluster, tenants)
@@ -383,11 +389,11 @@ async fn recovery_takes_missing_groups_from_another_directory() {
     recover(&cluster, &["--yes", &dir]).await.expect_code(0);
     cluster.start_node(SURVIVOR).await;
     for tenant in &tenants {
-        let database = Database::of(&cluster.node(SURVIVOR).tenant_of(tenant));
+        let database = Database::for_tenant(&cluster.node(SURVIVOR).client_for(tenant));
         let found = database.value("SELECT n FROM t", vec![]).await;
         assert_eq!(found, json!(7), "{}", tenant.namespace);
     }
-    let tenant = cluster.node(SURVIVOR).tenant_of(&tenants[0]);
+    let tenant = cluster.node(SURVIVOR).client_for(&tenants[0]);
     let read = tenant.get(&format!("/v1/storage/get/{file}")).await;
     assert_eq!(read.expect(200).body, FILE);
     let failure = cluster.try_start_node(other).await.unwrap_err();
@@ -412,7 +418,7 @@ async fn dropping_a_lost_group_requires_accept_data_loss() {
     cluster.start_node(SURVIVOR).await;
     let mut surviving = 0;
     for tenant in &tenants {
-        let database = Database::of(&cluster.node(SURVIVOR).tenant_of(tenant));
+        let database = Database::for_tenant(&cluster.node(SURVIVOR).client_for(tenant));
         let found = database.query("SELECT n FROM t", vec![]).await;
         if found.is_done() {
             surviving += 1;

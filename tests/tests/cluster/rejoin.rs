@@ -19,7 +19,7 @@ async fn three_with_a_function() -> (Cluster, orama_tests::Tenant) {
 async fn assert_serves(cluster: &Cluster, i: usize, tenant: &orama_tests::Tenant) {
     let reply = cluster
         .node(i)
-        .tenant_of(tenant)
+        .client_for(tenant)
         .invoke("echo", "[1]")
         .await;
     assert_eq!(reply.output(), b"[1]");
@@ -87,9 +87,13 @@ async fn a_node_returns_under_its_old_name_with_an_empty_disk() {
     cluster.kill(0);
     cluster
         .node(2)
-        .tenant_of(&tenant)
+        .client_for(&tenant)
         .deploy(Deploy::new("after", &guests::constant("[2]")))
         .await;
-    let reply = cluster.node(1).tenant_of(&tenant).invoke("after", "").await;
+    let reply = cluster
+        .node(1)
+        .client_for(&tenant)
+        .invoke("after", "")
+        .await;
     assert_eq!(reply.output(), b"[2]");
 }

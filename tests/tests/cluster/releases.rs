@@ -19,14 +19,17 @@ async fn fill(tenant: &Tenant) {
     tenant.deploy(Deploy::new("reader", &reader)).await;
     tenant.set_secret("TOKEN", "hidden").await;
     let create = "CREATE TABLE notes(id INTEGER PRIMARY KEY, luck DEFAULT (random()))";
-    Database::of(tenant).exec(create, vec![]).await.done();
+    Database::for_tenant(tenant)
+        .exec(create, vec![])
+        .await
+        .done();
 }
 
 /// Verifies the stored data, and inserts another row.
 async fn verify_and_insert(tenant: &Tenant, rows: &mut u64) {
     let secret = tenant.invoke("reader", "TOKEN").await.expect(200);
     assert!(secret.text().contains("hidden"), "{secret:?}");
-    let database = Database::of(tenant);
+    let database = Database::for_tenant(tenant);
     let count = database.value("SELECT count(*) FROM notes", vec![]).await;
     assert_eq!(count, *rows);
     let insert = "INSERT INTO notes DEFAULT VALUES";
@@ -79,7 +82,7 @@ async fn each_node_serves_during_a_rolling_upgrade_from_the_previous_release() {
         cluster.converged(THREE_NODES).await;
         for writer in 0..3 {
             let [writer, reader] =
-                [writer, (writer + 1) % 3].map(|i| cluster.node(i).tenant_of(&shop));
+                [writer, (writer + 1) % 3].map(|i| cluster.node(i).client_for(&shop));
             verify_and_insert(&writer, &mut rows).await;
 
             let script = guests::script(&format!("export default () => {rows}"));

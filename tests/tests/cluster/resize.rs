@@ -17,7 +17,7 @@ async fn resizing_under_load_fails_no_invocation() {
     for (size, voters) in [(3, 3), (5, 5)] {
         while cluster.len() < size {
             let i = cluster.add().await;
-            load.add(&cluster.name(i), cluster.node(i).tenant_of(&tenant));
+            load.add(&cluster.name(i), cluster.node(i).client_for(&tenant));
         }
         let expected = Convergence {
             members: size,

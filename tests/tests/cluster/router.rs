@@ -14,7 +14,9 @@ const RAN_ON: &str = "x-orama-node";
 async fn single_slot_cluster(sleep_ms: u64) -> (Cluster, Vec<Tenant>) {
     let cluster = Cluster::with_one_slot_each().await;
     let tenant = cluster.node(0).tenant("router").await;
-    let tenants: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect();
+    let tenants: Vec<Tenant> = (0..3)
+        .map(|i| cluster.node(i).client_for(&tenant))
+        .collect();
     tenant
         .deploy(Deploy::new("slow", &guests::sleeper(sleep_ms)))
         .await;

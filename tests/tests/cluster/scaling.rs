@@ -132,7 +132,7 @@ async fn concurrency_limits_the_events_of_one_function_in_the_whole_cluster() {
     let other = triggered(Deploy::new("other", &guests::echo()), "other");
     tenant.deploy(other).await;
     for node in 0..3 {
-        publish(&cluster.node(node).tenant_of(&tenant), "mail", 3).await;
+        publish(&cluster.node(node).client_for(&tenant), "mail", 3).await;
     }
     for round in 1..=3 {
         gate::await_guests(&tenant, 3).await;
@@ -260,7 +260,7 @@ async fn forwarding_works_between_old_and_new_releases() {
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
         for entry in 0..3 {
-            let tenant = cluster.node(entry).tenant_of(&shop);
+            let tenant = cluster.node(entry).client_for(&shop);
             let (mut ran_on, began) = (BTreeSet::new(), Instant::now());
             while ran_on.len() < 3 {
                 assert!(began.elapsed() < PATIENCE, "n{} used {ran_on:?}", entry + 1);
@@ -269,7 +269,7 @@ async fn forwarding_works_between_old_and_new_releases() {
                 }
             }
         }
-        let via = cluster.node(upgraded).tenant_of(&shop);
+        let via = cluster.node(upgraded).client_for(&shop);
         for (key, value) in [
             ("concurrency", json!(2)),
             ("spa", json!(true)),

@@ -53,7 +53,7 @@ async fn traceparent_propagates_through_forwarding_events_and_fetch() {
     let mut cluster = Cluster::founder(options).await;
     let worker = cluster.add_worker().await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let via = cluster.node(worker).tenant_of(&tenant);
+    let via = cluster.node(worker).client_for(&tenant);
     let traced = async |path: &str| {
         let request = via.request(Method::POST, &format!("/v1/functions/{path}"));
         let reply = request.header("traceparent", HEADER).send().await.unwrap();

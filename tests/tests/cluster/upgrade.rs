@@ -62,7 +62,7 @@ async fn new_features_are_rejected_until_all_members_are_upgraded() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&shop);
+        let new = cluster.node(upgraded).client_for(&shop);
         for (description, reply) in use_new_features(&new).await {
             match upgraded {
                 2 => assert!(
@@ -74,7 +74,7 @@ async fn new_features_are_rejected_until_all_members_are_upgraded() {
         }
         // Existing features keep working through nodes of both releases.
         for node in 0..3 {
-            let tenant = cluster.node(node).tenant_of(&shop);
+            let tenant = cluster.node(node).client_for(&shop);
             let deployed = tenant
                 .deploy(Deploy::new("greet", &guests::constant("2")))
                 .await;
@@ -128,7 +128,7 @@ async fn assets_domains_and_public_files_require_upgraded_members() {
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
         let node = cluster.node(upgraded);
-        let new = node.tenant_of(&shop);
+        let new = node.client_for(&shop);
         let deploy = || Deploy::new("site", &guests::constant("1"));
         for reply in [
             new.try_deploy(deploy().metadata("stream", json!(true)))
@@ -146,7 +146,7 @@ async fn assets_domains_and_public_files_require_upgraded_members() {
             }
         }
     }
-    let first = cluster.node(0).tenant_of(&shop);
+    let first = cluster.node(0).client_for(&shop);
     assert_eq!(first.get("/v1/invoke/shop/site/").await.text(), "hi");
 }
 
@@ -166,7 +166,7 @@ async fn scripts_are_rejected_until_every_member_can_run_them() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&shop);
+        let new = cluster.node(upgraded).client_for(&shop);
         let reply = new.try_deploy(Deploy::new("echo", &echo)).await;
         match upgraded {
             2 => drop(reply.expect(201)),
@@ -179,7 +179,7 @@ async fn scripts_are_rejected_until_every_member_can_run_them() {
         assert_eq!(restored.status, if upgraded == 2 { 200 } else { 503 });
     }
     for node in 0..3 {
-        let tenant = cluster.node(node).tenant_of(&shop);
+        let tenant = cluster.node(node).client_for(&shop);
         assert_eq!(tenant.invoke("echo", "[1]").await.output(), b"[1]");
     }
 }
@@ -205,7 +205,7 @@ async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let (new, id) = (cluster.node(upgraded).tenant_of(&shop), 10 * upgraded + 10);
+        let (new, id) = (cluster.node(upgraded).client_for(&shop), 10 * upgraded + 10);
         let child = "INSERT INTO t VALUES (last_insert_rowid()) RETURNING a";
         let calls = json!([
             [format!(
@@ -224,7 +224,7 @@ async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
     }
     // The history replays the older entries under their own rules.
     let query = "SELECT rowid FROM words('fox')";
-    let orama = orama_tests::Orama::for_tenant(&cluster.node(0).tenant_of(&shop));
+    let orama = orama_tests::Orama::for_tenant(&cluster.node(0).client_for(&shop));
     let at = orama_proto::Timestamp::now().to_string();
     orama.ok(&["db", "exec", "DELETE FROM t"]).await;
     assert_eq!(

@@ -18,7 +18,7 @@ const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 async fn invoke_everywhere(cluster: &Cluster, shop: &Tenant) -> u64 {
     let mut sent = 0;
     for node in cluster.running() {
-        let tenant = cluster.node(node).tenant_of(shop);
+        let tenant = cluster.node(node).client_for(shop);
         for _ in 0..5 {
             tenant.invoke("one", "").await.expect(200);
             sent += 1;
@@ -31,7 +31,7 @@ async fn invoke_everywhere(cluster: &Cluster, shop: &Tenant) -> u64 {
 async fn invocations(tenant: &Tenant, first: Month) -> u64 {
     let began = Instant::now();
     let (mut month, mut sum) = (first, 0);
-    while month <= Month::of(Timestamp::now()) {
+    while month <= Month::containing(Timestamp::now()) {
         let reply = tenant.get(&format!("/v1/usage/{month}")).await;
         let report = (reply.status == 200).then(|| reply.parse::<UsageReport>());
         match report.filter(|report| report.silent.is_empty()) {
@@ -54,7 +54,7 @@ async fn invocations(tenant: &Tenant, first: Month) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_worker() {
-    let first = Month::of(Timestamp::now());
+    let first = Month::containing(Timestamp::now());
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;
     let worker = cluster.add_worker().await;
@@ -62,7 +62,7 @@ async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_wo
     shop.deploy(Deploy::new("one", &guests::constant("1")))
         .await;
     let mut sent = invoke_everywhere(&cluster, &shop).await;
-    let through_worker = cluster.node(worker).tenant_of(&shop);
+    let through_worker = cluster.node(worker).client_for(&shop);
     assert_eq!(invocations(&through_worker, first).await, sent);
 
     sent += invoke_everywhere(&cluster, &shop).await;
@@ -74,14 +74,14 @@ async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_wo
         cluster.start_node(node).await;
         cluster.converged(THREE_NODES).await;
     }
-    let shop = cluster.node(0).tenant_of(&shop);
+    let shop = cluster.node(0).client_for(&shop);
     assert_eq!(invocations(&shop, first).await, sent);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
 async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
-    let first = Month::of(Timestamp::now());
+    let first = Month::containing(Timestamp::now());
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()
@@ -96,7 +96,7 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
         let binary = |builder: orama_tests::NodeBuilder| builder.binary(orama_binary());
         cluster.node_mut(node).reconfigure(binary);
         cluster.start_node(node).await;
-        let tenant = cluster.node(node).tenant_of(&shop);
+        let tenant = cluster.node(node).client_for(&shop);
         tenant.invoke("one", "").await.expect(200);
         if node == 0 {
             let reply = tenant.get(&format!("/v1/usage/{first}")).await;
@@ -125,6 +125,6 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
     for node in 0..3 {
         cluster.wait_until(node, all_upgraded).await;
     }
-    let shop = cluster.node(0).tenant_of(&shop);
+    let shop = cluster.node(0).client_for(&shop);
     assert_eq!(invocations(&shop, first).await, 3);
 }

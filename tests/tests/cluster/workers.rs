@@ -28,7 +28,7 @@ async fn worker_can_use_all_services_and_its_records_outlive_it() {
     let worker = cluster.add_worker().await;
     cluster.wait_until(0, knows_workers(1)).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let via = cluster.node(worker).tenant_of(&tenant);
+    let via = cluster.node(worker).client_for(&tenant);
 
     // Functions that were deployed through the worker run there, with the database and secrets.
     via.deploy(Deploy::new("database", &guests::c("database")))

@@ -61,7 +61,7 @@ impl Client {
         let (began, mut turn) = (Instant::now(), 0);
         loop {
             turn += 1;
-            let database = Database::of(&self.0[turn % self.0.len()]);
+            let database = Database::for_tenant(&self.0[turn % self.0.len()]);
             let rows = database.query(sql, Vec::new()).await.ok();
             match rows.and_then(|rows| first_column(&rows).as_u64()) {
                 Some(count) if count >= least => return count,
@@ -91,7 +91,7 @@ async fn finished(tenant: &Tenant, run: u64) -> Value {
 async fn survives_kills(runs: u64, kills: u64) {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let shop = cluster.node(0).tenant("shop").await;
-    let database = Database::of(&shop);
+    let database = Database::for_tenant(&shop);
     // Without unique constraints, which would hide a repeated step.
     for table in ["effects (run, step, value)", "seen (key, n)"] {
         let sql = format!("CREATE TABLE {table}");
@@ -103,7 +103,7 @@ async fn survives_kills(runs: u64, kills: u64) {
     let deploy = deploy.field("retry_count", 5);
     shop.deploy(deploy.field("retry_delay_seconds", 1)).await;
     let group = cluster.group_of(0, "shop").await;
-    let client = Client((0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect());
+    let client = Client((0..3).map(|i| cluster.node(i).client_for(&shop)).collect());
 
     let (batch, mut interrupted) = (runs / kills, 0);
     for round in 0..kills {
@@ -177,7 +177,7 @@ async fn large_runs_complete_through_a_killed_leader() {
     let count = size(150, 5_000);
     let mut cluster = Cluster::start(3, Options::default()).await;
     let shop = cluster.node(0).tenant("shop").await;
-    let database = Database::of(&shop);
+    let database = Database::for_tenant(&shop);
     database
         .exec("CREATE TABLE totals (n)", Vec::new())
         .await
@@ -186,7 +186,7 @@ async fn large_runs_complete_through_a_killed_leader() {
     let module = guests::script(&std::fs::read_to_string(path).unwrap());
     shop.deploy(Deploy::new("billing", &module)).await;
     let group = cluster.group_of(0, "shop").await;
-    let client = Client((0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect());
+    let client = Client((0..3).map(|i| cluster.node(i).client_for(&shop)).collect());
     for run in [0, 1] {
         let path = format!("/v1/functions/billing/runs?id=run-{run}");
         let input = json!({"count": count, "parallel": run == 1});
@@ -232,7 +232,10 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
     let mut cluster = Cluster::start(3, options).await;
     let shop = cluster.node(0).tenant("shop").await;
     let create = "CREATE TABLE effects (run, step)";
-    Database::of(&shop).exec(create, Vec::new()).await.done();
+    Database::for_tenant(&shop)
+        .exec(create, Vec::new())
+        .await
+        .done();
     let project = tempfile::tempdir().unwrap();
     std::fs::write(project.path().join("function.yaml"), "name: old\n").unwrap();
     std::fs::write(project.path().join("function.js"), FLOW).unwrap();
@@ -249,7 +252,7 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
     shop.deploy(Deploy::new("new", &guests::script(FLOW))).await;
 
     // The new module waits for a new node. Each old run continues at another stage of the upgrade.
-    let client = Client((0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect());
+    let client = Client((0..3).map(|i| cluster.node(i).client_for(&shop)).collect());
     for (run, function) in ["old", "old", "old", "new"].into_iter().enumerate() {
         let path = format!("/v1/functions/{function}/runs?id=run-{run}");
         client.submit(0, &path, &[], json!({})).await;
@@ -291,7 +294,7 @@ async fn async_options_and_runs_require_upgraded_members() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&shop);
+        let new = cluster.node(upgraded).client_for(&shop);
         new.call(Method::POST, invoke, "{}").await.expect(202);
         for (name, value) in [
             ("Orama-Delay", "1h"),

@@ -126,7 +126,7 @@ async fn files_move_to_new_zones_and_survive_the_loss_of_the_first() {
     for north in 0..3 {
         cluster.kill(north);
     }
-    let via = cluster.node(4).tenant_of(&shop);
+    let via = cluster.node(4).client_for(&shop);
     for (n, cid) in files.iter().enumerate() {
         let path = format!("/v1/storage/get/{cid}");
         until(cid, async || via.get(&path).await.text() == n.to_string()).await;

@@ -37,7 +37,7 @@ struct Workloads {
 async fn workloads(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> Workloads {
     let tenant = cluster.node(0).tenant(namespace).await;
     let nodes: Vec<Database> = (0..NODES)
-        .map(|i| Database::of(&cluster.node(i).tenant_of(&tenant).with_own_connections()))
+        .map(|i| Database::for_tenant(&cluster.node(i).client_for(&tenant).with_own_connections()))
         .collect();
     for table in [rows::TABLE, lists::TABLE] {
         nodes[0].exec(table, vec![]).await.done();
@@ -114,7 +114,10 @@ async fn chaos(net: Net, length: Duration) {
         workloads.lists.final_reads().await;
         workloads.bank.verify().await;
         for i in 0..NODES {
-            replicas::caught_up(&Database::of(&cluster.node(i).tenant_of(&workloads.tenant))).await;
+            replicas::caught_up(&Database::for_tenant(
+                &cluster.node(i).client_for(&workloads.tenant),
+            ))
+            .await;
         }
         let namespace = &workloads.tenant.namespace;
         let equal = cluster.replicas_equal(0, namespace, NODES, false);

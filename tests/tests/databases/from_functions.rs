@@ -368,7 +368,7 @@ async fn a_function_sees_its_own_writes_at_every_level_on_every_node() {
     let mut from = 0;
     for node in 0..cluster.len() {
         // This node may hold the leader, a follower or no replica.
-        let client = cluster.node(node).tenant_of(&first);
+        let client = cluster.node(node).client_for(&first);
         // Each node compiles the module for itself, which takes a while in an unoptimised build.
         while client.invoke("database", r#"{"calls":[]}"#).await.status == 503 {}
         for level in ["none", "weak", "linearizable"] {

@@ -74,7 +74,7 @@ async fn replicas_stay_equal_after_space_is_reclaimed() {
     };
     cluster.converged(three).await;
     let tenant = cluster.node(0).tenant("wide").await;
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     for sql in [
         "CREATE TABLE kept(a)",
         "CREATE TABLE gone(a)",

@@ -76,7 +76,7 @@ async fn many_databases_cost_little_and_survive_restarts() {
     println!("after a clean stop: ready after {took:?}, {files} files");
     assert!(files < before.1 + count, "{files} open files");
     for (at, tenant) in tenants.iter().enumerate() {
-        let found = Database::of(tenant)
+        let found = Database::for_tenant(tenant)
             .value("SELECT v FROM mine", vec![])
             .await;
         assert_eq!(found, format!("value-{at}"), "{}", tenant.namespace);

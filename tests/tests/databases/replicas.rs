@@ -42,7 +42,9 @@ impl Load {
         for client in 0..CLIENTS {
             let tenant = &tenants[client % tenants.len()];
             let nodes: Vec<Database> = (0..NODES)
-                .map(|i| Database::of(&cluster.node(i).tenant_of(tenant).with_own_connections()))
+                .map(|i| {
+                    Database::for_tenant(&cluster.node(i).client_for(tenant).with_own_connections())
+                })
                 .collect();
             let (mut rng, completed) = (rng.fork(), load.completed.clone());
             load.clients.spawn(async move {
@@ -132,7 +134,7 @@ async fn random_statements_keep_replicas_identical() {
     let (mut tenants, mut tally) = (Vec::new(), Tally::default());
     for namespace in NAMESPACES {
         let tenant = cluster.node(0).tenant(namespace).await;
-        let database = Database::of(&tenant);
+        let database = Database::for_tenant(&tenant);
         for sql in SCHEMA {
             database.exec(sql, vec![]).await.done();
         }
@@ -196,7 +198,7 @@ async fn random_statements_keep_replicas_identical() {
 
     for tenant in &tenants {
         for i in 0..NODES {
-            let database = Database::of(&cluster.node(i).tenant_of(tenant));
+            let database = Database::for_tenant(&cluster.node(i).client_for(tenant));
             replicas::caught_up(&database).await;
         }
         let equal = cluster
@@ -212,7 +214,7 @@ async fn random_statements_keep_replicas_identical() {
         );
         assert!(dump.len() > 10_000, "there is hardly anything:\n{dump}");
         for query in LEFTOVER_QUERIES {
-            let left = Database::of(tenant).value(query, vec![]).await;
+            let left = Database::for_tenant(tenant).value(query, vec![]).await;
             assert_eq!(left, 0, "{query}");
         }
     }
@@ -233,7 +235,7 @@ async fn replica_from_a_snapshot_matches_the_others() {
     let mut cluster = Cluster::start(NODES, options).await;
     cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("by-snapshot").await;
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     for sql in SCHEMA {
         database.exec(sql, vec![]).await.done();
     }
@@ -245,7 +247,7 @@ async fn replica_from_a_snapshot_matches_the_others() {
     cluster.wipe(2);
     cluster.start_node(2).await;
     cluster.converged(THREE_NODES).await;
-    replicas::caught_up(&Database::of(&cluster.node(2).tenant_of(&tenant))).await;
+    replicas::caught_up(&Database::for_tenant(&cluster.node(2).client_for(&tenant))).await;
     let received = cluster
         .node(2)
         .metric("orama_raft_snapshot_bytes_total")
@@ -260,7 +262,7 @@ async fn replica_from_a_snapshot_matches_the_others() {
         .finish()
         .await;
     for i in 0..NODES {
-        replicas::caught_up(&Database::of(&cluster.node(i).tenant_of(&tenant))).await;
+        replicas::caught_up(&Database::for_tenant(&cluster.node(i).client_for(&tenant))).await;
     }
     cluster
         .replicas_equal(0, &tenant.namespace, NODES, false)
@@ -276,7 +278,7 @@ async fn export_matches_the_live_database() {
     // Wait until each data group has elected its leader.
     cluster.converged(ONE).await;
     let tenant = cluster.node(0).tenant("exported").await;
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     for sql in SCHEMA {
         database.exec(sql, vec![]).await.done();
     }

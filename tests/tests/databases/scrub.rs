@@ -117,7 +117,7 @@ async fn a_node_erases_among_older_members_and_can_be_downgraded_afterwards() {
     cluster.start_node(0).await;
     // The downgraded node is now needed for a quorum.
     cluster.stop(1).await;
-    let tenant = cluster.node(0).tenant_of(&to_keep);
+    let tenant = cluster.node(0).client_for(&to_keep);
     exec(&tenant, "INSERT INTO t VALUES ('new')").await;
     let query = ["db", "query", "SELECT a FROM t"];
     assert!(Orama::for_tenant(&tenant).ok(&query).await.contains("kept"));

@@ -67,7 +67,7 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
     ]);
     for i in 0..3 {
         assert_eq!(
-            search_results(&cluster.node(i).tenant_of(&blog)).await,
+            search_results(&cluster.node(i).client_for(&blog)).await,
             expected
         );
     }

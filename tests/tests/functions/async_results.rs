@@ -52,7 +52,10 @@ async fn anonymous_callers_cannot_fill_the_database() {
 
     // The tenant has its space, and callers with a key have their own quota.
     let fill = "CREATE TABLE filled AS SELECT zeroblob(900000) FROM json_each('[1,2,3,4,5,6,7]')";
-    Database::of(&tenant).exec(fill, Vec::new()).await.done();
+    Database::for_tenant(&tenant)
+        .exec(fill, Vec::new())
+        .await
+        .done();
     let own = tenant.call(Method::POST, "/v1/functions/page/invoke?async=1", "{}");
     let own = result(&tenant, &own.await.expect(202).json()).await;
     assert!(own["output"].as_str().unwrap().len() >= 200_000);
@@ -103,7 +106,7 @@ async fn dead_letters_of_anonymous_callers_count_until_they_are_discarded() {
 async fn a_trigger_learns_which_end_user_published() {
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     database
         .exec("CREATE TABLE seen (sender)", Vec::new())
         .await
@@ -191,7 +194,7 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
             a_restored_copy_is_rejected(cluster.node(0)).await;
         }
     }
-    let tenant = cluster.node(0).tenant_of(&tenant);
+    let tenant = cluster.node(0).client_for(&tenant);
     for accepted in &accepted {
         assert_eq!(result(&tenant, accepted).await["output"], "7");
     }
@@ -239,5 +242,8 @@ async fn results_stay_within_a_share_of_the_namespaces_own_limit() {
         .await
         .expect_error(ErrorCode::RateLimited, &["quota"]);
     let fill = "CREATE TABLE filled AS SELECT zeroblob(900000) FROM json_each('[1,2,3,4,5,6,7]')";
-    Database::of(&tenant).exec(fill, Vec::new()).await.done();
+    Database::for_tenant(&tenant)
+        .exec(fill, Vec::new())
+        .await
+        .done();
 }

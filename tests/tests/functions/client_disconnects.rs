@@ -133,7 +133,7 @@ async fn client_disconnect_cancels_a_forwarded_invocation() {
     // A node accepts forwarded invocations only for modules that it has loaded.
     tenant.deploy(Deploy::new("loads", &wasm).timeout(1)).await;
     for i in 0..3 {
-        let via = cluster.node(i).tenant_of(&tenant);
+        let via = cluster.node(i).client_for(&tenant);
         assert_eq!(via.invoke("loads", "").await.status, 504);
     }
     let guests = async || {

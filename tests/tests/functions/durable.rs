@@ -63,7 +63,10 @@ impl Shop {
     }
 
     async fn exec(&self, sql: &str) {
-        Database::of(&self.0).exec(sql, Vec::new()).await.done();
+        Database::for_tenant(&self.0)
+            .exec(sql, Vec::new())
+            .await
+            .done();
     }
 
     async fn get(&self, path: &str) -> Value {
@@ -102,7 +105,7 @@ impl Shop {
     /// The notes that functions have written about a subject, oldest first.
     async fn notes(&self, subject: &str) -> Value {
         let sql = "SELECT note FROM notes WHERE subject = ? ORDER BY id";
-        let rows = Database::of(&self.0)
+        let rows = Database::for_tenant(&self.0)
             .query(sql, vec![json!(subject)])
             .await
             .done();

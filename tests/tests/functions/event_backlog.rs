@@ -43,13 +43,13 @@ async fn deploy(tenant: &Tenant, name: &str, topic: &str, retries: u32) {
 
 async fn make_table(tenant: &Tenant) {
     let table = "CREATE TABLE seen (n INTEGER, event TEXT, depth INTEGER)";
-    let database = Database::of(tenant);
+    let database = Database::for_tenant(tenant);
     database.exec(table, Vec::new()).await.done();
 }
 
 async fn delivered(tenant: &Tenant) -> u64 {
     let count = "SELECT count(DISTINCT n) FROM seen";
-    let found = Database::of(tenant).value(count, Vec::new()).await;
+    let found = Database::for_tenant(tenant).value(count, Vec::new()).await;
     found.as_u64().unwrap()
 }
 
@@ -78,7 +78,7 @@ async fn events_of_a_disabled_function_stay_queued_through_failovers() {
     // The events wait whichever node leads their database.
     for node in [1, 2] {
         cluster.kill(node);
-        let via = cluster.node(3 - node).tenant_of(&tenant);
+        let via = cluster.node(3 - node).client_for(&tenant);
         let first = node as u64 * 200;
         let more = async || {
             let body = json!({"topic": "orders:new", "data_base64": STANDARD.encode(format!("{{\"n\":{first}}}"))});
@@ -329,7 +329,7 @@ async fn events_wait_once_all_older_nodes_are_upgraded() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let via = cluster.node(upgraded).tenant_of(&tenant);
+        let via = cluster.node(upgraded).client_for(&tenant);
         // Events are delivered in a mixed cluster.
         publish(&via, "orders", next..next + 100).await;
         next += 100;

@@ -32,9 +32,14 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     let mut rng = Rng::new(seed());
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let tenant = cluster.node(0).tenant("events").await;
-    let tenants: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect();
+    let tenants: Vec<Tenant> = (0..3)
+        .map(|i| cluster.node(i).client_for(&tenant))
+        .collect();
     let table = "CREATE TABLE seen (n INTEGER, event TEXT, depth INTEGER)";
-    Database::of(&tenant).exec(table, Vec::new()).await.done();
+    Database::for_tenant(&tenant)
+        .exec(table, Vec::new())
+        .await
+        .done();
     tenant
         .deploy(Deploy::new("note", &guests::c("event")))
         .await;
@@ -75,7 +80,7 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     };
     cluster.converged(three).await;
 
-    let database = Database::of(&tenants[0]);
+    let database = Database::for_tenant(&tenants[0]);
     let expected = json!(acknowledged).to_string();
     let missing = "SELECT count(*) FROM json_each(?) WHERE value NOT IN (SELECT n FROM seen)";
     let deadline = Instant::now() + PATIENCE;
@@ -316,7 +321,7 @@ async fn cli_manages_triggers_and_dead_letters() {
         "{shown}"
     );
 
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     let table = "CREATE TABLE seen (n INTEGER, event TEXT, depth INTEGER)";
     database.exec(table, Vec::new()).await.done();
     let again = orama
@@ -388,7 +393,7 @@ async fn async_invocations_and_schedules_work_when_the_database_is_full() {
         state.to_string().len()
     );
 
-    let database = Database::of(&tenant);
+    let database = Database::for_tenant(&tenant);
     let table = "CREATE TABLE filled (bytes BLOB)";
     database.exec(table, Vec::new()).await.done();
     for bytes in [100_000, 1_000] {

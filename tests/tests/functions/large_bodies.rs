@@ -97,7 +97,7 @@ async fn large_body_is_forwarded_to_a_node_with_a_free_slot() {
         .await;
     // A node accepts forwarded invocations only for modules that it has loaded.
     for i in 0..3 {
-        let via: Tenant = cluster.node(i).tenant_of(&tenant);
+        let via: Tenant = cluster.node(i).client_for(&tenant);
         via.invoke("echo", "1").await.output();
     }
     let largest = text(10 * MIB);

@@ -188,7 +188,7 @@ async fn invocable_by_requires_upgraded_workers() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).tenant_of(&shop);
+        let new = cluster.node(upgraded).client_for(&shop);
         let inner = Deploy::new("inner", &guests::constant("7"));
         // A module that imports a host function which the worker lacks is rejected too.
         let fetches = guests::wat(

@@ -234,7 +234,7 @@ async fn config_change_applies_immediately_on_all_nodes() {
         } else {
             (&second, &first)
         };
-        let via = |node: usize| cluster.node(node % 3).tenant_of(&shop);
+        let via = |node: usize| cluster.node(node % 3).client_for(&shop);
         let config = json!({"ntfy_base_url": now.url});
         via(round)
             .json(Method::PUT, CONFIG, &config)

@@ -76,7 +76,7 @@ async fn namespaces_share_the_engine_and_a_restart_finds_it_on_disk() {
     assert_eq!(node.metric(COMPILATIONS).await, 1.0);
 
     node.crash_and_restart().await;
-    let shop = node.tenant_of(&shop);
+    let shop = node.client_for(&shop);
     assert_eq!(shop.invoke("echo", "[1]").await.output(), b"[1]");
     assert_eq!(node.metric(COMPILATIONS).await, 0.0);
 }

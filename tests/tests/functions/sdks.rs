@@ -246,7 +246,7 @@ async fn functions_publish_and_call_each_other() {
 }
 
 async fn await_value(tenant: &Tenant, sql: &str, expected: &str) {
-    let database = Database::of(tenant);
+    let database = Database::for_tenant(tenant);
     let deadline = Instant::now() + PATIENCE;
     loop {
         let value = database.value(sql, Vec::new()).await;

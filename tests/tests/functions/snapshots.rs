@@ -84,7 +84,7 @@ async fn function_behaves_the_same_with_a_snapshot() {
     // After a restart, the snapshot is loaded from disk before the first invocation.
     node.kill();
     node.start_again().await;
-    let tenant = node.tenant_of(&tenant);
+    let tenant = node.client_for(&tenant);
     let began = Instant::now();
     while !start(&tenant, "ops").await.snapshot {
         assert!(

@@ -289,7 +289,7 @@ async fn messages_and_ephemeral_state_work_across_nodes() {
     cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("shop").await;
     tenant.deploy(room()).await;
-    let on = |node: usize| cluster.node(node).tenant_of(&tenant);
+    let on = |node: usize| cluster.node(node).client_for(&tenant);
     let (on_n1, on_n2) = (on(0), on(1));
     let mut listener = listener(&on_n1, "typing").await;
     let mut writer = Socket::open(&on_n2, "room").await;
@@ -385,12 +385,12 @@ async fn rolling_restart_closes_clients_and_notifies_listeners() {
         .deploy(Deploy::new("slow", &guests::sleeper(300)))
         .await;
     for node in 0..3 {
-        let other = cluster.node((node + 1) % 3).tenant_of(&tenant);
+        let other = cluster.node((node + 1) % 3).client_for(&tenant);
         let mut listener = listener(&other, "typing").await;
-        let mut client = Socket::open(&cluster.node(node).tenant_of(&tenant), "room").await;
+        let mut client = Socket::open(&cluster.node(node).client_for(&tenant), "room").await;
         assert_eq!(client.exchange("set typing ada 60000 hi").await, "1");
         assert_eq!(listener.json().await["_orama"], "ephemeral.set");
-        let mut slow = Socket::open(&cluster.node(node).tenant_of(&tenant), "slow").await;
+        let mut slow = Socket::open(&cluster.node(node).client_for(&tenant), "slow").await;
         for _ in 0..3 {
             slow.send("x").await;
         }
@@ -427,7 +427,7 @@ async fn join_room(tenant: &Tenant, member: &str) -> Socket {
 async fn presence_reports_joins_and_leaves_across_nodes() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let on = |node: usize| cluster.node(node).tenant_of(&tenant);
+    let on = |node: usize| cluster.node(node).client_for(&tenant);
     let members = async |node: usize| {
         let path = "/v1/pubsub/presence?topic=room";
         let list = on(node).request(Method::GET, path).send().await.unwrap();

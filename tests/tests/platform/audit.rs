@@ -311,7 +311,7 @@ async fn records_survive_a_crash_and_come_back_with_a_restore() {
     operator_cli(&node).ok(&["backup", backup]).await;
     let new = Node::start().await;
     operator_cli(&new).ok(&["restore", backup]).await;
-    let restored = new.tenant_of(&shop);
+    let restored = new.client_for(&shop);
     let after = records(&restored, "").await;
     assert_eq!(after[..before.len()], before);
     let later = summaries(&after[before.len()..]);

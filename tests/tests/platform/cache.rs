@@ -42,8 +42,11 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
     };
     cluster.converged(three).await;
     let tenant = cluster.node(0).tenant("counting").await;
-    let via: Arc<Vec<Tenant>> =
-        Arc::new((0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect());
+    let via: Arc<Vec<Tenant>> = Arc::new(
+        (0..3)
+            .map(|i| cluster.node(i).client_for(&tenant))
+            .collect(),
+    );
     let (counted, unknown) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let seed = seed();
     let clients: Vec<_> = (0..CLIENTS)
@@ -82,7 +85,7 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
     );
     println!("{counted} increments were acknowledged, {unknown} had no response");
     for i in 0..4 {
-        let tenant = cluster.node(i).tenant_of(&tenant);
+        let tenant = cluster.node(i).client_for(&tenant);
         let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "n"})).await;
         let value = found.expect(200).json()["value"].as_u64().unwrap();
         assert!(
@@ -105,7 +108,7 @@ async fn cache_survives_a_rolling_restart() {
         // Once this node is ready, the next can stop without losing data.
         cluster.start_node(i).await;
     }
-    let tenant = cluster.node(1).tenant_of(&tenant);
+    let tenant = cluster.node(1).client_for(&tenant);
     let keys: Vec<String> = (0..50).map(|n| format!("k{n}")).collect();
     let found = cache_call(&tenant, "mget", json!({"dmap": "m", "keys": keys})).await;
     let results = found.expect(200).json()["results"].clone();

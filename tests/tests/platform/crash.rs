@@ -153,7 +153,7 @@ impl Client {
         let at = self.rng.below(SECRETS as u64) as usize;
         let model = &mut self.secrets[at];
         model.in_doubt = Some(Some(value.clone()));
-        let Some(reply) = tenant.set_secret_or_die(&model.name, &value).await else {
+        let Some(reply) = tenant.set_secret_if_alive(&model.name, &value).await else {
             return false;
         };
         acknowledged(reply, 200);

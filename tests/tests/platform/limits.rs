@@ -419,7 +419,7 @@ async fn a_suspended_namespace_above_its_size_limits_keeps_its_data_through_a_re
     drop(node);
     let node = Node::start().await;
     operator(&node).ok(&["restore", backup]).await;
-    let shop = node.tenant_of(&shop);
+    let shop = node.client_for(&shop);
     assert!(namespace(&node, "list").await.contains("suspended"));
     namespace(&node, "unsuspend shop").await;
     assert_eq!(status(&shop, &queued).await, "pending");

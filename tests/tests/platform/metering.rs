@@ -166,7 +166,7 @@ async fn requests_traffic_sql_and_messages_are_counted() {
     assert!(function_metric(&node, "sql_wait_seconds_total", "plain").await > 0.0);
     let read = shop_metric(&node, "sql_seconds_total").await;
     assert!(read > 0.0);
-    Database::of(&shop)
+    Database::for_tenant(&shop)
         .exec("CREATE TABLE t (n)", vec![])
         .await
         .done();

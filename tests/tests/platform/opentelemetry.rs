@@ -257,7 +257,7 @@ async fn failing_collector_does_not_affect_invocations() {
         node.log()
             .contains("TRACES_PROTOCOL: grpc is not supported")
     );
-    let tenant = node.tenant_of(&tenant);
+    let tenant = node.client_for(&tenant);
     // Two invocations fill a batch. The third invocation's log is flushed at shutdown.
     for _ in 0..2 {
         tenant.invoke("talker", "").await.expect(200);

@@ -64,7 +64,7 @@ async fn draining_is_bounded() {
     tenant.deploy(Deploy::new("sleep", &guests::c("ops"))).await;
     let running = tokio::spawn({
         let tenant = tenant.clone();
-        async move { tenant.invoke_or_die("sleep", "sleep 25000").await }
+        async move { tenant.invoke_if_alive("sleep", "sleep 25000").await }
     });
     until_a_guest_runs(&node).await;
     node.terminate();

@@ -110,7 +110,7 @@ async fn key_scopes_apply_to_its_tokens_and_survive_a_restore() {
         .await;
 
     let assert_limits = async |node: &Node| {
-        let (deployer, caller) = (node.tenant_of(&deployer), node.tenant_of(&caller));
+        let (deployer, caller) = (node.client_for(&deployer), node.client_for(&caller));
         for client in [token_of(&deployer).await, deployer] {
             client
                 .invoke("open", "")
@@ -141,7 +141,7 @@ async fn key_scopes_apply_to_its_tokens_and_survive_a_restore() {
                 "{client:?}"
             );
         }
-        let ada = node.user(&node.tenant_of(&shop), "ada", json!({})).await;
+        let ada = node.user(&node.client_for(&shop), "ada", json!({})).await;
         assert!(listen(&ada, "news").await.is_ok());
     };
     assert_limits(&node).await;
@@ -270,7 +270,7 @@ async fn older_release_rejects_a_restored_scoped_key_and_its_tokens() {
     operator(&restored).ok(&["restore", backup]).await;
     for (client, status) in [(&shop, 200), (&reader, 401), (&token, 401)] {
         restored
-            .tenant_of(client)
+            .client_for(client)
             .get("/v1/functions")
             .await
             .expect(status);

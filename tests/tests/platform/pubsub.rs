@@ -23,7 +23,9 @@ async fn deliver(subscribers: usize, messages: u64) {
     raise_open_files();
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let nodes: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect();
+    let nodes: Vec<Tenant> = (0..3)
+        .map(|i| cluster.node(i).client_for(&tenant))
+        .collect();
     let mut sockets = Vec::new();
     for i in 0..subscribers {
         sockets.push(Subscriber::open(&nodes[i % 3], "t").await);
@@ -182,7 +184,7 @@ async fn older_member_gets_no_pubsub_traffic() {
     let before = ended().await;
     let began = Instant::now();
     let mut on_n1 = Subscriber::open(&tenant, "t").await;
-    let mut on_n2 = Subscriber::open(&cluster.node(1).tenant_of(&tenant), "t").await;
+    let mut on_n2 = Subscriber::open(&cluster.node(1).client_for(&tenant), "t").await;
     // Subscribing does not wait for the older node.
     assert!(began.elapsed() < Duration::from_secs(2));
     for n in 0..2_000 {
@@ -200,7 +202,7 @@ async fn older_member_gets_no_pubsub_traffic() {
         "{metrics}"
     );
     assert_eq!(ended().await, before);
-    let via_old_node = cluster.node(old).tenant_of(&tenant);
+    let via_old_node = cluster.node(old).client_for(&tenant);
     via_old_node.get("/v1/functions").await.expect(200);
 }
 

@@ -81,7 +81,7 @@ async fn file_is_replicated_again_when_a_holder_dies() {
         .collect();
     let other = (0..4).find(|i| !holders.contains(i)).unwrap();
     let dead = *holders.iter().find(|i| **i != 0).unwrap();
-    let reader = cluster.node(other).tenant_of(&tenant);
+    let reader = cluster.node(other).client_for(&tenant);
     let check = async |from: usize, until: usize| {
         let range = format!("bytes={from}-{}", until - 1);
         let got = download_range(&reader, &cid, &range).await.expect(206);

@@ -164,7 +164,7 @@ async fn push_token_has_one_user_during_a_rolling_upgrade() {
     }
     register(&ada, "phone", "phone").await;
     register(&bob, "handed-down", "phone").await;
-    let via = |cluster: &Cluster, user: &Tenant| cluster.node(0).tenant_of(user);
+    let via = |cluster: &Cluster, user: &Tenant| cluster.node(0).client_for(user);
     let new = via(&cluster, &shop);
     assert!(notify(&ntfy, &new, "ada").await.is_empty());
     assert_eq!(notify(&ntfy, &new, "bob").await, ["POST /phone"]);

@@ -75,7 +75,7 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
 
     // A namespace with the platform database's name can neither read that database nor delete it.
     let tables = "SELECT count(*) AS n FROM sqlite_master WHERE name LIKE 'usage%'";
-    let database = Database::of(&namesake);
+    let database = Database::for_tenant(&namesake);
     assert_eq!(database.value(tables, vec![]).await, 0);
     database.exec("CREATE TABLE t(a)", vec![]).await.done();
     orama
@@ -93,7 +93,7 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     assert!(idle.is_empty());
 
     // The CSV has the same fields as the JSON, once the storage has been sampled.
-    let month = Month::of(Timestamp::now()).to_string();
+    let month = Month::containing(Timestamp::now()).to_string();
     let (own, report) = (
         Orama::for_tenant(&shop),
         ["namespace", "usage", "--month", &month],

@@ -65,7 +65,7 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
     );
     blog.deploy(Deploy::new("fails", &fails)).await;
     shop.deploy(Deploy::new("echo", &guests::echo())).await;
-    Database::of(&shop)
+    Database::for_tenant(&shop)
         .exec("CREATE TABLE t (n)", vec![])
         .await
         .done();

@@ -99,7 +99,7 @@ async fn two_users_share_a_list_while_a_node_restarts() {
     let orama = deploy(&shop, &phones.url).await;
     // Other ports are other origins, so each tab has a login of its own.
     let first = address_of(shop.clone()).await;
-    let second = address_of(cluster.node(1).tenant_of(&shop)).await;
+    let second = address_of(cluster.node(1).client_for(&shop)).await;
     let browser = Browser::start().await;
     let mut ada = sign_up(&browser, &first, "ada@example.com").await;
     let mut bob = sign_up(&browser, &second, "bob@example.com").await;

@@ -139,8 +139,7 @@ impl CostTable {
         }
     }
 
-    // RENAME of for_function
-    pub(crate) fn of(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
+    pub(crate) fn for_function(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
         // The platform chooses function ids at random, so no tenant can cause a collision.
         let key = xxh3_64_with_seed(function.function_id.as_bytes(), function.version);
         self.entry(key, || {

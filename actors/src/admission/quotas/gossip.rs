@@ -109,7 +109,7 @@ fn send(cluster: &Cluster, report: &Report) -> u32 {
     };
     let deadline = Instant::now() + REPORT_TIMEOUT;
     let mut peers = 0;
-    for peer in cluster.everyone_linked() {
+    for peer in cluster.linked_nodes() {
         let (mesh, body) = (mesh.clone(), body.clone());
         tokio::spawn(async move {
             // A lost report is not repeated, so a partition leaves no debt behind.

@@ -68,7 +68,7 @@ pub(crate) struct TokenBinding {
 impl TokenBinding {
     /// The limits that the token has from its API key.
     pub(super) fn key_limits(&self) -> KeyLimits {
-        KeyLimits::of_id(self.key_id.as_deref().unwrap_or_default())
+        KeyLimits::from_id(self.key_id.as_deref().unwrap_or_default())
     }
 }
 

@@ -87,7 +87,7 @@ impl Directory for orama_cluster::MetaStore {
         self.namespace(namespace).map(|entry| entry.created_at)
     }
     fn tokens_include_key_id(&self) -> bool {
-        self.topology().all_know(Release::KEYS_IN_TOKENS)
+        self.topology().members_support(Release::KEYS_IN_TOKENS)
     }
 }
 

@@ -94,7 +94,7 @@ impl Passwords {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, String> {
         let stopping = |_| "this node is shutting down".to_owned();
-        let namespace_permit = self.namespace_permits.of(namespace).acquire_owned();
+        let namespace_permit = self.namespace_permits.for_key(namespace).acquire_owned();
         let namespace_permit = namespace_permit.await.map_err(stopping)?;
         let permit = Arc::clone(&self.node_permits).acquire_owned();
         let permit = permit.await.map_err(stopping)?;
@@ -199,7 +199,7 @@ mod tests {
 
         let permit = passwords
             .namespace_permits
-            .of(&ns)
+            .for_key(&ns)
             .acquire_owned()
             .await
             .unwrap();
@@ -223,7 +223,7 @@ mod tests {
             _ = passwords.compute(&ns, work) => panic!("it waits for the test"),
             began = begun => began.unwrap(),
         }
-        let semaphore = passwords.namespace_permits.of(&ns);
+        let semaphore = passwords.namespace_permits.for_key(&ns);
         assert!(semaphore.try_acquire().is_err());
         end.send(()).unwrap();
         drop(semaphore.acquire().await.unwrap());

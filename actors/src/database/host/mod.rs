@@ -93,7 +93,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
 
 async fn query(mut caller: Caller<'_, Guest>, store: Store, sql: Slice, args: Slice) -> HostResult {
     let result = read_one(&mut caller, &*store, sql, args).await;
-    let rows = database::single_result(&result).and_then(|rows| match rows.cut {
+    let rows = database::single_result(&result).and_then(|rows| match rows.truncated {
         // The guest would take half of the rows for all of them.
         true => Err(database::cut(rows)),
         false => Ok(rows),
@@ -350,7 +350,7 @@ fn omit_rows(rows: &mut Rows) {
     if rows.count > 0 {
         rows.json = b"[]".to_vec();
         rows.count = 0;
-        rows.cut = true;
+        rows.truncated = true;
     }
 }
 

@@ -323,7 +323,7 @@ impl Object {
 
     fn rows(&mut self, rows: &Rows) {
         self.shown(rows);
-        if rows.cut {
+        if rows.truncated {
             self.error(&cut(rows));
         }
     }
@@ -344,7 +344,7 @@ impl Object {
         if let Some(rows) = &done.rows {
             self.shown(rows);
             // This has no `error`, because callers would think that the write did not happen.
-            if rows.cut {
+            if rows.truncated {
                 self.flag("rows_cut", true);
             }
         }

@@ -8,18 +8,16 @@ use orama_proto::sql::{SqlError, SqlValue};
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::value::{Text, args, elements, kind, not_json, present, shown, string, text};
+use super::value::{Text, args, elements, kind, not_json, present, quote_for_error, string, text};
 
 /// How unknown fields are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME Unknown UnknownFields
-pub enum Unknown {
+pub enum UnknownFields {
     /// They are ignored. They may belong to a later release, and functions are not deployed again with every
     /// upgrade.
     Ignored,
     /// They are an error, because a misspelt field would otherwise have no effect.
-    // RENAME Refused Rejected
-    Refused,
+    Rejected,
 }
 
 /// An object whose fields are not parsed yet.
@@ -35,27 +33,25 @@ impl<'a> Fields<'a> {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`: not JSON, not an object, a field twice or not known.
-    // RENAME of_request from_request
-    pub fn of_request(
+    pub fn from_request(
         json: &'a [u8],
         known: &[&[&'static str]],
-        unknown: Unknown,
+        unknown: UnknownFields,
     ) -> Result<Self, SqlError> {
         let text = text(json, "the request")?;
         if text.trim_ascii().is_empty() {
             return Err(SqlError::invalid("the request: empty, not valid JSON"));
         }
         let raw = serde_json::from_str(text).map_err(|e| not_json("the request", &e))?;
-        Self::of(raw, String::new(), known, unknown)
+        Self::from_object(raw, String::new(), known, unknown)
     }
 
     /// Reads an object within a request.
-    // RENAME of from_object
-    pub fn of(
+    pub fn from_object(
         raw: &'a RawValue,
         path: String,
         known: &[&[&'static str]],
-        unknown: Unknown,
+        unknown: UnknownFields,
     ) -> Result<Self, SqlError> {
         let mut all: Vec<(&'static str, &'a RawValue)> = Vec::new();
         let location = if path.is_empty() {
@@ -68,10 +64,10 @@ impl<'a> Fields<'a> {
             let known_as = |name: &&&'static str| name.eq_ignore_ascii_case(&key);
             let Some(name) = known.iter().copied().flatten().find(known_as) else {
                 return match unknown {
-                    Unknown::Ignored => Ok(()),
-                    Unknown::Refused => Err(SqlError::invalid(format!(
+                    UnknownFields::Ignored => Ok(()),
+                    UnknownFields::Rejected => Err(SqlError::invalid(format!(
                         "{location}: unknown field {}; known are {}",
-                        shown(&key),
+                        quote_for_error(&key),
                         known.concat().join(", ")
                     ))),
                 };
@@ -119,8 +115,7 @@ impl<'a> Fields<'a> {
     }
 
     /// An integer of 64 bits.
-    // RENAME whole integer
-    pub fn whole(&self, name: &str) -> Result<Option<i64>, SqlError> {
+    pub fn integer(&self, name: &str) -> Result<Option<i64>, SqlError> {
         let whole = |raw: &RawValue| match raw.get().parse() {
             Ok(number) => Ok(number),
             Err(_) => Err(self.other(name, raw, "a whole number of 64 bits")),
@@ -179,7 +174,7 @@ impl<'a> Fields<'a> {
         let path = self.path(name);
         members(raw, &path, |key, value| {
             if all.iter().any(|(known, _)| *known == key) {
-                let key = shown(&key);
+                let key = quote_for_error(&key);
                 return Err(SqlError::invalid(format!("{path}: {key} comes twice")));
             }
             if all.len() == max {

@@ -13,6 +13,6 @@ pub(crate) use envelope::{
     array_read_envelope, array_write_envelope, cut, published_envelope, single_result,
 };
 pub use envelope::{batch_envelope, execute_envelope, query_envelope, transaction_envelope};
-pub use fields::{Fields, Unknown};
+pub use fields::{Fields, UnknownFields};
 pub use request::{BatchRequest, TransactionRequest, read_options};
-pub use value::{argument, brief, parse_args, shown};
+pub use value::{abbreviate, argument, parse_args, quote_for_error};

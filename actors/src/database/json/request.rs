@@ -11,8 +11,8 @@ use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{OpKind, ReadLevel, ReadOptions, SqlCode, SqlError, SqlOp, SqlValue};
 use serde_json::value::RawValue;
 
-use super::fields::{Fields, Unknown};
-use super::value::{elements, shown};
+use super::fields::{Fields, UnknownFields};
+use super::value::{elements, quote_for_error};
 
 /// `{"ops":[{"kind","sql","args"}]}`.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,19 +31,18 @@ pub struct BatchRequest {
 impl TransactionRequest {
     /// Reads the request of a function.
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
-        let fields = Fields::of_request(json, &[&["ops"]], Unknown::Ignored)?;
-        Self::read(fields.raw("ops"), Unknown::Ignored)
+        let fields = Fields::from_request(json, &[&["ops"]], UnknownFields::Ignored)?;
+        Self::read(fields.raw("ops"), UnknownFields::Ignored)
     }
 
     /// Reads the `ops` of a client's request.
-    // RENAME of_client from_client
-    pub fn of_client(ops: &RawValue) -> Result<Self, SqlError> {
-        Self::read(Some(ops), Unknown::Refused)
+    pub fn from_client(ops: &RawValue) -> Result<Self, SqlError> {
+        Self::read(Some(ops), UnknownFields::Rejected)
     }
 
-    fn read(raw: Option<&RawValue>, unknown: Unknown) -> Result<Self, SqlError> {
+    fn read(raw: Option<&RawValue>, unknown: UnknownFields) -> Result<Self, SqlError> {
         let ops = ops(raw, |raw, path| {
-            let fields = Fields::of(raw, path, &[&["kind", "sql", "args"]], unknown)?;
+            let fields = Fields::from_object(raw, path, &[&["kind", "sql", "args"]], unknown)?;
             let path = fields.path("kind");
             let Some(kind) = fields.text("kind")? else {
                 return Err(SqlError::invalid(format!(
@@ -54,7 +53,7 @@ impl TransactionRequest {
                 "exec" => OpKind::Exec,
                 "query" => OpKind::Query,
                 _ => {
-                    let shown = shown(&kind);
+                    let shown = quote_for_error(&kind);
                     return Err(SqlError::invalid(format!(
                         "{path} is {shown}: only \"exec\" and \"query\" are known"
                     )));
@@ -72,7 +71,7 @@ impl BatchRequest {
     /// An error that names the wrong op or field.
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
         let known = &["ops", "consistency", "freshness", "freshness_strict"];
-        let fields = Fields::of_request(json, &[known], Unknown::Ignored)?;
+        let fields = Fields::from_request(json, &[known], UnknownFields::Ignored)?;
         let level = fields.text("consistency")?;
         let read = read_options(
             level.as_deref().map(|level| ("consistency", level)),
@@ -80,7 +79,8 @@ impl BatchRequest {
             fields.flag("freshness_strict")?.unwrap_or_default(),
         )?;
         let queries = ops(fields.raw("ops"), |raw, path| {
-            let fields = Fields::of(raw, path, &[&["sql", "args"]], Unknown::Ignored)?;
+            let fields =
+                Fields::from_object(raw, path, &[&["sql", "args"]], UnknownFields::Ignored)?;
             let (sql, args) = statement(&fields)?;
             Ok(SqlQuery { sql, args })
         })?;
@@ -145,7 +145,7 @@ pub fn read_options(
             "weak" => ReadLevel::Weak,
             "none" => ReadLevel::None,
             _ => {
-                let shown = shown(given);
+                let shown = quote_for_error(given);
                 return Err(SqlError::invalid(format!(
                     "{field} is {shown}: only \"none\", \"weak\", \"strong\" and \"linearizable\" are known"
                 )));
@@ -169,7 +169,7 @@ fn parse_freshness(text: &str) -> Result<Option<Duration>, SqlError> {
         Some(duration) => Ok(Some(duration).filter(|d| !d.is_zero())),
         None => Err(SqlError::invalid(format!(
             "freshness is {}: a duration such as \"2s\", \"500ms\" or \"1m30s\" is expected",
-            shown(text)
+            quote_for_error(text)
         ))),
     }
 }

@@ -181,7 +181,7 @@ fn transaction_ops_are_parsed_and_validated() {
 #[test]
 fn client_ops_reject_unknown_fields() {
     let parse = |ops: &str| {
-        TransactionRequest::of_client(&serde_json::from_str::<Box<RawValue>>(ops).unwrap())
+        TransactionRequest::from_client(&serde_json::from_str::<Box<RawValue>>(ops).unwrap())
     };
     let ops = parse(r#"[{"kind":"exec","sql":"S","args":[1]}]"#)
         .unwrap()
@@ -275,7 +275,7 @@ fn rows(json: &str, count: u64) -> Rows {
         columns: vec!["a".into()],
         json: json.as_bytes().to_vec(),
         count,
-        cut: false,
+        truncated: false,
     }
 }
 
@@ -323,7 +323,7 @@ fn read_results_have_the_expected_json() {
     assert_json(query_envelope(&response(vec![Err(wrong.clone())])), failed);
     assert_json(query_envelope(&Err(wrong.clone())), failed);
     let cut = Rows {
-        cut: true,
+        truncated: true,
         ..rows(r#"[{"a":1}]"#, 10_000)
     };
     assert_json(
@@ -370,7 +370,7 @@ fn write_results_have_the_expected_json() {
         r#"{"rows_affected":1,"last_insert_id":-5,"rows":[{"a":1}]}"#,
     );
     let cut = Rows {
-        cut: true,
+        truncated: true,
         ..rows("[]", 0)
     };
     let too_many = done(OpKind::Exec, 9, 0, Some(cut));

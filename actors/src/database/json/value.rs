@@ -75,14 +75,12 @@ pub(super) fn present(raw: Option<&RawValue>) -> Option<&RawValue> {
 }
 
 /// A name from the request for an error: quoted, escaped, shortened.
-// RENAME shown quote_for_error
-pub fn shown(text: &str) -> String {
-    format!("{:?}", brief(text))
+pub fn quote_for_error(text: &str) -> String {
+    format!("{:?}", abbreviate(text))
 }
 
 /// Shortens a name from the request for use in a path, without quotes.
-// RENAME brief abbreviate
-pub fn brief(text: &str) -> Cow<'_, str> {
+pub fn abbreviate(text: &str) -> Cow<'_, str> {
     match text.char_indices().nth(SHOWN_MAX_CHARS) {
         Some((at, _)) => Cow::Owned(format!("{}…", &text[..at])),
         None => Cow::Borrowed(text),

@@ -36,7 +36,7 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
         if dispatcher.stopped.load(Ordering::Relaxed) {
             return;
         }
-        let now: BTreeSet<GroupId> = dispatcher.cluster.data().led().into_iter().collect();
+        let now: BTreeSet<GroupId> = dispatcher.cluster.data().led_groups().into_iter().collect();
         let changed = *dispatcher.led.read() != now;
         *dispatcher.led.write() = now;
         // Read after the leadership is known, because later writes are noticed anyway.

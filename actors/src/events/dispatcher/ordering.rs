@@ -41,7 +41,8 @@ impl Dispatcher {
                 return Ok(due);
             } else {
                 let group = self.meta.group_of(database);
-                let leads = group.is_some_and(|group| self.cluster.data().led().contains(&group));
+                let leads =
+                    group.is_some_and(|group| self.cluster.data().led_groups().contains(&group));
                 if std::mem::replace(&mut has_claimed, true) || !leads {
                     return Err(SqlError::invalid("another node has taken over the queue"));
                 }

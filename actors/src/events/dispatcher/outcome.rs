@@ -26,8 +26,8 @@ use crate::events::queue::event::Event;
 use crate::events::queue::statements::{self, split_transactions};
 use crate::events::time::after;
 use crate::events::triggers::record_run;
-use crate::invoke::Completed;
-use crate::invoke::worker::{pause_before, random_share};
+use crate::invoke::InvokeOutput;
+use crate::invoke::worker::{backoff_before, random_share};
 
 /// Pauses before a failed transaction with results is tried again.
 const RETRY_DELAYS: [Duration; 4] = [
@@ -161,7 +161,7 @@ impl Dispatcher {
         &self,
         database: &DatabaseId,
         event: &Event,
-        result: Option<&Result<Completed, ApiError>>,
+        result: Option<&Result<InvokeOutput, ApiError>>,
     ) -> NextStep {
         let error = match result {
             Some(Ok(_)) => return NextStep::Done,
@@ -186,7 +186,7 @@ impl Dispatcher {
             ErrorCode::FunctionExecutionFailed => {
                 match self.meta.function(namespace, &event.function, version) {
                     Some(function) if event.attempts < function.spec.retry_count => {
-                        NextStep::Retry(pause_before(&function.spec, event.attempts))
+                        NextStep::Retry(backoff_before(&function.spec, event.attempts))
                     }
                     _ => dead(),
                 }
@@ -313,7 +313,7 @@ impl Dispatcher {
 /// The statement that stores a result: as a trigger's last run, or as the result of an asynchronous invocation.
 fn store_result(
     event: &Event,
-    result: Option<&Result<Completed, ApiError>>,
+    result: Option<&Result<InvokeOutput, ApiError>>,
     step: &NextStep,
     now: Timestamp,
 ) -> Option<SqlOp> {

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use super::Dispatcher;
 use crate::events::queue::event::Event;
-use crate::invoke::Completed;
+use crate::invoke::InvokeOutput;
 
 /// A database that this node serves.
 #[derive(Default)]
@@ -30,7 +30,7 @@ pub(super) struct DatabaseServer {
 pub(super) struct HandledEvent {
     pub(super) event: Event,
     /// `None` when the function's result is not known.
-    pub(super) result: Option<Result<Completed, ApiError>>,
+    pub(super) result: Option<Result<InvokeOutput, ApiError>>,
     /// False for an event that expired.
     pub(super) was_tried: bool,
     pub(super) _pending: PendingResult,

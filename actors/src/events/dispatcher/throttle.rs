@@ -9,7 +9,7 @@ use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
 
 use crate::events::queue::event::Event;
 use crate::events::time::after;
-use crate::invoke::Completed;
+use crate::invoke::InvokeOutput;
 
 /// A function's events are held after this many different events have failed in a row.
 const FAILURE_THRESHOLD: usize = 5;
@@ -130,7 +130,7 @@ impl Throttles {
     pub(super) fn ended(
         &mut self,
         event: &Event,
-        result: Option<&Result<Completed, ApiError>>,
+        result: Option<&Result<InvokeOutput, ApiError>>,
         now: Timestamp,
     ) -> bool {
         if let Some(throttle) = self.0.get_mut(&event.function) {
@@ -192,12 +192,12 @@ mod tests {
         }
     }
 
-    fn failed() -> Result<Completed, ApiError> {
+    fn failed() -> Result<InvokeOutput, ApiError> {
         Err(ApiError::new(ErrorCode::FunctionExecutionFailed, "no"))
     }
 
-    fn done() -> Result<Completed, ApiError> {
-        Ok(Completed {
+    fn done() -> Result<InvokeOutput, ApiError> {
+        Ok(InvokeOutput {
             output: bytes::Bytes::new(),
             http: None,
             duration_ms: 1,

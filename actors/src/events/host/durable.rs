@@ -176,7 +176,7 @@ async fn run_step(
 ) -> StepResponse {
     let guest = caller.data_mut();
     let mut execution = std::mem::take(guest.host_state.get_or_default::<Execution>());
-    execution.ends.get_or_insert(context.deadline);
+    execution.function_deadline.get_or_insert(context.deadline);
     // The request has its own timeouts, and a checkpoint should not be cut off.
     guest.move_deadline(Instant::now() + REQUEST_TIMEOUT);
     let step = events

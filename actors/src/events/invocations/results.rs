@@ -14,7 +14,7 @@ use crate::database::{self, platform_op};
 use crate::events::queue::event::Event;
 use crate::events::queue::guard::{Guard, GuardedTransaction, WriteError};
 use crate::events::queue::statements::{blob, integer, text};
-use crate::invoke::Completed;
+use crate::invoke::InvokeOutput;
 
 /// The maximum bytes of outputs that one transaction deletes. A single output may be larger.
 const BATCH_MAX_BYTES: u64 = 4 << 20;
@@ -53,7 +53,7 @@ impl AsyncInvocations {
     /// The quotas of anonymous callers and of all others in bytes, once every member counts the usage.
     fn result_quotas(&self, namespace: &Namespace) -> Option<(u64, u64)> {
         let anonymous = self.queue.sql.max_bytes_of(namespace) / ANONYMOUS_CALLS_SHARE;
-        let is_counted = self.meta.topology().all_know(Release::RESULT_QUOTAS);
+        let is_counted = self.meta.topology().members_support(Release::RESULT_QUOTAS);
         is_counted.then(|| (anonymous, self.queue.results_max_bytes(namespace)))
     }
 
@@ -201,7 +201,7 @@ impl AsyncInvocations {
 /// The statement that stores the final result of an invocation.
 pub(crate) fn record_result(
     event: &Event,
-    result: Option<&Result<Completed, ApiError>>,
+    result: Option<&Result<InvokeOutput, ApiError>>,
     status: &str,
     error: Option<String>,
     now: Timestamp,

@@ -25,7 +25,7 @@ pub(crate) fn check_durable_bytes(quota: u64) -> SqlOp {
 impl Queue {
     /// The limit on a namespace's queued events.
     pub(crate) fn capacity(&self, namespace: &Namespace) -> Capacity {
-        match self.meta.topology().all_know(Release::EVENT_COUNTS) {
+        match self.meta.topology().members_support(Release::EVENT_COUNTS) {
             true => Capacity::PerFunction {
                 bytes: self.max_bytes(namespace),
             },

@@ -156,7 +156,7 @@ impl Queue {
         };
         let waiting = read_rows::<Waiting>(waiting)?;
         let mut due = DueEvents {
-            more: events.cut || events.count as usize == query.limit,
+            more: events.truncated || events.count as usize == query.limit,
             events: read_rows(events)?,
             next: None,
             waiting: waiting.first().map_or(0, |w| w.waiting),

@@ -69,8 +69,8 @@ pub(crate) fn caller_text(
 ) -> String {
     let parent = event
         .parent()
-        .filter(|_| topology.all_know(Release::TRACES));
-    let sender = sender.filter(|_| topology.all_know(Release::MESSAGE_SENDERS));
+        .filter(|_| topology.members_support(Release::TRACES));
+    let sender = sender.filter(|_| topology.members_support(Release::MESSAGE_SENDERS));
     match (parent, sender) {
         (None, None) => principal.to_owned(),
         (Some(parent), None) => format!("{principal}\n{parent}"),

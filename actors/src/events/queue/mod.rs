@@ -53,7 +53,7 @@ impl Queue {
     /// The current database of a namespace.
     pub(super) fn database_of(&self, namespace: &Namespace) -> Option<DatabaseId> {
         Some(DatabaseId {
-            born: self.meta.namespace(namespace)?.created_at,
+            created_at: self.meta.namespace(namespace)?.created_at,
             namespace: namespace.clone(),
         })
     }
@@ -61,7 +61,7 @@ impl Queue {
     /// Whether the database still belongs to a namespace.
     pub(super) fn exists(&self, database: &DatabaseId) -> bool {
         let current = self.meta.namespace(&database.namespace);
-        current.is_some_and(|entry| entry.created_at == database.born)
+        current.is_some_and(|entry| entry.created_at == database.created_at)
     }
 
     /// Commits a transaction on the platform's tables. A rollback is returned as an error.
@@ -95,7 +95,7 @@ impl Queue {
         let caller = SqlCaller::new(namespace, request_id);
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         self.sql
-            .execute_own(caller, ops, Headroom::None, deadline)
+            .execute_internal(caller, ops, Headroom::None, deadline)
             .await
     }
 
@@ -139,10 +139,10 @@ impl Queue {
         let until = Instant::now() + DATABASE_TIMEOUT;
         let found = self
             .sql
-            .query_own(caller, queries, ReadOptions::default(), until)
+            .query_internal(caller, queries, ReadOptions::default(), until)
             .await?;
         match found.first() {
-            Some(rows) => Ok((read_rows(rows)?, rows.cut)),
+            Some(rows) => Ok((read_rows(rows)?, rows.truncated)),
             None => Ok((Vec::new(), false)),
         }
     }
@@ -176,7 +176,7 @@ impl Queue {
         let queries = queries.map(|(sql, args)| platform_query(sql, args));
         let until = Instant::now() + DATABASE_TIMEOUT;
         self.sql
-            .query_own(caller, queries.collect(), read, until)
+            .query_internal(caller, queries.collect(), read, until)
             .await
     }
 }

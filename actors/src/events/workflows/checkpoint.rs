@@ -92,7 +92,7 @@ impl Stepper<'_> {
         let (ops, guards) = transaction.into_parts();
         let written = queue
             .sql
-            .execute_own(caller, ops, headroom, deadline)
+            .execute_internal(caller, ops, headroom, deadline)
             .await?;
         self.execution.written = written.index;
         self.execution.last_write = Some(Instant::now());

@@ -46,8 +46,7 @@ pub(in crate::events) struct Execution {
     /// Whether it has recorded more than the start of attempts.
     pub(super) has_progressed: bool,
     /// The end of the function's timeout.
-    // RENAME ends function_deadline
-    pub(in crate::events) ends: Option<Instant>,
+    pub(in crate::events) function_deadline: Option<Instant>,
     pub(super) last_write: Option<Instant>,
     /// The log index of its last write.
     pub(in crate::events) written: u64,
@@ -58,7 +57,7 @@ impl Execution {
     /// late it began.
     pub(in crate::events) fn deadline(&self) -> Option<Instant> {
         let steps = self.running.values().map(|step| step.deadline + GRACE);
-        let deadline = steps.max().or(self.ends);
+        let deadline = steps.max().or(self.function_deadline);
         deadline.max(self.last_write.map(|at| at + GRACE))
     }
 }
@@ -157,7 +156,10 @@ impl Stepper<'_> {
 
     /// The time until half of the function's timeout has passed.
     fn until_yield(&self) -> Duration {
-        let ends = self.execution.ends.unwrap_or(self.context.deadline);
+        let ends = self
+            .execution
+            .function_deadline
+            .unwrap_or(self.context.deadline);
         let left = ends.saturating_duration_since(Instant::now());
         left.saturating_sub(self.function_timeout() / 2)
     }

@@ -18,7 +18,7 @@ use crate::events::queue::event::Event;
 use crate::events::queue::statements::{integer, text};
 use crate::events::time::after;
 use crate::hostfn::CallerContext;
-use crate::invoke::Completed;
+use crate::invoke::InvokeOutput;
 use crate::runtime::{GuestError, Outcome};
 
 /// Precedes the SDK's report in the output, where the function may have printed other text. JSON cannot contain it.
@@ -93,7 +93,7 @@ impl Workflows {
     pub(in crate::events) fn workflow_outcome(
         &self,
         event: &Event,
-        result: Option<&Result<Completed, ApiError>>,
+        result: Option<&Result<InvokeOutput, ApiError>>,
         step: NextStep,
         now: Timestamp,
     ) -> Vec<SqlOp> {

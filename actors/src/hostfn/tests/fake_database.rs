@@ -39,7 +39,7 @@ fn rows(sql: &str) -> Result<Rows, SqlError> {
         columns: vec!["a".into()],
         json: json.into_bytes(),
         count: 1,
-        cut: sql == "cut",
+        truncated: sql == "cut",
     })
 }
 

@@ -9,7 +9,7 @@ use actix::{Actor, ActorFutureExt, AsyncContext, Context};
 use orama_cluster::JournalError;
 use orama_proto::Timestamp;
 use orama_proto::invocation::InvocationRecord;
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use tokio::sync::{Mutex, oneshot};
 
 use super::handle::{Shared, Sink};
@@ -224,7 +224,7 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
         if sink.is_local() {
             shared.stats.count(&batch);
             for record in batch.iter() {
-                let function = Used::Function(record.function.clone());
+                let function = UsedResource::Function(record.function.clone());
                 let at = record.completed_at;
                 shared.uses.record_at(&record.namespace, function, at);
             }

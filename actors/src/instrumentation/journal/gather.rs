@@ -9,13 +9,13 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use orama_cluster::{
-    CallError, Callers, Cluster, Declined, Found, Incoming, JournalError, JournalStore, Lane,
+    CallError, Callers, Cluster, Declined, Incoming, JournalError, JournalStore, Lane, SearchPage,
     Service, rpc,
 };
 use orama_proto::gather::{GATHER_VERSION, GatherRequest};
 use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
 use orama_proto::journal::{
-    FunctionCalls, JOURNAL_VERSION, JournalQuery, JournalRange, JournalRequest, Used,
+    FunctionCalls, JOURNAL_VERSION, JournalQuery, JournalRange, JournalRequest, UsedResource,
 };
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::record::{self, RecordError};
@@ -84,7 +84,7 @@ impl Gather {
         &self,
         cluster: &Cluster,
         mut query: JournalQuery,
-    ) -> Result<(Found, Vec<String>), JournalError> {
+    ) -> Result<(SearchPage, Vec<String>), JournalError> {
         query.limit = query.limit.min(LOGS_MAX);
         if cluster.is_worker() {
             // A worker sends its records to a member, which is queried below.
@@ -103,7 +103,7 @@ impl Gather {
             return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, silent));
         };
         let older = query.for_older();
-        let older = older.filter(|_| !cluster.topology().all_know(Release::LOGS));
+        let older = older.filter(|_| !cluster.topology().members_support(Release::LOGS));
         let request = match older {
             Some(older) => record::encode(GATHER_VERSION, &older),
             None => record::encode(JOURNAL_VERSION, &JournalRequest::Search(query.clone())),
@@ -191,13 +191,13 @@ impl Gather {
         &self,
         cluster: &Cluster,
         namespace: &Namespace,
-    ) -> Result<(HashMap<Used, Timestamp>, Vec<String>), JournalError> {
+    ) -> Result<(HashMap<UsedResource, Timestamp>, Vec<String>), JournalError> {
         let request = JournalRequest::Uses(namespace.clone());
         let request = record::encode(JOURNAL_VERSION, &request).map_err(encode_error)?;
         let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (local, (mut responses, silent)) = futures::join!(self.local_uses(namespace), remote);
         responses.push(local?);
-        let mut all: HashMap<Used, Timestamp> = HashMap::new();
+        let mut all: HashMap<UsedResource, Timestamp> = HashMap::new();
         for (used, at) in responses.into_iter().flatten() {
             let last = all.entry(used).or_insert(at);
             *last = at.max(*last);
@@ -208,7 +208,7 @@ impl Gather {
     async fn local_uses(
         &self,
         namespace: &Namespace,
-    ) -> Result<Vec<(Used, Timestamp)>, JournalError> {
+    ) -> Result<Vec<(UsedResource, Timestamp)>, JournalError> {
         let (journal, store) = (self.journal.clone(), self.store.clone());
         let namespace = namespace.clone();
         blocking(move || {
@@ -236,7 +236,7 @@ impl Gather {
         &self,
         query: JournalQuery,
         timeout: Duration,
-    ) -> Result<Found, JournalError> {
+    ) -> Result<SearchPage, JournalError> {
         if !self.journal.flush(timeout).await {
             tracing::warn!("the journal is behind; the query returns only the records on disk");
         }

@@ -25,8 +25,8 @@ fn large_record(id: &str) -> InvocationRecord {
 }
 
 /// A node's response. With `is_more`, the node has older records too.
-fn response(ids: &[&str], is_more: bool) -> Found {
-    Found {
+fn response(ids: &[&str], is_more: bool) -> SearchPage {
+    SearchPage {
         records: ids.iter().map(|id| record(id)).collect(),
         next: ids.last().filter(|_| is_more).map(|id| (*id).to_owned()),
         since: None,
@@ -63,7 +63,7 @@ fn merge_sorts_newest_first_and_removes_duplicates() {
     let first = merge(responses(), 2);
     assert_eq!(ids(&first.records), ["9", "8"]);
     assert_eq!(first.next.as_deref(), Some("8"));
-    assert_eq!(merge(Vec::new(), 5), Found::default());
+    assert_eq!(merge(Vec::new(), 5), SearchPage::default());
 }
 
 #[test]
@@ -78,9 +78,9 @@ fn merging_truncated_responses_leaves_no_gap() {
     assert_eq!(ids(&merged.records), ["9", "8", "7", "6"]);
     assert_eq!(merged.next.as_deref(), Some("6"));
     // A node that found nothing may have searched only part of its journal.
-    let nothing = Found {
+    let nothing = SearchPage {
         next: Some("5".into()),
-        ..Found::default()
+        ..SearchPage::default()
     };
     let merged = merge(vec![response(&["9", "4"], false), nothing], 9);
     assert_eq!(
@@ -91,9 +91,9 @@ fn merging_truncated_responses_leaves_no_gap() {
 
 #[test]
 fn large_response_is_trimmed_to_a_frame_and_has_a_cursor() {
-    let found = |records: Vec<InvocationRecord>| Found {
+    let found = |records: Vec<InvocationRecord>| SearchPage {
         records,
-        ..Found::default()
+        ..SearchPage::default()
     };
     let many = (0..100)
         .map(|i| large_record(&format!("{:03}", 999 - i)))

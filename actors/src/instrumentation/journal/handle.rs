@@ -8,7 +8,7 @@ use actix::Arbiter;
 use orama_cluster::{Cluster, JournalError, JournalStore};
 use orama_proto::api::ActorInfo;
 use orama_proto::invocation::InvocationRecord;
-use orama_proto::journal::{FunctionCalls, Used};
+use orama_proto::journal::{FunctionCalls, UsedResource};
 use orama_proto::limits::{LOGS_KEPT_DAYS, MIB};
 use orama_proto::{FunctionName, Namespace, Timestamp};
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ use super::metrics::Metrics;
 use super::queue::Queue;
 use super::sender::Sender;
 use super::stats::InvocationStats;
-use crate::last_uses::Uses;
+use crate::last_uses::LastUses;
 
 #[derive(Debug, Clone)]
 pub(crate) struct JournalOptions {
@@ -62,7 +62,7 @@ pub(super) trait Sink: Send + Sync + 'static {
     /// Whether the journal has grown enough to be pruned now.
     fn has_grown(&self) -> bool;
     fn prune(&self, before: Timestamp) -> Result<u64, JournalError>;
-    fn note_uses(&self, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError>;
+    fn note_uses(&self, uses: &[(Namespace, UsedResource, Timestamp)]) -> Result<(), JournalError>;
     /// Whether the records stay on this node. The node that keeps them counts them.
     fn is_local(&self) -> bool {
         true
@@ -79,8 +79,8 @@ impl Sink for JournalStore {
     fn prune(&self, before: Timestamp) -> Result<u64, JournalError> {
         JournalStore::prune(self, before)
     }
-    fn note_uses(&self, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError> {
-        JournalStore::note_uses(self, uses)
+    fn note_uses(&self, uses: &[(Namespace, UsedResource, Timestamp)]) -> Result<(), JournalError> {
+        JournalStore::record_uses(self, uses)
     }
 }
 
@@ -89,7 +89,7 @@ pub(super) struct Shared {
     pub(super) options: JournalOptions,
     pub(super) metrics: Metrics,
     pub(super) stats: InvocationStats,
-    pub(super) uses: Arc<Uses>,
+    pub(super) uses: Arc<LastUses>,
     pub(super) queue: Queue,
     pub(super) bytes: AtomicUsize,
     pub(super) handled: AtomicU64,
@@ -143,7 +143,7 @@ impl Journal {
     /// Starts the journal on `thread`, which ends with it. It writes `uses` too.
     pub(crate) fn start(
         store: JournalStore,
-        uses: Arc<Uses>,
+        uses: Arc<LastUses>,
         options: JournalOptions,
         thread: Arbiter,
         registry: &Registry,
@@ -154,7 +154,7 @@ impl Journal {
     /// Starts the journal of a worker, which sends its records to members.
     pub(crate) fn start_on_worker(
         cluster: Cluster,
-        uses: Arc<Uses>,
+        uses: Arc<LastUses>,
         options: JournalOptions,
         thread: Arbiter,
         registry: &Registry,
@@ -170,7 +170,7 @@ impl Journal {
 
     pub(super) fn with_sink(
         sink: Arc<dyn Sink>,
-        uses: Arc<Uses>,
+        uses: Arc<LastUses>,
         options: JournalOptions,
         thread: Arbiter,
         registry: &Registry,
@@ -236,7 +236,7 @@ impl Journal {
     }
 
     /// Records the last-use times that a worker has reported.
-    pub(super) fn note_uses(&self, uses: Vec<(Namespace, Used, Timestamp)>) {
+    pub(super) fn note_uses(&self, uses: Vec<(Namespace, UsedResource, Timestamp)>) {
         for (namespace, used, at) in uses {
             self.0.shared.uses.record_at(&namespace, used, at);
         }

@@ -1,7 +1,7 @@
 //! Encodes pages of records for transfer between nodes, and merges the pages of several nodes.
 
 use bytes::Bytes;
-use orama_cluster::{CallError, Found};
+use orama_cluster::{CallError, SearchPage};
 use orama_proto::NodeId;
 use orama_proto::gather::{GATHER_MAX_BYTES, GATHER_VERSION, GatherResponse};
 use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
@@ -16,13 +16,13 @@ use super::handle::estimated_size;
 pub(super) const MERGED_MAX_BYTES: usize = 16 * MIB;
 
 /// Drops the oldest records that exceed the size limit of a response.
-pub(super) fn trim(found: Found) -> Found {
+pub(super) fn trim(found: SearchPage) -> SearchPage {
     newest(found, GATHER_MAX_BYTES)
 }
 
 /// The newest records that together are not larger than `max`, but at least one. Their size in memory is more
 /// than their size on the wire.
-fn newest(mut found: Found, max: usize) -> Found {
+fn newest(mut found: SearchPage, max: usize) -> SearchPage {
     let mut bytes = 0;
     let fit = found.records.iter().take_while(|record| {
         bytes += estimated_size(record);
@@ -34,14 +34,14 @@ fn newest(mut found: Found, max: usize) -> Found {
 }
 
 /// Keeps the first `count` records, and sets the cursor after them.
-fn truncate(found: &mut Found, count: usize) {
+fn truncate(found: &mut SearchPage, count: usize) {
     if found.records.len() > count {
         found.records.truncate(count);
         found.next = found.records.last().map(|record| record.id.clone());
     }
 }
 
-pub(super) fn write(found: &Found) -> Result<Vec<u8>, RecordError> {
+pub(super) fn write(found: &SearchPage) -> Result<Vec<u8>, RecordError> {
     let page = JournalPage {
         records: encoded(&found.records)?,
         next: found.next.clone(),
@@ -51,10 +51,10 @@ pub(super) fn write(found: &Found) -> Result<Vec<u8>, RecordError> {
 }
 
 /// Encodes a page for a node of an earlier release, which assumes that more records may follow a full page.
-pub(super) fn write_older(found: &Found, limit: usize) -> Result<Vec<u8>, RecordError> {
+pub(super) fn write_older(found: &SearchPage, limit: usize) -> Result<Vec<u8>, RecordError> {
     let response = GatherResponse {
         records: encoded(&found.records)?,
-        cut: found.next.is_some() && found.records.len() < limit,
+        truncated: found.next.is_some() && found.records.len() < limit,
     };
     record::encode(GATHER_VERSION, &response)
 }
@@ -65,11 +65,16 @@ fn encoded(records: &[InvocationRecord]) -> Result<Vec<ByteBuf>, RecordError> {
 }
 
 /// Decodes the response to a request for `limit` records, in the current or the older format.
-pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Found, CallError> {
+pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<SearchPage, CallError> {
     let bytes = reply?;
     let page = match bytes.first() {
         Some(&GATHER_VERSION) => record::decode::<GatherResponse>(GATHER_VERSION, &bytes)
-            .map(|older| (older.cut || older.records.len() >= limit, older.records))
+            .map(|older| {
+                (
+                    older.truncated || older.records.len() >= limit,
+                    older.records,
+                )
+            })
             .map(|(is_truncated, records)| (records, is_truncated, None, None)),
         _ => record::decode::<JournalPage>(JOURNAL_VERSION, &bytes)
             .map(|page| (page.records, false, page.next, page.since)),
@@ -91,7 +96,7 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Foun
         tracing::warn!(unreadable, "a member's records have an unsupported version");
     }
     let last = records.last().filter(|_| is_truncated);
-    Ok(Found {
+    Ok(SearchPage {
         next: next.or_else(|| last.map(|record| record.id.clone())),
         records,
         since,
@@ -100,7 +105,7 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Foun
 
 /// The newest records of all responses, newest first: sorted by id, which begins with the time at which a record
 /// was queued, as in each node's own journal.
-pub(super) fn merge(responses: Vec<Found>, limit: usize) -> Found {
+pub(super) fn merge(responses: Vec<SearchPage>, limit: usize) -> SearchPage {
     // The merged page ends at the newest cursor of any node, so that it has no gap.
     let next = responses.iter().filter_map(|a| a.next.clone()).max();
     let since = responses.iter().filter_map(|response| response.since).min();
@@ -110,7 +115,7 @@ pub(super) fn merge(responses: Vec<Found>, limit: usize) -> Found {
     }
     records.sort_by(|a, b| b.id.cmp(&a.id));
     records.dedup_by(|a, b| a.id == b.id);
-    let mut all = Found {
+    let mut all = SearchPage {
         records,
         next,
         since,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use orama_cluster::Cluster;
 use orama_proto::invocation::{InvocationRecord, first_id_at};
-use orama_proto::journal::{FunctionCalls, JournalQuery, JournalRange, Used};
+use orama_proto::journal::{FunctionCalls, JournalQuery, JournalRange, UsedResource};
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
@@ -53,7 +53,7 @@ impl LogReader {
     pub async fn uses(
         &self,
         namespace: &Namespace,
-    ) -> Result<(HashMap<Used, Timestamp>, Vec<String>), ApiError> {
+    ) -> Result<(HashMap<UsedResource, Timestamp>, Vec<String>), ApiError> {
         let uses = self.gather.uses(&self.cluster, namespace).await;
         let (mut uses, silent) = uses.map_err(|error| errors::journal(&error))?;
         // An earlier namespace with the same name may have had secrets with these names.

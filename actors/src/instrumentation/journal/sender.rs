@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_cluster::{Cluster, JournalError, Lane, Service};
 use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
-use orama_proto::journal::{JOURNAL_VERSION, JournalRequest, Used};
+use orama_proto::journal::{JOURNAL_VERSION, JournalRequest, UsedResource};
 use orama_proto::limits::MIB;
 use orama_proto::{Namespace, NodeId, Timestamp, record};
 use serde_bytes::ByteBuf;
@@ -86,7 +86,7 @@ impl Sink for Sender {
         Ok(0)
     }
 
-    fn note_uses(&self, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError> {
+    fn note_uses(&self, uses: &[(Namespace, UsedResource, Timestamp)]) -> Result<(), JournalError> {
         let request = JournalRequest::NoteUses(uses.to_vec());
         tokio::runtime::Handle::current().block_on(self.send(request))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use orama_cluster::JournalError;
 use orama_proto::invocation::InvocationRecord;
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::{Condvar, Mutex};
 use prometheus::Registry;
@@ -58,7 +58,7 @@ impl Sink for Disk {
         self.pruned.fetch_add(1, Ordering::SeqCst);
         Ok(0)
     }
-    fn note_uses(&self, _: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError> {
+    fn note_uses(&self, _: &[(Namespace, UsedResource, Timestamp)]) -> Result<(), JournalError> {
         Ok(())
     }
 }

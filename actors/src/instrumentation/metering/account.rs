@@ -22,8 +22,7 @@ impl Account {
     }
 
     /// Whether this is the account of `namespace`, and the namespace is not known to be deleted.
-    // RENAME is_of belongs_to
-    pub fn is_of(&self, namespace: &str) -> bool {
+    pub fn belongs_to(&self, namespace: &str) -> bool {
         self.namespace.as_str() == namespace && !self.tally.is_deleted.load(Ordering::Relaxed)
     }
 
@@ -75,8 +74,7 @@ impl FunctionAccount {
     }
 
     /// Counts an attempt that failed without a guest outcome. It affects the error rate, but is not billed.
-    // RENAME gave_up failed_without_guest
-    pub(crate) fn gave_up(&self, after: Duration) {
+    pub(crate) fn failed_without_guest(&self, after: Duration) {
         self.observe(true, micros(after));
     }
 

@@ -122,13 +122,15 @@ impl Metering {
     pub fn account(&self, name: &str) -> Option<Account> {
         let known = self.0.namespaces.get(name);
         let known = known.map(|(namespace, tally)| Account { namespace, tally });
-        known.filter(|account| account.is_of(name)).or_else(|| {
-            let namespace = Namespace::parse(name).ok()?;
-            (self.0.exists)(&namespace, None).then(|| Account {
-                tally: self.0.namespaces.entry(namespace.clone()),
-                namespace,
+        known
+            .filter(|account| account.belongs_to(name))
+            .or_else(|| {
+                let namespace = Namespace::parse(name).ok()?;
+                (self.0.exists)(&namespace, None).then(|| Account {
+                    tally: self.0.namespaces.entry(namespace.clone()),
+                    namespace,
+                })
             })
-        })
     }
 
     /// The account of a function that the caller has found in the metadata.

@@ -116,7 +116,7 @@ fn deletion_removes_series_but_cursors_still_get_the_final_usage() {
     assert!(!text.contains("shop") && !text.contains("feed") && text.contains("\"blog\""));
     let taken: BTreeMap<_, _> = cursor.take().into_iter().collect();
     assert_eq!(taken[&ns("shop")][Quantity::Invocations], 2);
-    assert!(!connection.is_of("shop"));
+    assert!(!connection.belongs_to("shop"));
     assert!(fixture.metering.account("shop").is_none() && fixture.metering.account("?").is_none());
     drop(connection);
     let text = fixture.scrape();
@@ -130,7 +130,7 @@ fn durations_are_a_cumulative_histogram() {
     for millis in [10, 11, 20_000] {
         succeed(&account, Duration::from_millis(millis));
     }
-    account.gave_up(Duration::ZERO);
+    account.failed_without_guest(Duration::ZERO);
     let text = fixture.scrape();
     for (series, rest) in [
         ("bucket", "\"success\",le=\"0.001\"} 0"),

@@ -67,7 +67,7 @@ impl Router {
     /// How many events of a function keep the cluster busy when they run at once.
     pub(crate) fn event_capacity(&self, function: &FunctionVersion) -> usize {
         let shared = &self.0.shared;
-        let cost = shared.cpu.costs.of(function);
+        let cost = shared.cpu.costs.for_function(function);
         let mean = cost.mean();
         let mut nodes = match mean.and_then(|mean| self.job_of(mean, 0)) {
             Some(_) => shared

@@ -22,7 +22,7 @@ use super::metrics::ReceivedResult;
 use super::relay::Token;
 use crate::admission::cpu::Meter;
 use crate::invoke::worker::{BodyMemoryFull, InFlight, Invoker, Request, Slot};
-use crate::invoke::{Completed, Share};
+use crate::invoke::{InvokeOutput, Share};
 use crate::runtime::HttpExchange;
 
 /// The maximum number of modules that load concurrently for forwarded invocations.
@@ -55,7 +55,7 @@ impl Handler for Loads {
 pub(super) struct Invocations(pub(super) Weak<Shared>);
 
 /// The result of a forwarded invocation. The guard counts the request as in flight until its response is written.
-type GuestResult = (Result<Completed, ApiError>, InFlight);
+type GuestResult = (Result<InvokeOutput, ApiError>, InFlight);
 
 /// Whether a forwarded invocation was started.
 enum StartResult {
@@ -165,7 +165,7 @@ impl Shared {
             self.begin_loading(&invoker, function.wasm_cid);
             return not_started(ReceivedResult::NotReady, NotStarted::NotReady);
         }
-        let bodies = invoker.bodies.of(&function.namespace);
+        let bodies = invoker.bodies.for_namespace(&function.namespace);
         let share = match bodies.try_take(input.len()) {
             Ok(share) => share,
             Err(BodyMemoryFull::Namespace) => {
@@ -228,7 +228,7 @@ impl Shared {
     ) -> Option<oneshot::Receiver<GuestResult>> {
         let (mut sender, ended) = oneshot::channel();
         let shared = Arc::clone(self);
-        let cost = self.cpu.costs.of(&request.function);
+        let cost = self.cpu.costs.for_function(&request.function);
         // It counts as load from now on, even if its thread is still busy.
         let pending_load = self.cpu.node.runnable(Meter::expected(&cost));
         let counted = invoker.count_for_shedding(&request, &cost);

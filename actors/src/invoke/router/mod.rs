@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use super::worker::Invoker;
-use super::{Completed, Invoke};
+use super::{Invoke, InvokeOutput};
 use crate::admission::cpu::Cpu;
 use crate::errors;
 use incoming::{Invocations, LoadingSet, Loads};
@@ -147,7 +147,7 @@ impl Router {
     pub(crate) fn run_in_background(
         &self,
         invoke: Invoke,
-        ended: impl FnOnce(Result<Completed, ApiError>) + Send + 'static,
+        ended: impl FnOnce(Result<InvokeOutput, ApiError>) + Send + 'static,
     ) -> bool {
         let shared = &self.0.shared;
         let (Some(invoker), Some(threads)) = (shared.invoker(), shared.threads.get()) else {
@@ -167,7 +167,7 @@ impl Router {
         &self,
         parent: FunctionName,
         invoke: Invoke,
-    ) -> Result<Completed, ApiError> {
+    ) -> Result<InvokeOutput, ApiError> {
         let invoker = self.0.shared.invoker();
         let invoker = invoker.ok_or_else(|| errors::unexpected("a guest runs without a node"))?;
         // A separate task keeps the callee off the caller's stack.

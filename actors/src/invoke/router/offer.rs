@@ -19,7 +19,7 @@ use super::{Router, Shared};
 use crate::errors;
 use crate::instrumentation::telemetry::Span;
 use crate::invoke::worker::Request;
-use crate::invoke::{BodyMemory, Completed, Share};
+use crate::invoke::{BodyMemory, InvokeOutput, Share};
 
 /// The number of peers to try before the invocation is queued locally.
 const PEERS_TRIED_MAX: usize = 2;
@@ -56,14 +56,14 @@ pub(crate) enum OfferResult {
     /// No peer accepted it, or it is safe to repeat, so it runs on this node.
     Here,
     /// It succeeded on a peer.
-    Ran(Completed),
+    Ran(InvokeOutput),
     /// It failed with this error for the client.
     Failed(ApiError),
 }
 
 impl OfferResult {
     /// The result of the invocation; `None` when it is still to be run here.
-    pub(crate) fn ended(self) -> Option<Result<Completed, ApiError>> {
+    pub(crate) fn ended(self) -> Option<Result<InvokeOutput, ApiError>> {
         match self {
             Self::Here => None,
             Self::Ran(completed) => Some(Ok(completed)),
@@ -97,7 +97,9 @@ impl Router {
         if offer.input.len() > FORWARD_INPUT_MAX {
             return OfferResult::Here;
         }
-        let bodies = offer.bodies.of(&offer.request.function.namespace);
+        let bodies = offer
+            .bodies
+            .for_namespace(&offer.request.function.namespace);
         let mut tried: Vec<NodeId> = Vec::new();
         let mut body: Option<(Bytes, Option<Share>)> = None;
         let client = offer.request.streaming_client();
@@ -149,7 +151,7 @@ impl Router {
                     http,
                     duration_ms,
                 } => {
-                    return OfferResult::Ran(Completed {
+                    return OfferResult::Ran(InvokeOutput {
                         output,
                         http,
                         duration_ms,
@@ -159,7 +161,7 @@ impl Router {
                 PeerResponse::Failed(error) => return OfferResult::Failed(error),
                 PeerResponse::NotStarted => {}
                 PeerResponse::Lost(why) => {
-                    let error = errors::lost(&peer.name, id, &function.name);
+                    let error = errors::node_lost(&peer.name, id, &function.name);
                     let again = offer.repeatable && !offer.request.response_started();
                     tracing::warn!(
                         request_id = %id, node = %peer.name, namespace = %function.namespace,
@@ -227,7 +229,12 @@ impl Shared {
             return PeerResponse::NotStarted;
         };
         let function = &offer.request.function;
-        let cost = self.cpu.costs.of(function).mean().unwrap_or_default();
+        let cost = self
+            .cpu
+            .costs
+            .for_function(function)
+            .mean()
+            .unwrap_or_default();
         let _sent = (peer.send(cost.cpu), self.cpu.node.forwarded(cost.load()));
         let start = Instant::now();
         let deadline = start + offer.within;

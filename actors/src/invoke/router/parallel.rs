@@ -13,7 +13,7 @@ use super::Router;
 use crate::admission::quotas::Running;
 use crate::errors;
 use crate::invoke::worker::{Invoker, Slot};
-use crate::invoke::{Completed, Invoke};
+use crate::invoke::{Invoke, InvokeOutput};
 
 /// How often a waiting call looks for a free slot. It stays out of the admission queue, which is for clients.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -39,7 +39,7 @@ impl Router {
         parent: FunctionName,
         invoke: Invoke,
         callers_slot: &Semaphore,
-    ) -> Result<Completed, ApiError> {
+    ) -> Result<InvokeOutput, ApiError> {
         let shared = &self.0.shared;
         let (Some(invoker), Some(threads)) = (shared.invoker(), shared.threads.get()) else {
             return Err(errors::unexpected("a guest runs without a node"));

@@ -64,12 +64,12 @@ impl Members {
 impl Peers for Members {
     fn linked(&self) -> Vec<ConnectedPeer> {
         let topology = self.cluster.topology();
-        let members = self.cluster.everyone_linked().into_iter();
+        let members = self.cluster.linked_nodes().into_iter();
         members
             .map(|member| ConnectedPeer {
                 id: member.id,
                 is_worker: topology.workers.contains_key(&member.id),
-                reads_cpu_load: Release::of(&member.version) >= Release::CPU_LOAD,
+                reads_cpu_load: Release::from_version(&member.version) >= Release::CPU_LOAD,
                 active: member.state == NodeState::Active && self.mesh.is_healthy(member.id),
                 name: member.name,
             })
@@ -78,7 +78,7 @@ impl Peers for Members {
 
     fn active(&self) -> bool {
         let topology = self.cluster.topology();
-        let mut everyone = topology.everyone();
+        let mut everyone = topology.all_nodes();
         let own = everyone.find(|node| node.id == self.cluster.node_id());
         own.is_some_and(|node| node.state == NodeState::Active)
     }
@@ -88,7 +88,7 @@ impl Peers for Members {
     }
 
     fn all_know(&self, release: Release) -> bool {
-        self.cluster.topology().all_know(release)
+        self.cluster.topology().members_support(release)
     }
 
     fn call(

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use super::Shared;
 use crate::errors;
-use crate::invoke::Completed;
+use crate::invoke::InvokeOutput;
 use crate::invoke::worker::Request;
 use crate::runtime::{HttpExchange, ResponsePart};
 
@@ -125,8 +125,8 @@ impl Shared {
         (origin, token): (NodeId, Token),
         (request, http): (&Request, &HttpExchange),
         cancelled: impl Future<Output = ()>,
-        run: impl Future<Output = Result<Completed, ApiError>>,
-    ) -> Result<Completed, ApiError> {
+        run: impl Future<Output = Result<InvokeOutput, ApiError>>,
+    ) -> Result<InvokeOutput, ApiError> {
         let relaying = async {
             let has_arrived = tokio::select! {
                 biased;
@@ -147,7 +147,7 @@ impl Shared {
         };
         let (has_arrived, result) = futures::future::join(relaying, running).await;
         let lost = || {
-            Err(errors::lost(
+            Err(errors::node_lost(
                 &self.name,
                 &request.id,
                 &request.function.name,

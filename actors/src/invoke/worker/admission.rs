@@ -351,7 +351,7 @@ async fn bounded(
 
 /// Counts a rejection for lack of memory, and attributes it to the namespace or the node.
 fn no_memory(holder: &Holder, bytes: usize) -> Rejection {
-    holder.refused();
+    holder.count_rejection();
     match holder.is_blocked_by_own_usage(bytes) {
         true => Rejection::NamespaceMemory,
         false => Rejection::NodeMemory,

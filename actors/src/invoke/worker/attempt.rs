@@ -312,7 +312,9 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
     }
 
     fn without_guest(&mut self, error: String) {
-        self.attempts.account.gave_up(self.clock.elapsed());
+        self.attempts
+            .account
+            .failed_without_guest(self.clock.elapsed());
         self.write(AttemptEnd {
             status: InvocationStatus::Error,
             error,

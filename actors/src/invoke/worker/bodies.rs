@@ -70,8 +70,7 @@ impl BodyMemory {
     }
 
     /// The share that one namespace may use, which leaves some memory for other namespaces.
-    // RENAME of for_namespace
-    pub fn of<'a>(&'a self, namespace: &'a Namespace) -> Bodies<'a> {
+    pub fn for_namespace<'a>(&'a self, namespace: &'a Namespace) -> Bodies<'a> {
         Bodies {
             memory: self,
             namespace,
@@ -108,7 +107,10 @@ impl Bodies<'_> {
         }
         let memory = self.memory;
         let until = Instant::now() + SHARE_TIMEOUT;
-        let own = memory.namespaces.of(self.namespace).acquire_many_owned(own);
+        let own = memory
+            .namespaces
+            .for_key(self.namespace)
+            .acquire_many_owned(own);
         let Ok(Ok(own)) = timeout_at(until, own).await else {
             return Err(memory.reject("the namespace's other requests"));
         };
@@ -118,7 +120,7 @@ impl Bodies<'_> {
         };
         let reserved = memory.budget.wait_for(all.num_permits() * KIB);
         let Ok(reserved) = timeout_at(until, reserved).await else {
-            memory.budget.refused();
+            memory.budget.count_rejection();
             memory.rejected.inc();
             let text = "this node has no memory free for the body of this request now";
             let error = ApiError::new(ErrorCode::ServiceUnavailable, text);
@@ -135,7 +137,9 @@ impl Bodies<'_> {
         }
         let (own, all) = self.shortfall(None, bytes);
         let namespaces = &self.memory.namespaces;
-        let own = namespaces.of(self.namespace).try_acquire_many_owned(own);
+        let own = namespaces
+            .for_key(self.namespace)
+            .try_acquire_many_owned(own);
         let own = own.map_err(|_| BodyMemoryFull::Namespace)?;
         let all = Arc::clone(&self.memory.kib).try_acquire_many_owned(all);
         let all = all.map_err(|_| BodyMemoryFull::Node)?;
@@ -239,15 +243,15 @@ mod tests {
         let memory = memory(100);
         let [first, second, third] =
             ["first", "second", "third"].map(|n| Namespace::parse(n).unwrap());
-        let bodies = memory.of(&first);
+        let bodies = memory.for_namespace(&first);
         let held = bodies.take(50 * KIB).await.unwrap();
         assert_eq!(memory.used.get(), 50 * 1024);
         assert!(bodies.take(UNCOUNTED_BYTES).await.unwrap().is_none());
         assert!(bodies.try_take(40 * KIB).is_err());
         // Other namespaces still get memory.
-        let other = memory.of(&second);
+        let other = memory.for_namespace(&second);
         let theirs = other.take(40 * KIB).await.unwrap();
-        assert!(memory.of(&third).try_take(20 * KIB).is_err());
+        assert!(memory.for_namespace(&third).try_take(20 * KIB).is_err());
         drop((held, theirs));
         assert_eq!(memory.used.get(), 0);
         let mut grown = bodies.take(20 * KIB).await.unwrap();

@@ -27,7 +27,10 @@ pub(super) fn expected(error: &GuestError, request: &Request) -> Option<(u16, Ap
         "" => format!("the function returned status {status}"),
         message => message.to_owned(),
     };
-    Some((status, ApiError::new(ErrorCode::of_status(status), message)))
+    Some((
+        status,
+        ApiError::new(ErrorCode::from_status(status), message),
+    ))
 }
 
 /// The error of any other failure.

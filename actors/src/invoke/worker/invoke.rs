@@ -29,7 +29,7 @@ use crate::errors;
 use crate::instrumentation::journal::Journal;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::{OfferResult, Router};
-use crate::invoke::{Completed, Invoke};
+use crate::invoke::{Invoke, InvokeOutput};
 use crate::runtime::{Call, PartialOutcome, Runtime};
 
 /// Everything that invocations use. All threads share it, and nothing in it is locked while a guest runs.
@@ -134,7 +134,7 @@ impl Invoker {
 
     /// Runs a function with its retries: on a peer that would finish clearly sooner, else on the calling thread when
     /// it has a slot, else on a peer that has one, else here after a wait.
-    pub async fn invoke(&self, invoke: Invoke) -> Result<Completed, ApiError> {
+    pub async fn invoke(&self, invoke: Invoke) -> Result<InvokeOutput, ApiError> {
         let _request = self.admission.begin();
         let Invoke {
             principal,
@@ -165,7 +165,7 @@ impl Invoker {
             in_callers_slot: false,
         };
         let (input, repeatable) = (&invoke.input, invoke.repeatable);
-        let cost = self.cpu.costs.of(&request.function);
+        let cost = self.cpu.costs.for_function(&request.function);
         let mut _counted = None;
         if !cost.is_cheap() {
             self.shed(&request, &cost, input.len())?;
@@ -212,7 +212,7 @@ impl Invoker {
         parent: &FunctionName,
         invoke: Invoke,
         slot: Option<Slot>,
-    ) -> Result<Completed, ApiError> {
+    ) -> Result<InvokeOutput, ApiError> {
         let Invoke {
             namespace,
             name,
@@ -233,7 +233,7 @@ impl Invoker {
             in_callers_slot: slot.is_none(),
         };
         let (input, repeatable) = (&invoke.input, invoke.repeatable);
-        let cost = self.cpu.costs.of(&request.function);
+        let cost = self.cpu.costs.for_function(&request.function);
         let _counted = self.count_for_shedding(&request, &cost);
         let elsewhere = if self.router.has_peers() && !self.has_module(&request) {
             Box::pin(self.offer_while_loading(&request, input, repeatable)).await
@@ -260,7 +260,7 @@ impl Invoker {
         input: Bytes,
         slot: Option<Slot>,
         mut turn: Option<Box<Meter<'a>>>,
-    ) -> Result<Completed, ApiError> {
+    ) -> Result<InvokeOutput, ApiError> {
         let worker = self.workers.here();
         let partial = PartialOutcome::default();
         let attempts = Attempts {
@@ -312,7 +312,7 @@ impl Invoker {
             .run(slot, |id, memory| attempt(id, memory, turn.take()))
             .await
         {
-            Ok(response) => Ok(Completed {
+            Ok(response) => Ok(InvokeOutput {
                 output: response.output,
                 http: response.http,
                 duration_ms: u64::try_from(response.took.as_millis()).unwrap_or(u64::MAX),

@@ -15,7 +15,7 @@ use super::rejection::Rejection;
 use super::retry;
 use crate::admission::cpu::{FunctionCost, Meter, Shedder, Work};
 use crate::instrumentation::telemetry::Span;
-use crate::invoke::Completed;
+use crate::invoke::InvokeOutput;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.
@@ -34,7 +34,7 @@ impl Invoker {
         cost: &'a FunctionCost,
         input: &Bytes,
         repeatable: bool,
-    ) -> ControlFlow<Result<Completed, ApiError>, Box<Meter<'a>>> {
+    ) -> ControlFlow<Result<InvokeOutput, ApiError>, Box<Meter<'a>>> {
         let (deadline, late) = self.cpu_deadline(request);
         let mut pause = FIRST_OFFER_PAUSE;
         loop {

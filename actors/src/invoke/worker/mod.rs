@@ -29,6 +29,6 @@ pub(crate) use modules::Modules;
 #[cfg(test)]
 pub(crate) use resolve::Catalog;
 pub(crate) use resolve::check_invocable_by;
-pub(crate) use retry::{pause_before, random as random_share};
+pub(crate) use retry::{backoff_before, random as random_share};
 pub use socket_session::SocketSession;
 pub(crate) use thread::Workers;

@@ -65,7 +65,7 @@ impl Modules {
     }
 
     async fn find(&self, cid: ContentId) -> Result<Arc<PreparedModule>, LoadError> {
-        let turn = self.loading.of(&cid);
+        let turn = self.loading.for_key(&cid);
         let _turn = turn.acquire().await;
         // The previous holder of the permit may have loaded it.
         if let Some(module) = self.runtime.loaded(&cid) {

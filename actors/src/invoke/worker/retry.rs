@@ -32,8 +32,7 @@ pub(super) fn pause(spec: &FunctionSpec, retry: u32, random: f64) -> Duration {
 }
 
 /// The pause before retry number `retry` of an event, which stays in its queue meanwhile.
-// RENAME pause_before backoff_before
-pub(crate) fn pause_before(spec: &FunctionSpec, retry: u32) -> Duration {
+pub(crate) fn backoff_before(spec: &FunctionSpec, retry: u32) -> Duration {
     pause(spec, retry, random())
 }
 

@@ -54,7 +54,7 @@ impl SocketSession {
         let mut request = request(invoker, &function, principal, client, hello.len(), false);
         request.memory = invoker.runtime.memory_needed(&function.wasm_cid);
         let ticket = invoker.admission.pin_namespace(&function.namespace);
-        let account = invoker.cpu.costs.of(&function).account.clone();
+        let account = invoker.cpu.costs.for_function(&function).account.clone();
         let opened = Mutex::new(None);
         let open = |id, memory| async {
             let module = module(invoker, &request).await?;

@@ -139,7 +139,7 @@ impl AuditLog {
         let failed = |error| database::api_error(&error);
         self.flush().await.map_err(failed)?;
         let creation_times = match &query.namespace {
-            Some(namespace) if query.is_of_tenant => self.creation_times(namespace).await?,
+            Some(namespace) if query.is_tenant_query => self.creation_times(namespace).await?,
             _ => Vec::new(),
         };
         let (sql, args) = table::select(query, &creation_times);

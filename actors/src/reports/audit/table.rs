@@ -49,8 +49,7 @@ const SELECT: &str = "SELECT id, sequence, namespace, actor, actor_label, action
 pub struct AuditQuery {
     pub namespace: Option<Namespace>,
     /// Whether the records of deleted namespaces with that name are hidden.
-    // RENAME is_of_tenant is_tenant_query
-    pub is_of_tenant: bool,
+    pub is_tenant_query: bool,
     /// An action, or its part before the dot.
     pub action: Option<String>,
     /// An actor or its label.
@@ -110,7 +109,7 @@ pub(super) fn insert(records: &[(&AuditRecord, bool)]) -> Vec<Statement> {
             text(&record.id),
             number(record.at.0),
             text(namespace),
-            number(record.born.0),
+            number(record.namespace_created_at.0),
             text(&pool),
             text(&record.actor),
             text(&record.label),
@@ -123,7 +122,7 @@ pub(super) fn insert(records: &[(&AuditRecord, bool)]) -> Vec<Statement> {
             SqlValue::Text(metadata.unwrap_or_default()),
         ];
         statements.push((INSERT, args));
-        pools.insert((namespace, record.born.0, pool, keep));
+        pools.insert((namespace, record.namespace_created_at.0, pool, keep));
     }
     for (namespace, born, pool, keep) in pools {
         statements.push(trim(namespace, born, &pool, keep));

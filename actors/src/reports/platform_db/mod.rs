@@ -44,14 +44,16 @@ impl PlatformDb {
 
     /// False while an older member exists, which would drop the database like that of a deleted namespace.
     pub(crate) fn is_available(&self) -> bool {
-        self.cluster.topology().all_know(Release::PLATFORM_DATABASE)
+        self.cluster
+            .topology()
+            .members_support(Release::PLATFORM_DATABASE)
     }
 
     /// Whether this node leads the database's group. Work that one node does for the cluster runs there.
     pub(crate) fn is_led_here(&self) -> bool {
         let data = self.cluster.data();
         data.group_of(&self.id)
-            .is_ok_and(|group| data.led().contains(&group))
+            .is_ok_and(|group| data.led_groups().contains(&group))
     }
 
     /// Commits the statements as one transaction.

@@ -25,7 +25,7 @@ use crate::reports::storage_usage::StorageUsage;
 use backlog::Backlog;
 use flush::Writer;
 use metrics::Metrics;
-pub use report::{UsageOf, UsageQuery};
+pub use report::{UsageQuery, UsageScope};
 
 pub struct Usage {
     cluster: Cluster,

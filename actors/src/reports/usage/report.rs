@@ -39,13 +39,11 @@ const STORAGE: &str = "SELECT coalesce(first_born, born) AS created, first_hour,
 pub struct UsageQuery {
     pub month: Month,
     pub by: UsagePeriod,
-    // RENAME of scope
-    pub of: UsageOf,
+    pub scope: UsageScope,
 }
 
 /// The namespaces in a report.
-// RENAME UsageOf UsageScope
-pub enum UsageOf {
+pub enum UsageScope {
     /// All namespaces, including deleted ones, whose names sort after `after`.
     All { after: Option<Namespace> },
     /// All namespaces that have had this name.
@@ -86,21 +84,25 @@ impl Usage {
     /// `NOT_FOUND` for a name that neither exists nor has usage in any month.
     pub async fn report(&self, query: UsageQuery) -> Result<UsageReport, ApiError> {
         self.meta.require(Release::PLATFORM_DATABASE)?;
-        let UsageQuery { month, by, of } = query;
+        let UsageQuery {
+            month,
+            by,
+            scope: of,
+        } = query;
         let silent = match of {
-            UsageOf::All { after: Some(_) } => Vec::new(),
+            UsageScope::All { after: Some(_) } => Vec::new(),
             _ => self.flush_cluster().await,
         };
         let page = match of {
-            UsageOf::All { after } => self.page(month, by, after).await,
-            UsageOf::Named(name) => {
+            UsageScope::All { after } => self.page(month, by, after).await,
+            UsageScope::Named(name) => {
                 let rows = self.rows_of(&name, month, by).await;
                 if rows.as_ref().is_ok_and(Vec::is_empty) {
                     self.check_known(&name).await?;
                 }
                 rows.map(|rows| (rows, None))
             }
-            UsageOf::Tenant(name) => {
+            UsageScope::Tenant(name) => {
                 let created_at = self.meta.existing_namespace(&name)?.created_at;
                 let own = self.rows_of_tenant(&name, created_at, month, by).await;
                 own.map(|rows| (rows, None))
@@ -119,7 +121,7 @@ impl Usage {
     /// Rejects a misspelt name, because an empty report would look as if nothing had been used.
     async fn check_known(&self, name: &Namespace) -> Result<(), ApiError> {
         let (now, name_text) = (
-            Month::of(Timestamp::now()),
+            Month::containing(Timestamp::now()),
             SqlValue::Text(name.to_string()),
         );
         let args = vec![integer(now.0), integer(MONTHS_KEPT + 1), name_text];

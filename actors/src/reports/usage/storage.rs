@@ -134,7 +134,7 @@ impl Usage {
 }
 
 fn json_row(size: &NamespaceSize) -> Value {
-    let (name, born) = (&size.id.namespace, size.id.born.0);
+    let (name, born) = (&size.id.namespace, size.id.created_at.0);
     json!([
         name,
         born,

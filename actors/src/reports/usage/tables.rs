@@ -37,7 +37,7 @@ pub(super) fn current_hour() -> u64 {
 }
 
 pub(super) fn month_of(hour: u64) -> Month {
-    Month::of(Timestamp(hour * HOUR_MICROS))
+    Month::containing(Timestamp(hour * HOUR_MICROS))
 }
 
 pub(super) fn integer(number: impl Into<u64>) -> SqlValue {

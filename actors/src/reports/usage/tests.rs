@@ -43,7 +43,7 @@ async fn store(usage: &Usage, hour: u64, file_bytes: u64) {
     let stored = NamespaceSize {
         id: DatabaseId {
             namespace: name("shop"),
-            born: CREATED_AT,
+            created_at: CREATED_AT,
         },
         database_bytes: 1,
         file_bytes,
@@ -54,8 +54,15 @@ async fn store(usage: &Usage, hour: u64, file_bytes: u64) {
 
 async fn report(usage: &Usage, month: Month, by: UsagePeriod, after: Option<&str>) -> UsageReport {
     let after = after.map(name);
-    let of = UsageOf::All { after };
-    usage.report(UsageQuery { month, by, of }).await.unwrap()
+    let of = UsageScope::All { after };
+    usage
+        .report(UsageQuery {
+            month,
+            by,
+            scope: of,
+        })
+        .await
+        .unwrap()
 }
 
 /// For each row: its hour in the month, invocations, file bytes and byte-hours.

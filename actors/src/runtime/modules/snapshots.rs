@@ -31,7 +31,7 @@ impl Modules {
     ) -> Start {
         let (start, result) = match self.snapshot(module, program, wasm).await {
             Ok(start) => (start, "ready"),
-            Err(ModuleError::Invalid(why)) => (Start::Refused(why.into()), "refused"),
+            Err(ModuleError::Invalid(why)) => (Start::Unsupported(why.into()), "refused"),
             // The disk failed, or the node that has the module.
             Err(error) => {
                 tracing::warn!(function = %program.function, %error, "a snapshot cannot be created yet");

@@ -55,7 +55,7 @@ impl Buffers {
             )));
         }
         let reserved = self.budget.as_ref().map(|budget| budget.split(0));
-        if reserved.as_ref().is_some_and(|part| !part.cover(bytes)) {
+        if reserved.as_ref().is_some_and(|part| !part.grow_to(bytes)) {
             metrics::rejected("memory");
             return Err(Failed("this node has no more memory for it now".into()));
         }

@@ -116,7 +116,7 @@ impl IdlePool {
             self.count(Discard::Secret);
             return None;
         }
-        if !call.memory.as_ref().is_none_or(|call| call.cover(bytes)) {
+        if !call.memory.as_ref().is_none_or(|call| call.grow_to(bytes)) {
             self.count(Discard::Memory);
             return None;
         }

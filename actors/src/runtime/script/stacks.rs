@@ -52,7 +52,7 @@ impl Stacks {
 async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<u32> {
     let guest = caller.data_mut();
     let in_use = guest.stacks.in_use;
-    let namespace_permits = NAMESPACE_PERMITS.of(&guest.function.namespace);
+    let namespace_permits = NAMESPACE_PERMITS.for_key(&guest.function.namespace);
     let (Some(engine), true) = (guest.stacks.engine, in_use < STACKS_PER_INSTANCE) else {
         return Ok(0);
     };

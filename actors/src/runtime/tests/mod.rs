@@ -62,7 +62,7 @@ impl Node {
         let registry = prometheus::Registry::new();
         let options = RuntimeOptions {
             compiled_dir: dir.path().join("compiled"),
-            compiler: Compiler::Here,
+            compiler: Compiler::InProcess,
             max_instances: instances,
             warm_memory: 256 << 20,
             max_loaded_modules: loaded,

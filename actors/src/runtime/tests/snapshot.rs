@@ -35,7 +35,7 @@ fn counter(from: u32, end: &str, more: &str) -> String {
 async fn settled(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
     let wasm = Bytes::from(wat::parse_str(wat).unwrap());
     let module = node.prepare(wat).await;
-    let mut orders = node.runtime.orders().unwrap();
+    let mut orders = node.runtime.snapshot_requests().unwrap();
     node.runtime
         .run(&module, node.call(b""))
         .await
@@ -106,7 +106,7 @@ async fn unsupported_guests_run_without_a_snapshot() {
     ] {
         let node = Node::new();
         let (module, start) = settled(&node, &counter(0, end, more)).await;
-        let Start::Refused(reason) = start else {
+        let Start::Unsupported(reason) = start else {
             panic!("{end} has a snapshot");
         };
         assert!(reason.contains(why), "{end}: {reason}");

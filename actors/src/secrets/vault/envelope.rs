@@ -38,8 +38,7 @@ impl Purpose<'_> {
         }
     }
     /// The key's description for the operator.
-    // RENAME what description
-    pub(crate) fn what(self) -> String {
+    pub(crate) fn description(self) -> String {
         match self {
             Self::DataKey(namespace) => format!("the data key of namespace {namespace:?}"),
             Self::Platform => "the cluster's own key record".to_owned(),
@@ -75,7 +74,9 @@ pub(crate) fn wrap(
                 aad: &purpose.associated(),
             },
         )
-        .map_err(|_| VaultError::Unavailable(format!("{} cannot be wrapped", purpose.what())))?;
+        .map_err(|_| {
+            VaultError::Unavailable(format!("{} cannot be wrapped", purpose.description()))
+        })?;
     Ok(WrappedKey {
         master_key_id: master.id.clone(),
         nonce: nonce.to_vec(),
@@ -96,7 +97,7 @@ pub(crate) fn unwrap_key<const N: usize>(
         .and_then(|(_, plain)| <[u8; N]>::try_from(plain.as_slice()).ok())
         .map(Zeroizing::new)
         .ok_or_else(|| VaultError::MasterKey {
-            what: purpose.what(),
+            what: purpose.description(),
             key_id: wrapped.master_key_id.clone(),
         })
 }

@@ -49,7 +49,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 let load = busy.then(|| tokio::spawn(keep_busy(address, request)));
                 if event == "a deploy" {
                     versions += 1;
-                    let (tenant, started_at) = (node.tenant_of(&tenant), Instant::now());
+                    let (tenant, started_at) = (node.client_for(&tenant), Instant::now());
                     tenant
                         .deploy(Deploy::new("f", &unique_module(&module, versions)))
                         .await;

@@ -37,7 +37,7 @@ async fn deploy_triggered_echo(cluster: &Cluster, namespace: &str) -> anyhow::Re
     let topic = json!({"topic": "job"});
     let path = "/v1/functions/echo/triggers";
     tenant.json(Method::POST, path, &topic).await.expect(201);
-    let all = (0..cluster.len()).map(|i| cluster.node(i).tenant_of(&tenant));
+    let all = (0..cluster.len()).map(|i| cluster.node(i).client_for(&tenant));
     Ok(all.collect())
 }
 
@@ -46,7 +46,7 @@ async fn latency(cluster: &Cluster) -> anyhow::Result<String> {
     let mut columns: [Vec<f64>; 4] = Default::default();
     for round in 1..=ROUNDS {
         let tenants = deploy_triggered_echo(cluster, &format!("starts-{round}")).await?;
-        let databases: Vec<Database> = tenants.iter().map(Database::of).collect();
+        let databases: Vec<Database> = tenants.iter().map(Database::for_tenant).collect();
         databases[0]
             .exec("CREATE TABLE t (a)", Vec::new())
             .await

@@ -8,7 +8,7 @@ use anyhow::ensure;
 use bytes::Bytes;
 use orama_actors::outbound::{AllowRule, Egress};
 use orama_benches::engine::{Engine, Guest};
-use orama_benches::in_process::Begin;
+use orama_benches::in_process::StartMode;
 use orama_benches::report::goal;
 use orama_benches::statistics::{format_duration, median};
 
@@ -32,7 +32,9 @@ async fn measure() -> anyhow::Result<String> {
     let url = format!("http://{}/", serve()?);
     // The guest runs first, because the engine's first request installs the crypto provider.
     let engine = Engine::new(Egress::new(AllowRule::loopback().into()))?;
-    let guest = engine.prepare(guest(&url)?.into(), Begin::Plainly).await?;
+    let guest = engine
+        .prepare(guest(&url)?.into(), StartMode::Initialize)
+        .await?;
     fetch_through_guest(&engine, &guest).await?;
     let client = reqwest::Client::builder().no_proxy().build()?;
     fetch_directly(&client, &url).await?;

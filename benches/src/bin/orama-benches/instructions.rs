@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use orama_benches::in_process::{Begin, calls};
+use orama_benches::in_process::{StartMode, calls};
 use orama_tests::guests;
 
 /// The invocations of two runs. Subtracting their instruction counts removes the cost of startup.
@@ -25,7 +25,7 @@ pub(crate) fn call(guest: &str, count: usize) -> anyhow::Result<()> {
         "C" => guests::c("echo"),
         _ => guests::echo(),
     };
-    calls(&wasm, INPUT, Begin::Plainly, count).map(drop)
+    calls(&wasm, INPUT, StartMode::Initialize, count).map(drop)
 }
 
 fn count() -> anyhow::Result<String> {

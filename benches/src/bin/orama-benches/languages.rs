@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use orama_benches::compiled;
-use orama_benches::in_process::{Begin, calls};
+use orama_benches::in_process::{StartMode, calls};
 use orama_benches::load::{self, Request};
 use orama_benches::report::goal;
 use orama_benches::runtimes::Runtime;
@@ -132,11 +132,11 @@ fn in_process(modules: &[(String, Vec<u8>)]) -> anyhow::Result<String> {
     let mut goals = String::new();
     for (name, module) in modules {
         let p50 = |begin| anyhow::Ok(calls(module, BODY, begin, CALLS)?.percentile(0.5));
-        let Ok(snapshot) = p50(Begin::Snapshot) else {
+        let Ok(snapshot) = p50(StartMode::Snapshot) else {
             writeln!(text, "| {name} | | no snapshot | |")?;
             continue;
         };
-        let plain = p50(Begin::Plainly)?;
+        let plain = p50(StartMode::Initialize)?;
         let speedup = plain.as_secs_f64() / snapshot.as_secs_f64();
         writeln!(
             text,

@@ -44,7 +44,10 @@ impl WorkflowNode {
         let tenant = cluster.node(0).tenant(NAMESPACE).await;
         for table in ["writes (n)", "wakes (kind, millis)"] {
             let sql = format!("CREATE TABLE {table}");
-            Database::of(&tenant).exec(&sql, Vec::new()).await.done();
+            Database::for_tenant(&tenant)
+                .exec(&sql, Vec::new())
+                .await
+                .done();
         }
         let deploy = Deploy::new("app", module).metadata("reuse", json!(true));
         tenant.deploy(deploy.timeout(60)).await;
@@ -116,8 +119,11 @@ impl WorkflowNode {
             request.send().await?.error_for_status()?;
             self.start_run(input).await?;
         }
-        let (database, started_at, mut kinds) =
-            (Database::of(&self.tenant), Instant::now(), Vec::new());
+        let (database, started_at, mut kinds) = (
+            Database::for_tenant(&self.tenant),
+            Instant::now(),
+            Vec::new(),
+        );
         for kind in ["run", "invocation"] {
             let rows = loop {
                 let sql = "SELECT millis FROM wakes WHERE kind = ?";
@@ -186,7 +192,7 @@ async fn large_runs(text: &mut String, node: &WorkflowNode) -> anyhow::Result<f6
         "/../tests/guests/scripts/billing.js"
     );
     let module = guests::script(&std::fs::read_to_string(path)?);
-    let database = Database::of(&node.tenant);
+    let database = Database::for_tenant(&node.tenant);
     database
         .exec("CREATE TABLE totals (n)", Vec::new())
         .await

@@ -158,7 +158,7 @@ async fn a_forgotten_node_is_not_dialled() {
 async fn node_can_be_dialled_by_host_name() {
     let (a, b) = (start().await, start().await);
     let named = format!("/dns4/localhost/tcp/{}", b.socket().port());
-    a.mesh.keep(b.id, &[named]);
+    a.mesh.keep_connected(b.id, &[named]);
     a.linked(&b).await;
 }
 

@@ -80,7 +80,8 @@ async fn proxied_pair() -> (Node, Node, Proxy) {
     let target = socket_of(&listening[0]);
     let proxy = Proxy::start(listener, target).await;
     let a = start().await;
-    a.mesh.keep(b.id, std::slice::from_ref(&proxy.address));
+    a.mesh
+        .keep_connected(b.id, std::slice::from_ref(&proxy.address));
     a.linked(&b).await;
     b.linked(&a).await;
     (a, b, proxy)
@@ -135,7 +136,7 @@ async fn calls_go_through_a_third_node_while_a_link_is_cut() {
     for (node, other) in [(&relay, &a), (&a, &relay)] {
         node.keep(other);
     }
-    relay.mesh.keep(b.id, &[]);
+    relay.mesh.keep_connected(b.id, &[]);
     proxy.drop_traffic(true, true);
     let is_relayed =
         |mesh: &Mesh| mesh.peers().iter().all(|peer| peer.id != b.id) && mesh.is_healthy(b.id);

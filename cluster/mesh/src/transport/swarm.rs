@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::behaviour::{MeshBehaviour, MeshBehaviourEvent};
 use super::cause;
 use crate::addresses::ip_of;
-use crate::gossip::{self, GossipChannels, Heard};
+use crate::gossip::{self, GossipChannels, GossipFrame};
 use crate::key::node_of;
 use crate::link::{CloseReason, Link};
 use crate::shared::Shared;
@@ -212,7 +212,7 @@ impl Driver {
                 ..
             })) => {
                 // If the queue is full, the frame is dropped and requested again later.
-                let _ = self.gossip.received.try_send(Heard {
+                let _ = self.gossip.received.try_send(GossipFrame {
                     from: node_of(&propagation_source),
                     frame: message.data.into(),
                 });

@@ -6,7 +6,7 @@ use crate::types::{Position, VoteRecord};
 #[tokio::test]
 async fn divergence_check_ignores_a_deposed_leader_of_the_same_term() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Node::start(&net, 2, Begin::Found, 1000).await;
+    let node = Node::start(&net, 2, StartMode::Bootstrap, 1000).await;
     let index = node.set("a", "b").await.unwrap().index;
     until("openraft reports the entry", || {
         node.group.view().applied >= index

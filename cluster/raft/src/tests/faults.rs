@@ -40,7 +40,7 @@ async fn writes_continue_after_the_leader_dies() {
         assert_eq!(node.get("after").await.unwrap(), b"1");
         assert_eq!(node.registers.len(), 21);
     }
-    let restarted = Node::start_in(dir, &net, NodeId(1), Begin::Wait, 1000).await;
+    let restarted = Node::start_in(dir, &net, NodeId(1), StartMode::Wait, 1000).await;
     assert_eq!(restarted.get("after").await.unwrap(), b"1");
     nodes.push(restarted);
     same_state(&nodes).await;
@@ -101,8 +101,8 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     // A leader of an older release declines the request, so the follower falls back to a plain read index.
     let mut first = true;
     net.rule(move |packet| match packet.service {
-        Service::Group if std::mem::take(&mut first) => Fate::Declined,
-        _ => Fate::Arrives,
+        Service::Group if std::mem::take(&mut first) => CallOutcome::Declined,
+        _ => CallOutcome::Arrives,
     });
     let rounds = || nodes[1].counter_value("orama_raft_read_rounds_total", "");
     let before = rounds();
@@ -110,8 +110,8 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     assert!(rounds() - before < 1.5, "it took another round");
     // Drop all Raft messages, so that heartbeat rounds fail.
     net.rule(|packet| match packet.service {
-        Service::Raft => Fate::Lost,
-        _ => Fate::Arrives,
+        Service::Raft => CallOutcome::Lost,
+        _ => CallOutcome::Arrives,
     });
     let at_once = || Instant::now() + Duration::from_secs(1);
     let (theirs, own) = tokio::join!(
@@ -125,8 +125,8 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     assert!(before.is_some());
     // The old leader does not learn of the election, and still handles read requests.
     net.rule(|packet| match (packet.service, packet.from) {
-        (Service::Raft, NodeId(1)) => Fate::Lost,
-        _ => Fate::Arrives,
+        (Service::Raft, NodeId(1)) => CallOutcome::Lost,
+        _ => CallOutcome::Arrives,
     });
     net.cut(NodeId(2), NodeId(1));
     net.cut(NodeId(3), NodeId(1));
@@ -150,7 +150,7 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
         !matches!(response, Ok(GroupResponse::ReadIndex(_))),
         "a deposed leader has no read index: {response:?}"
     );
-    net.no_rule();
+    net.clear_rule();
     net.heal();
     for node in &nodes {
         assert_eq!(node.get("a").await.unwrap(), b"new");
@@ -166,9 +166,9 @@ async fn proposal_with_a_lost_response_is_not_retried() {
     net.rule(move |packet| match packet.service {
         Service::Group => {
             counter.fetch_add(1, Ordering::AcqRel);
-            Fate::Unanswered
+            CallOutcome::ResponseLost
         }
-        _ => Fate::Arrives,
+        _ => CallOutcome::Arrives,
     });
     let unknown = nodes[1].set("a", "1").await;
     assert!(
@@ -176,7 +176,7 @@ async fn proposal_with_a_lost_response_is_not_retried() {
         "{unknown:?}"
     );
     assert_eq!(requests.load(Ordering::Acquire), 1);
-    net.no_rule();
+    net.clear_rule();
     assert_eq!(nodes[2].get("a").await.unwrap(), b"1", "it had happened");
 
     // A request that was never sent fails with `NoLeader`, not with an unknown outcome.
@@ -232,9 +232,9 @@ async fn acknowledged_writes_survive_20_percent_message_loss() {
             .wrapping_mul(6364136223846793005)
             .wrapping_add(1442695040888963407);
         match (seed >> 33) % 10 {
-            0 => Fate::Lost,
-            1 => Fate::Unanswered,
-            _ => Fate::Arrives,
+            0 => CallOutcome::Lost,
+            1 => CallOutcome::ResponseLost,
+            _ => CallOutcome::Arrives,
         }
     });
     let mut acknowledged = Vec::new();
@@ -244,7 +244,7 @@ async fn acknowledged_writes_survive_20_percent_message_loss() {
             acknowledged.push(key);
         }
     }
-    net.no_rule();
+    net.clear_rule();
     assert!(acknowledged.len() > 20, "{}", acknowledged.len());
     for node in &nodes {
         for key in &acknowledged {
@@ -306,7 +306,7 @@ async fn heartbeats_and_votes_have_a_lane_of_their_own() {
             Lane::Bulk => false,
         };
         counter.fetch_add(u64::from(!fits), Ordering::AcqRel);
-        Fate::Arrives
+        CallOutcome::Arrives
     });
     for n in 0..10 {
         nodes[n % 3].set("a", &"x".repeat(2000)).await.unwrap();

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
-    CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, Resumed, Route, StorageFault,
+    CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, ResumePoint, Route, StorageFault,
 };
 
 /// Bytes in front of a command that only the leader fills.
@@ -23,7 +23,7 @@ struct Live {
     applied: u64,
     /// The last entry of each queue.
     marks: BTreeMap<u64, u64>,
-    floor: Resumed,
+    floor: ResumePoint,
     map: BTreeMap<String, (u64, String)>,
 }
 
@@ -145,7 +145,7 @@ impl FileMachine {
         Ok(vec![(name.as_bytes().to_vec(), sum)])
     }
 
-    fn restore(&self, manifest: &Manifest, at: &Resumed) -> io::Result<()> {
+    fn restore(&self, manifest: &Manifest, at: &ResumePoint) -> io::Result<()> {
         let (_, bytes) = self.copy_of(manifest)?;
         let mut live = self.live.lock();
         *live = decode(&bytes)?;
@@ -160,7 +160,7 @@ fn is_copy(path: &Path) -> bool {
 }
 
 impl DiskMachine for FileMachine {
-    fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<Resumed, String>, StorageFault> {
+    fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<ResumePoint, String>, StorageFault> {
         *self.log.lock() = Some(log);
         let live = match fs::read(self.live_file()) {
             Ok(bytes) => decode(&bytes),
@@ -177,7 +177,7 @@ impl DiskMachine for FileMachine {
         })
     }
 
-    fn rebuild(&self, snapshot: Option<(&Manifest, &Resumed)>) -> io::Result<()> {
+    fn rebuild(&self, snapshot: Option<(&Manifest, &ResumePoint)>) -> io::Result<()> {
         match snapshot {
             Some((manifest, at)) => self.restore(manifest, at)?,
             None => {
@@ -190,7 +190,7 @@ impl DiskMachine for FileMachine {
         Ok(())
     }
 
-    fn reach(&self) -> io::Result<u64> {
+    fn highest_applied_index(&self) -> io::Result<u64> {
         Ok(self.live.lock().applied)
     }
 
@@ -242,7 +242,7 @@ impl DiskMachine for FileMachine {
         orama_proto::record::encode(1, &map).map_or(0, |bytes| u128::from(xxh3_64(&bytes)))
     }
 
-    fn save(&self, at: &Resumed) -> io::Result<Manifest> {
+    fn save(&self, at: &ResumePoint) -> io::Result<Manifest> {
         let mut live = self.live.lock();
         live.floor = at.clone();
         self.write(&live)?;
@@ -254,7 +254,7 @@ impl DiskMachine for FileMachine {
         self.keep_copy(&format!("copy-{index:08}"), &bytes)
     }
 
-    fn keep(&self, manifests: &[Manifest]) -> io::Result<()> {
+    fn retain_snapshots(&self, manifests: &[Manifest]) -> io::Result<()> {
         let named = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             manifests.iter().flatten().any(|(key, _)| key == name)
@@ -266,7 +266,7 @@ impl DiskMachine for FileMachine {
         Ok(())
     }
 
-    fn due(&self, entries: u64, _: u64, _: u64) -> bool {
+    fn is_snapshot_due(&self, entries: u64, _: u64, _: u64) -> bool {
         entries >= self.snapshot_every
     }
 
@@ -297,7 +297,7 @@ impl DiskMachine for FileMachine {
         self.keep_copy(&String::from_utf8(name).map_err(other)?, &bytes)
     }
 
-    fn adopt(&self, manifest: &Manifest, at: &Resumed) -> io::Result<()> {
+    fn adopt(&self, manifest: &Manifest, at: &ResumePoint) -> io::Result<()> {
         self.restore(manifest, at)
     }
 

@@ -12,7 +12,7 @@ struct MeshNode {
     _dir: TempDir,
 }
 
-async fn start(name: &str, begin: Begin) -> MeshNode {
+async fn start(name: &str, begin: StartMode) -> MeshNode {
     let registry = prometheus::Registry::new();
     let options = MeshOptions {
         key: NodeKey::generate().unwrap(),
@@ -57,15 +57,15 @@ fn histogram(registry: &prometheus::Registry, name: &str) -> (f64, u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_on_loopback_batch_fsyncs_and_fail_over() {
-    let mut nodes = vec![start("a", Begin::Found).await];
+    let mut nodes = vec![start("a", StartMode::Bootstrap).await];
     for name in ["b", "c"] {
-        nodes.push(start(name, Begin::Wait).await);
+        nodes.push(start(name, StartMode::Wait).await);
     }
     for node in &nodes {
         for other in &nodes {
             if node.mesh.node_id() != other.mesh.node_id() {
                 let addresses = other.mesh.addresses();
-                node.mesh.keep(other.mesh.node_id(), &addresses);
+                node.mesh.keep_connected(other.mesh.node_id(), &addresses);
             }
         }
     }

@@ -21,11 +21,11 @@ use orama_proto::{GroupId, NodeId};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
-use self::fake_network::{FakeNetwork, Fate};
+use self::fake_network::{CallOutcome, FakeNetwork};
 use super::disk_machine::Backend;
 use super::fault::ProposeFault;
 use super::group::{Committed, Group, GroupOptions};
-use super::groups::{Begin, Groups};
+use super::groups::{Groups, StartMode};
 use super::link::Link;
 use super::machine::{Applied, Machine};
 use super::metrics::Metrics;
@@ -137,7 +137,7 @@ impl Node {
         }
     }
 
-    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: Begin, snapshot_every: u64) -> Self {
+    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: StartMode, snapshot_every: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         Self::start_in(dir, net, NodeId(id), begin, snapshot_every).await
     }
@@ -146,7 +146,7 @@ impl Node {
         dir: TempDir,
         net: &Arc<FakeNetwork>,
         id: NodeId,
-        begin: Begin,
+        begin: StartMode,
         snapshot_every: u64,
     ) -> Self {
         let registry = prometheus::Registry::new();
@@ -218,9 +218,9 @@ async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Starts `count` voters, with the first as the leader.
 async fn cluster(net: &Arc<FakeNetwork>, count: u64, snapshot_every: u64) -> Vec<Node> {
-    let mut nodes = vec![Node::start(net, 1, Begin::Found, snapshot_every).await];
+    let mut nodes = vec![Node::start(net, 1, StartMode::Bootstrap, snapshot_every).await];
     for id in 2..=count {
-        nodes.push(Node::start(net, id, Begin::Wait, snapshot_every).await);
+        nodes.push(Node::start(net, id, StartMode::Wait, snapshot_every).await);
         admit(&nodes[0], NodeId(id)).await;
     }
     let voters = (1..=count).map(NodeId).collect();

@@ -71,7 +71,7 @@ async fn replaced_voter_can_delete_its_data_and_rejoin() {
     for n in 0..50 {
         nodes[0].set(&format!("k{n}"), "x").await.unwrap();
     }
-    nodes.push(Node::start(&net, 4, Begin::Wait, 1000).await);
+    nodes.push(Node::start(&net, 4, StartMode::Wait, 1000).await);
     admit(&nodes[0], NodeId(4)).await;
     let leader = &nodes[0].group;
     let voters = BTreeSet::from([NodeId(1), NodeId(2), NodeId(4)]);
@@ -90,13 +90,13 @@ async fn replaced_voter_can_delete_its_data_and_rejoin() {
     // The node that was removed starts again: its directory is still its own.
     let removed = nodes.remove(2);
     let dir = removed.stop().await;
-    let removed = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 1000).await;
+    let removed = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 1000).await;
     assert!(!removed.groups.is_pristine(GROUP).unwrap());
     removed.groups.remove(GROUP).await.unwrap();
     assert!(removed.groups.get(GROUP).is_none());
     assert!(removed.groups.is_pristine(GROUP).unwrap());
     let dir = removed.stop().await;
-    let again = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 1000).await;
+    let again = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 1000).await;
     assert_eq!(again.registers.len(), 0);
     admit(&nodes[0], NodeId(3)).await;
     assert_eq!(again.get("k7").await.unwrap(), b"x");
@@ -117,7 +117,7 @@ async fn all_nodes_restart_and_nothing_is_lost() {
         dirs.push((node.id, node.stop().await));
     }
     for (id, dir) in dirs {
-        nodes.push(Node::start_in(dir, &net, id, Begin::Wait, 20).await);
+        nodes.push(Node::start_in(dir, &net, id, StartMode::Wait, 20).await);
     }
     for node in &nodes {
         assert_eq!(node.get("k89").await.unwrap(), b"x");
@@ -130,14 +130,19 @@ async fn all_nodes_restart_and_nothing_is_lost() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_on_a_single_node_are_independent() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Node::start(&net, 1, Begin::Found, 1000).await;
+    let node = Node::start(&net, 1, StartMode::Bootstrap, 1000).await;
     node.group.confirm(deadline_in(1)).await.unwrap();
     let mut others = Vec::new();
     for id in 6..12 {
         let registers = Arc::<Registers>::default();
         let group = node
             .groups
-            .start(GroupId(id), pairs(&registers), &options(100), Begin::Found)
+            .start(
+                GroupId(id),
+                pairs(&registers),
+                &options(100),
+                StartMode::Bootstrap,
+            )
             .await
             .unwrap();
         group.propose(set("a", &id.to_string())).await.unwrap();
@@ -163,7 +168,12 @@ async fn groups_on_a_single_node_are_independent() {
     for (id, value) in [(8, Some("8")), (9, None)] {
         let registers = Arc::<Registers>::default();
         groups
-            .start(GroupId(id), pairs(&registers), &options(100), Begin::Found)
+            .start(
+                GroupId(id),
+                pairs(&registers),
+                &options(100),
+                StartMode::Bootstrap,
+            )
             .await
             .unwrap();
         assert_eq!(registers.get("a").as_deref(), value.map(str::as_bytes));

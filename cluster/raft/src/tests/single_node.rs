@@ -18,9 +18,9 @@ fn confirms_at_once(node: &Node) -> bool {
 #[tokio::test]
 async fn read_fast_path_is_disabled_before_a_member_is_added() {
     let net = Arc::<FakeNetwork>::default();
-    let mut nodes = vec![Node::start(&net, 1, Begin::Found, 1000).await];
+    let mut nodes = vec![Node::start(&net, 1, StartMode::Bootstrap, 1000).await];
     for id in [2, 3] {
-        nodes.push(Node::start(&net, id, Begin::Wait, 1000).await);
+        nodes.push(Node::start(&net, id, StartMode::Wait, 1000).await);
     }
     let first = &nodes[0];
     let written = first.set("a", "old").await.unwrap();
@@ -50,7 +50,7 @@ async fn read_fast_path_is_disabled_before_a_member_is_added() {
 #[tokio::test]
 async fn read_fast_path_needs_a_running_leader_that_has_applied_its_log() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Node::start(&net, 1, Begin::Found, 1000).await;
+    let node = Node::start(&net, 1, StartMode::Bootstrap, 1000).await;
     node.set("a", "1").await.unwrap();
     let before = node.group.inner.raft.metrics().borrow_watched().clone();
     assert!(leads_alone(&before));
@@ -59,7 +59,7 @@ async fn read_fast_path_needs_a_running_leader_that_has_applied_its_log() {
     assert!(stopped.confirm(deadline_in(1)).await.is_err());
     drop(stopped);
 
-    let node = Node::start_in(dir, &net, NodeId(1), Begin::Found, 1000).await;
+    let node = Node::start_in(dir, &net, NodeId(1), StartMode::Bootstrap, 1000).await;
     assert!(confirms_at_once(&node));
     assert_eq!(node.registers.get("a").unwrap(), b"1");
 

@@ -31,18 +31,18 @@ async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
     let counter = Arc::clone(&bulk);
     net.rule(move |packet| {
         if packet.lane != Lane::Bulk {
-            return Fate::Arrives;
+            return CallOutcome::Arrives;
         }
         match counter.fetch_add(1, Ordering::AcqRel) % 6 {
-            2 => Fate::Lost,
-            3 if packet.body.len() > 100_000 => Fate::Damaged,
-            5 => Fate::Unanswered,
-            _ => Fate::Arrives,
+            2 => CallOutcome::Lost,
+            3 if packet.body.len() > 100_000 => CallOutcome::Damaged,
+            5 => CallOutcome::ResponseLost,
+            _ => CallOutcome::Arrives,
         }
     });
-    nodes.push(Node::start(&net, 2, Begin::Wait, 15).await);
+    nodes.push(Node::start(&net, 2, StartMode::Wait, 15).await);
     admit(&nodes[0], NodeId(2)).await;
-    net.no_rule();
+    net.clear_rule();
     same_state(&nodes).await;
     assert!(bulk.load(Ordering::Acquire) > 10);
     let received = nodes[1].counter_value("orama_raft_snapshot_bytes_total", "received");
@@ -61,7 +61,7 @@ async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
         left.flatten()
             .all(|e| e.path().extension().is_some_and(|x| x == "snap"))
     );
-    nodes.push(Node::start_in(dir, &net, NodeId(2), Begin::Wait, 15).await);
+    nodes.push(Node::start_in(dir, &net, NodeId(2), StartMode::Wait, 15).await);
     nodes[1].set("after", "1").await.unwrap();
     same_state(&nodes).await;
 }
@@ -73,13 +73,13 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
     nodes[0].set("a", "1").await.unwrap();
     let dir = nodes.remove(2).stop().await;
     write_until_purged(&nodes[0], "away").await;
-    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     assert_eq!(restarted.get("k3").await.unwrap(), b"away");
     nodes.push(restarted);
     same_state(&nodes).await;
     // The state, snapshot and log are still consistent after a restart.
     let dir = nodes.remove(2).stop().await;
-    nodes.push(Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await);
+    nodes.push(Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await);
     nodes[2].set("b", "1").await.unwrap();
     same_state(&nodes).await;
 }
@@ -98,7 +98,7 @@ async fn follower_one_snapshot_behind_catches_up_from_the_log() {
     while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 2.0 {
         nodes[0].set("a", "2").await.unwrap();
     }
-    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     assert_eq!(restarted.get("b").await.unwrap(), b"2");
     assert_eq!(
         restarted.counter_value("orama_raft_snapshot_bytes_total", "received"),
@@ -145,7 +145,7 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
         .map(|file| (file.path(), std::fs::read(file.path()).unwrap()))
         .collect();
     write_until_purged(&nodes[0], "away").await;
-    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     restarted.get("k3").await.unwrap();
     let dir = restarted.stop().await;
     // A node that crashed at that point would not have acknowledged any later entry.
@@ -158,14 +158,14 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
     for (path, bytes) in old {
         std::fs::write(path, bytes).unwrap();
     }
-    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     nodes.push(restarted);
     for n in 0..20 {
         nodes[n % 3].set(&format!("n{n}"), "x").await.unwrap();
     }
     same_state(&nodes).await;
     let dir = nodes.remove(2).stop().await;
-    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     assert_eq!(restarted.get("n19").await.unwrap(), b"x");
 }
 
@@ -174,7 +174,7 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 1, 1000).await;
     let no_op = set("no-op", "");
-    nodes.push(Node::start(&net, 2, Begin::Wait, 1000).await);
+    nodes.push(Node::start(&net, 2, StartMode::Wait, 1000).await);
     admit(&nodes[0], NodeId(2)).await;
     nodes[0].set("a", "deletedvalue").await.unwrap();
     let index = nodes[0].set("a", "").await.unwrap().index;
@@ -203,7 +203,7 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
     groups.rewrite_log(deadline_in(60)).await.unwrap();
     assert!(!has_value());
 
-    nodes.push(Node::start_in(dir, &net, NodeId(2), Begin::Wait, 1000).await);
+    nodes.push(Node::start_in(dir, &net, NodeId(2), StartMode::Wait, 1000).await);
     same_state(&nodes).await;
     let received = nodes[1].counter_value("orama_raft_snapshot_bytes_total", "received");
     assert!(received < 1.0, "it was sent a snapshot");

@@ -36,8 +36,7 @@ const READ_PRAGMAS: [&str; 9] = [
 
 /// The reason why a transaction would reject a PRAGMA, so that clients can check before sending it. `None` if it is
 /// allowed, or if the statement is not a PRAGMA.
-// RENAME refused_pragma pragma_rejection
-pub fn refused_pragma(sql: &str) -> Option<String> {
+pub fn pragma_rejection(sql: &str) -> Option<String> {
     let unquoted = |text| str::trim_matches(text, ['"', '\'', '`', '[', ']']);
     let (name, value) = pragma_of(sql)?;
     check_pragma(unquoted(name), value.map(unquoted), Mode::Write).err()

@@ -218,7 +218,7 @@ fn pragma_rejection_matches_the_authorizer() {
         .iter()
         .filter(|(sql, write, _)| sql.starts_with("PRAGMA") && *write != RESERVED);
     for (sql, write, _) in pragmas {
-        let rejected = refused_pragma(sql);
+        let rejected = pragma_rejection(sql);
         assert_eq!(rejected.is_none(), write.is_empty(), "{sql}: {rejected:?}");
         assert!(rejected.unwrap_or_default().contains(write), "{sql}");
     }
@@ -228,7 +228,7 @@ fn pragma_rejection_matches_the_authorizer() {
         "PRAGMA defer_foreign_keys = 'on'",
         "",
     ] {
-        assert_eq!(refused_pragma(sql), None, "{sql}");
+        assert_eq!(pragma_rejection(sql), None, "{sql}");
     }
 }
 

@@ -128,7 +128,7 @@ impl Connection {
             let collect = || rows::collect(&mut statement, format, caps);
             let (rows, denied) = raw::watch(no_large_values, collect);
             self.note(sql, &statement, begun);
-            rows.ok().filter(|rows| denied.is_none() && !rows.cut)
+            rows.ok().filter(|rows| denied.is_none() && !rows.truncated)
         };
         let rows = run();
         if rows.is_none() {

@@ -17,7 +17,7 @@ const GROUP: GroupId = GroupId(300);
 fn id(name: &str) -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse(name).unwrap(),
-        born: Timestamp(1_700_000_000_000_000),
+        created_at: Timestamp(1_700_000_000_000_000),
     }
 }
 
@@ -248,7 +248,7 @@ fn effects(golden: &mut Golden, rules: SqlRules, suffix: &str) {
                 rules,
             },
             transaction: &transaction,
-            asked: true,
+            needs_reply: true,
         };
         let applied = databases.apply(&transaction.database, &[item]);
         let hash = applied.unwrap().unwrap()[0].hash.to_be_bytes();

@@ -241,7 +241,7 @@ fn apply_change(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFaul
     match change {
         Change::Put(id, row) => {
             let record = encode(row)?;
-            let born = id.born.0.cast_signed();
+            let born = id.created_at.0.cast_signed();
             let sum = row_sum(id.namespace.as_str(), born, &record);
             let sql = "INSERT OR REPLACE INTO databases VALUES (?1, ?2, ?3, ?4)";
             run(conn, sql, params![id.namespace.as_str(), born, record, sum])
@@ -249,7 +249,7 @@ fn apply_change(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFaul
         Change::Delete(id) => run(
             conn,
             "DELETE FROM databases WHERE namespace = ?1 AND born = ?2",
-            params![id.namespace.as_str(), id.born.0.cast_signed()],
+            params![id.namespace.as_str(), id.created_at.0.cast_signed()],
         ),
         Change::Register(key, value) => {
             let sum = sum(&[b"register", key.as_bytes(), value.as_bytes()]);
@@ -345,7 +345,10 @@ fn read_rows(conn: &Connection) -> Result<Vec<(DatabaseId, Row)>, EngineFault> {
         let namespace = Namespace::parse(&name).map_err(|e| EngineFault::Damaged(e.to_string()))?;
         let born = Timestamp(born.cast_unsigned());
         read.push((
-            DatabaseId { namespace, born },
+            DatabaseId {
+                namespace,
+                created_at: born,
+            },
             decode("a database's row", &bytes)?,
         ));
     }

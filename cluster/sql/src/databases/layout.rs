@@ -37,7 +37,7 @@ pub(super) fn history(dir: &Path) -> PathBuf {
 }
 /// A history belongs to one file: a replaced database starts a new one.
 pub(super) fn history_name(id: &DatabaseId, generation: u64) -> String {
-    format!("{}.{}.{generation}", id.namespace, id.born.0)
+    format!("{}.{}.{generation}", id.namespace, id.created_at.0)
 }
 /// The directory for replacement files that are being prepared.
 pub(super) fn staged(dir: &Path) -> PathBuf {

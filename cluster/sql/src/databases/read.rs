@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, SqlValue, StatementUse};
+use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, SqlValue, StatementStats};
 
 use super::super::{EngineFault, Query};
 use super::apply::WriterError;
@@ -128,7 +128,7 @@ impl Databases {
     }
 
     /// The statistics of a database's statements on this node.
-    pub fn statements(&self, id: &DatabaseId) -> Vec<StatementUse> {
+    pub fn statements(&self, id: &DatabaseId) -> Vec<StatementStats> {
         let slot = self.table.get(id);
         slot.map_or_else(Vec::new, |slot| slot.statements.lock().all())
     }

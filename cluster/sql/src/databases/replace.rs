@@ -131,7 +131,7 @@ impl Databases {
         };
         if let Some(copy) = copy {
             let bytes = fs::metadata(copy)?.len();
-            if !disk::leaves(&dir, bytes, disk::BULK_RESERVED_BYTES) {
+            if !disk::leaves_free(&dir, bytes, disk::BULK_RESERVED_BYTES) {
                 return Err(EngineFault::Full.into());
             }
             files::copy_file(copy, &staged.path)?;

@@ -23,7 +23,7 @@ const DIR: &str = "restores";
 const COMMIT_MICROS: u64 = 60_000_000;
 
 fn name_of(id: &DatabaseId, file: RestoreFile) -> String {
-    let (name, born, expires) = (&id.namespace, id.born.0, file.expires.0);
+    let (name, born, expires) = (&id.namespace, id.created_at.0, file.expires.0);
     format!("{name}.{born}.{expires}.{}.{:032x}", file.version, file.sum)
 }
 
@@ -32,7 +32,7 @@ fn parse(name: &str) -> Option<(DatabaseId, RestoreFile, Option<u64>)> {
     let mut parts = name.split('.');
     let id = DatabaseId {
         namespace: Namespace::parse(parts.next()?).ok()?,
-        born: Timestamp(parts.next()?.parse().ok()?),
+        created_at: Timestamp(parts.next()?.parse().ok()?),
     };
     let file = RestoreFile {
         expires: Timestamp(parts.next()?.parse().ok()?),

@@ -248,7 +248,7 @@ fn database_hash(id: &DatabaseId, mark: Mark) -> u128 {
     sum.update(b"database\0");
     sum.update(id.namespace.as_str().as_bytes());
     sum.update(&[0]);
-    sum.update(&id.born.0.to_be_bytes());
+    sum.update(&id.created_at.0.to_be_bytes());
     sum.update(&mark.hash.to_be_bytes());
     sum.digest128()
 }

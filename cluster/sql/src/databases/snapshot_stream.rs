@@ -240,7 +240,7 @@ impl Databases {
         body: &mut HashingReader<'_>,
     ) -> io::Result<()> {
         let path = self.backup_path(id, saved);
-        if !disk::leaves(&self.dir, saved.bytes, disk::BULK_RESERVED_BYTES) {
+        if !disk::leaves_free(&self.dir, saved.bytes, disk::BULK_RESERVED_BYTES) {
             return Err(ErrorKind::StorageFull.into());
         }
         files::remove_one(&path)?;

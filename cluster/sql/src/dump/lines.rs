@@ -50,8 +50,7 @@ impl SqlLines {
     }
 
     /// The number of lines added so far.
-    // RENAME taken line_count
-    pub fn taken(&self) -> usize {
+    pub fn line_count(&self) -> usize {
         self.taken
     }
 
@@ -152,7 +151,7 @@ impl SqlLines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dump::sql_pieces;
+    use crate::dump::sql_statements;
 
     type Rest = Result<Option<SqlStatement>, usize>;
 
@@ -242,7 +241,7 @@ mod tests {
             text in "([a-z;'\"`\\[\\] \n/*é-]|create |trigger |end|;){0,60}"
         ) {
             let (found, rest) = pushed(&text);
-            let whole: Vec<_> = sql_pieces(&text).collect();
+            let whole: Vec<_> = sql_statements(&text).collect();
             let complete: Vec<_> = whole.iter().filter(|p| p.complete).collect();
             proptest::prop_assert_eq!(found.len(), complete.len());
             for ((line, sql), statement) in found.iter().zip(complete) {

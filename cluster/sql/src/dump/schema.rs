@@ -7,7 +7,7 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
 use super::search::SearchTable;
-use super::{DumpError, first_word, sql_pieces};
+use super::{DumpError, first_word, sql_statements};
 use crate::connection::STATE_TABLE;
 
 /// Prefix of the names of this platform's tables.
@@ -146,7 +146,7 @@ fn starts(name: &str, with: &str) -> bool {
 
 /// SQLite ignores any text after a definition's first statement, but an import of the dump would run it.
 fn one_statement(name: &str, sql: &str) -> Result<(), DumpError> {
-    let mut statements = sql_pieces(sql);
+    let mut statements = sql_statements(sql);
     let first = statements.next().map(|statement| first_word(statement.sql));
     let create = first.is_some_and(|word| word.eq_ignore_ascii_case("create"));
     if !create || statements.next().is_some() {

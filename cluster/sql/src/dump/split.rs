@@ -6,8 +6,7 @@ use crate::tokens::in_name;
 
 /// One statement of a longer text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME SqlPiece SqlSpan
-pub struct SqlPiece<'a> {
+pub struct SqlSpan<'a> {
     /// The line it begins in, from 1.
     pub line: usize,
     /// The statement without its semicolon and leading comments.
@@ -17,7 +16,7 @@ pub struct SqlPiece<'a> {
     pub complete: bool,
 }
 
-impl SqlPiece<'_> {
+impl SqlSpan<'_> {
     /// Whether it is boilerplate of `sqlite3 FILE .dump`: transaction control, `PRAGMA foreign_keys` or
     /// `writable_schema`, or statistics, which a database gets only from its own ANALYZE.
     pub fn is_dump_frame(&self) -> bool {
@@ -41,7 +40,7 @@ impl SqlPiece<'_> {
 /// Whether a statement is `PRAGMA foreign_keys = OFF`, however it is written. Before the other ops of a
 /// transaction it says that foreign keys are not enforced in it.
 pub fn turns_foreign_keys_off(sql: &str) -> bool {
-    KeyPragma::of(sql) == Some(KeyPragma::Enforce(false))
+    KeyPragma::parse(sql) == Some(KeyPragma::Enforce(false))
 }
 
 /// A PRAGMA that controls when foreign keys are checked.
@@ -55,8 +54,7 @@ pub enum KeyPragma {
 
 impl KeyPragma {
     /// Parses a statement. `None` unless it is exactly such a PRAGMA with a value.
-    // RENAME of parse
-    pub fn of(sql: &str) -> Option<Self> {
+    pub fn parse(sql: &str) -> Option<Self> {
         let mut tokens = Tokens::new(sql);
         let mut all = std::iter::from_fn(|| tokens.next())
             .filter(|(token, _)| !matches!(token, Token::Space | Token::Semicolon))
@@ -103,14 +101,13 @@ pub(crate) fn pragma_of(sql: &str) -> Option<(&str, Option<&str>)> {
 
 /// The statements of a text as [`sql_pieces`] cuts it, without the frame that
 /// `sqlite3 FILE .dump` writes: an import has its own transactions.
-pub fn split_sql(text: &str) -> impl Iterator<Item = SqlPiece<'_>> {
-    sql_pieces(text).filter(|piece| !piece.is_dump_frame())
+pub fn split_sql(text: &str) -> impl Iterator<Item = SqlSpan<'_>> {
+    sql_statements(text).filter(|span| !span.is_dump_frame())
 }
 
 /// Splits a text into its non-empty statements. It handles strings, quoted names, comments and trigger bodies. It never
 /// fails: invalid SQL is returned for SQLite to reject.
-// RENAME sql_pieces sql_statements
-pub fn sql_pieces(text: &str) -> impl Iterator<Item = SqlPiece<'_>> {
+pub fn sql_statements(text: &str) -> impl Iterator<Item = SqlSpan<'_>> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     Splitter {
         text,
@@ -243,9 +240,9 @@ struct Splitter<'a> {
 }
 
 impl<'a> Iterator for Splitter<'a> {
-    type Item = SqlPiece<'a>;
+    type Item = SqlSpan<'a>;
 
-    fn next(&mut self) -> Option<SqlPiece<'a>> {
+    fn next(&mut self) -> Option<SqlSpan<'a>> {
         let whole = self.scan.next(self.text);
         let complete = whole.is_some();
         let range = match whole {
@@ -254,7 +251,7 @@ impl<'a> Iterator for Splitter<'a> {
         };
         self.line += lines(self.text.get(self.counted..range.start)?);
         self.counted = range.start;
-        Some(SqlPiece {
+        Some(SqlSpan {
             line: self.line,
             sql: self.text.get(range)?.trim_end(),
             complete,

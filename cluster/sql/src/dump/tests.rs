@@ -81,11 +81,11 @@ fn dump_recreates_the_database() {
     let text: String = all.iter().map(|s| s.to_sql() + ";\n").collect();
     let by_text = dir.path().join("text.db");
     let conn = Connection::open(&by_text).unwrap();
-    let pieces: Vec<_> = split_sql(&text).collect();
-    assert_eq!(pieces.len(), all.len());
-    for piece in pieces {
-        conn.execute(piece.sql, [])
-            .unwrap_or_else(|e| panic!("line {}: {}: {e}", piece.line, piece.sql));
+    let spans: Vec<_> = split_sql(&text).collect();
+    assert_eq!(spans.len(), all.len());
+    for span in spans {
+        conn.execute(span.sql, [])
+            .unwrap_or_else(|e| panic!("line {}: {}: {e}", span.line, span.sql));
     }
     drop(conn);
     assert_eq!(in_any_order(statements(&by_text)), in_any_order(all));

@@ -186,7 +186,7 @@ fn caps_are_shared_by_all_queries() {
         .unwrap();
     let of = |at: usize| {
         let rows: &Rows = results[at].as_ref().unwrap();
-        (rows.count, rows.cut)
+        (rows.count, rows.truncated)
     };
     assert_eq!(of(0), (100, true));
     assert!(of(1).0 < 80 && of(1).1);

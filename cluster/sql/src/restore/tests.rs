@@ -17,7 +17,7 @@ const EXPIRES: Timestamp = Timestamp(1_800_000_000_000_000);
 fn id() -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse("acme").unwrap(),
-        born: Timestamp(7),
+        created_at: Timestamp(7),
     }
 }
 
@@ -62,7 +62,7 @@ impl Replica {
                 rules: self.rules,
             },
             transaction,
-            asked: true,
+            needs_reply: true,
         });
         items.collect()
     }

@@ -33,7 +33,7 @@ fn writes_rows_as_objects() {
          \"f\":\"-Infinity\"}]"
     );
     assert_eq!(result.columns, ["a", "b\"c", "d", "e", "f"]);
-    assert!(!result.cut);
+    assert!(!result.truncated);
     let none = rows("SELECT 1 AS a, 2 AS a WHERE 0", ALL);
     assert_eq!(json(&none), "[]");
     assert_eq!(none.columns, ["a", "a:1"]);
@@ -59,11 +59,11 @@ fn results_are_truncated_at_the_limits() {
     let caps = |rows, bytes| Caps { rows, bytes };
     let result = rows(endless, caps(3, 1 << 20));
     assert_eq!(json(&result), r#"[{"x":1},{"x":2},{"x":3}]"#);
-    assert!(result.cut);
+    assert!(result.truncated);
     for bytes in 0..64 {
         let result = rows(endless, caps(1000, bytes));
         json(&result);
-        assert!(result.cut);
+        assert!(result.truncated);
         assert!(result.json.len() <= bytes.max(2), "{bytes}");
         // As many as fit beside the name.
         let left = bytes.saturating_sub(NAME_BYTES + 1);
@@ -76,7 +76,7 @@ fn results_are_truncated_at_the_limits() {
         caps(2, 17 + NAME_BYTES + 1),
     );
     assert_eq!(json(&exact), r#"[{"x":1},{"x":2}]"#);
-    assert!(!exact.cut);
+    assert!(!exact.truncated);
 }
 
 #[test]
@@ -89,9 +89,9 @@ fn column_names_count_against_the_size_limit() {
         let sql = format!("SELECT {}{end}", names.join(","));
         let result = rows(&sql, caps(200_000));
         assert_eq!(json(&result), "[]");
-        assert!(result.cut && result.columns.is_empty(), "{end}");
+        assert!(result.truncated && result.columns.is_empty(), "{end}");
         let result = rows(&sql, caps(1 << 20));
-        assert!(!result.cut && result.columns.len() == 2000);
+        assert!(!result.truncated && result.columns.len() == 2000);
         assert!(bytes_of(&result) > 200_000);
     }
 }
@@ -107,6 +107,6 @@ fn one_row_cannot_be_larger_than_the_cap() {
         },
     );
     assert_eq!(json(&result), "[]");
-    assert!(result.cut);
+    assert!(result.truncated);
     assert!(result.json.capacity() < 4_000_000);
 }

@@ -32,7 +32,7 @@ pub(super) enum EntryResult {
 /// Runs an entry. The transaction is open.
 pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<EntryResult, EngineFault> {
     // Record timings only on the replica where the caller waits.
-    conn.record_timings(item.asked);
+    conn.record_timings(item.needs_reply);
     // The platform's transactions have older rules in any cluster, and must not cause a reload each time.
     if has_tenant_ops(&item.transaction.ops) {
         conn.offer_vectors(item.stamp.rules >= SqlRules::Search)?;
@@ -96,7 +96,7 @@ fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, Option<SessionState>
 /// The PRAGMA about foreign keys that an op consists of, if it is one.
 fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
     match op.kind == OpKind::Exec && op.args.is_empty() {
-        true => KeyPragma::of(statement_of(op, rules).2),
+        true => KeyPragma::parse(statement_of(op, rules).2),
         false => None,
     }
 }
@@ -295,7 +295,7 @@ fn run_op(
         let rows = conn.run_tenant(|| rows::collect(&mut statement, format, caps));
         note(&statement);
         let rows = rows.map_err(|e| conn.failure(e))?;
-        if rows.cut {
+        if rows.truncated {
             return Err(Failure::Statement(result_too_large(&rows)));
         }
         *bytes_left = bytes_left.saturating_sub(rows::bytes_of(&rows));

@@ -46,7 +46,7 @@ fn transaction(ops: Vec<SqlOp>) -> SqlTransaction {
     SqlTransaction {
         database: DatabaseId {
             namespace: Namespace::parse("ns").unwrap(),
-            born: Timestamp(1),
+            created_at: Timestamp(1),
         },
         request_id: RequestId::random(),
         limits: SqlLimits {
@@ -72,7 +72,7 @@ fn item(index: u64, transaction: &SqlTransaction) -> Item<'_> {
         index,
         stamp: stamp(index),
         transaction,
-        asked: true,
+        needs_reply: true,
     }
 }
 

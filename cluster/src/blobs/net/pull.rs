@@ -139,7 +139,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                 async move {
                     let deadline = Instant::now() + HAS_TIMEOUT;
                     match send_request(peers, node, &request, deadline).await {
-                        Ok(BlobResponse::Here { bytes }) if bytes <= BLOB_MAX_BYTES as u64 => {
+                        Ok(BlobResponse::Present { bytes }) if bytes <= BLOB_MAX_BYTES as u64 => {
                             Some(node)
                         }
                         _ => None,

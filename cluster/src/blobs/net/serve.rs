@@ -26,7 +26,7 @@ impl Inner {
     ) -> Result<BlobResponse, Declined> {
         let result = match request {
             BlobRequest::Has { cid } => self.store.size(cid).await.map(|bytes| match bytes {
-                Some(bytes) => BlobResponse::Here { bytes },
+                Some(bytes) => BlobResponse::Present { bytes },
                 None => BlobResponse::Absent,
             }),
             BlobRequest::Read { cid, offset } => self.read(cid, offset).await,

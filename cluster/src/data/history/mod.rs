@@ -137,7 +137,7 @@ impl Histories<'_> {
             .0
             .meta
             .topology()
-            .all_know(Release::DATABASE_HISTORY)
+            .members_support(Release::DATABASE_HISTORY)
         {
             true => Ok(()),
             false => Err(HistoryError::Unsupported),
@@ -167,7 +167,10 @@ impl Histories<'_> {
         let body = wire::encode(&request).map_err(|why| DataError::Stopped { group, why })?;
         let local = self.groups.replica(group).map(|_| here);
         let (mut failed, mut reaches) = (None, Vec::new());
-        for node in local.into_iter().chain(self.groups.others_with(group)) {
+        for node in local
+            .into_iter()
+            .chain(self.groups.peers_with_replica(group))
+        {
             if Instant::now() >= deadline {
                 break;
             }

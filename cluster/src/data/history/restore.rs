@@ -117,7 +117,8 @@ impl Restores<'_> {
         let until = attempt_deadline(deadline, 2);
         let send = |node| self.send_restore_file(node, (group, id), file, &copy, bytes, until);
         let sent =
-            futures::future::join_all(self.groups.others_with(group).into_iter().map(send)).await;
+            futures::future::join_all(self.groups.peers_with_replica(group).into_iter().map(send))
+                .await;
         let mut holders: Vec<NodeId> = sent.into_iter().flatten().collect();
         holders.push(self.groups.0.node);
         // The other replicas rebuild the database from these. Only a leader with the copy can report the outcome.

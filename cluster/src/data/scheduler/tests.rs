@@ -11,7 +11,7 @@ const SLOW: Shape = Shape(2);
 fn id(name: &str) -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse(name).unwrap(),
-        born: Timestamp(1),
+        created_at: Timestamp(1),
     }
 }
 
@@ -255,7 +255,7 @@ fn now(admission: Admission) -> AdmissionPermit {
 
 fn later(admission: Admission) -> oneshot::Receiver<AdmissionPermit> {
     match admission {
-        Admission::Later { pass, .. } => pass,
+        Admission::Later { permit: pass, .. } => pass,
         _ => panic!("it should wait"),
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use orama_proto::record;
 
 use super::{DataStateMachine, save_fault};
-use orama_raft::{MembershipRecord, Position, Resumed};
+use orama_raft::{MembershipRecord, Position, ResumePoint};
 use orama_sql::{Databases, Floor};
 
 /// The version of the group's record in a floor.
@@ -28,14 +28,14 @@ impl Progress {
     pub(in crate::data) fn index(&self) -> u64 {
         self.at.map_or(0, |at| at.index)
     }
-    pub(super) fn from_resumed(resumed: &Resumed) -> Self {
+    pub(super) fn from_resumed(resumed: &ResumePoint) -> Self {
         Self {
             at: resumed.at,
             membership: resumed.membership.clone(),
         }
     }
     pub(super) fn floor(&self) -> io::Result<Floor> {
-        let resumed = Resumed {
+        let resumed = ResumePoint {
             at: self.at,
             membership: self.membership.clone(),
         };
@@ -47,7 +47,7 @@ impl Progress {
     }
 }
 
-pub(super) fn resumed(floor: &Floor) -> Result<Resumed, String> {
+pub(super) fn resumed(floor: &Floor) -> Result<ResumePoint, String> {
     record::decode(FLOOR_VERSION, &floor.opaque)
         .map_err(|e| format!("the group checkpoint cannot be read: {e}"))
 }

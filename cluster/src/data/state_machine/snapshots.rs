@@ -97,7 +97,7 @@ impl DataStateMachine {
             return Some("too many bytes of entries since the last snapshot");
         }
         // The log is on the same disk.
-        let room = disk::leaves(&self.dir, unsaved, self.options.postpone_min_free);
+        let room = disk::leaves_free(&self.dir, unsaved, self.options.postpone_min_free);
         (!room).then_some("the disk is nearly full")
     }
 

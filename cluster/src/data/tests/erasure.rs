@@ -19,7 +19,7 @@ fn files_with(dir: &Path, markers: &[&str]) -> String {
     String::from_utf8(found.unwrap().stdout).unwrap()
 }
 
-async fn erased(site: &Site, markers: &[&str]) {
+async fn erased(site: &TestNode, markers: &[&str]) {
     let deadline = soon(90);
     // Twice in a row, since a search misses a file that is being renamed.
     let mut clean = 0;
@@ -31,7 +31,7 @@ async fn erased(site: &Site, markers: &[&str]) {
     }
 }
 
-fn options(site: &Site, join: &[&Site], expect: u32) -> ClusterOptions {
+fn options(site: &TestNode, join: &[&TestNode], expect: u32) -> ClusterOptions {
     ClusterOptions {
         data_groups: 1,
         erasure_deadline: Duration::from_secs(2),
@@ -47,10 +47,10 @@ async fn delete(node: &Cluster, id: &DatabaseId) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_down() {
-    let sites = ["a", "b", "c"].map(Site::new);
+    let sites = ["a", "b", "c"].map(TestNode::new);
     let [a, b, c] = &sites;
     let start =
-        |site, join| async move { Site::start(site, options(site, join, 3)).await.unwrap() };
+        |site, join| async move { TestNode::start(site, options(site, join, 3)).await.unwrap() };
     let seeds = [[b, c], [a, c], [a, b]];
     let (one, two, three) = tokio::join!(
         start(a, &seeds[0][..]),
@@ -81,7 +81,7 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
     // An earlier erasure puts all of it into both snapshots.
     delete(&one, &namespace(&all, "first").await).await;
     one.scrub(&stays, &rid(), soon(60)).await.unwrap();
-    let is_in = |site: &Site, dir: &str, marker| {
+    let is_in = |site: &TestNode, dir: &str, marker| {
         !files_with(&site.dir.path().join(dir), &[marker]).is_empty()
     };
     for site in &sites {
@@ -139,7 +139,7 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
-    let site = Site::new("a");
+    let site = TestNode::new("a");
     let alone = || ClusterOptions {
         links: None,
         ..options(&site, &[], 0)

@@ -34,7 +34,7 @@ async fn fenced_once(node: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_differs_is_found_fenced_and_rebuilt() {
-    let (sites, nodes) = three().await;
+    let (sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -71,7 +71,7 @@ async fn a_replica_that_differs_is_found_fenced_and_rebuilt() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn divergence_is_detected_under_constant_writes() {
-    let (sites, nodes) = three().await;
+    let (sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -103,7 +103,7 @@ async fn divergence_is_detected_under_constant_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_replicas_serve_a_fenced_database() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -127,7 +127,7 @@ async fn other_replicas_serve_a_fenced_database() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicas_rebuild_locally_when_all_are_fenced() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -160,7 +160,7 @@ async fn replicas_rebuild_locally_when_all_are_fenced() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_node_rebuilds_from_its_backup_and_log() {
-    let site = Site::new("solo");
+    let site = TestNode::new("solo");
     let options = crate::ClusterOptions {
         links: None,
         ..site.options(&[], 1)
@@ -194,9 +194,9 @@ async fn single_node_rebuilds_from_its_backup_and_log() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_whose_outcome_is_unknown_is_not_made_twice() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
-    let spare = Site::new("d");
+    let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;

@@ -26,7 +26,9 @@ use orama_proto::{GroupId, Namespace, RequestId, limits};
 
 use super::{DataError, SqlQuery, Written};
 use crate::membership::Cluster;
-use crate::membership::tests::{Site, kill, rid, settled, soon, stop, three, until};
+use crate::membership::tests::{
+    TestNode, kill, rid, settled, soon, start_three_nodes, stop, until,
+};
 use crate::meta::ProposeError;
 
 fn op(sql: &str, args: Vec<SqlValue>) -> SqlOp {
@@ -90,7 +92,7 @@ async fn namespace(nodes: &[&Cluster], name: &str) -> DatabaseId {
     let entry = nodes[0].meta().namespace(&namespace).unwrap();
     DatabaseId {
         namespace,
-        born: entry.created_at,
+        created_at: entry.created_at,
     }
 }
 
@@ -154,7 +156,7 @@ fn group_of(node: &Cluster, id: &DatabaseId) -> GroupId {
 }
 
 /// The database's files of one node, the write-ahead log not among them.
-fn files_of(site: &Site, group: GroupId) -> Vec<PathBuf> {
+fn files_of(site: &TestNode, group: GroupId) -> Vec<PathBuf> {
     let dir = site.dir.path().join("databases");
     let live = dir.join(format!("{:08x}", group.0)).join("live");
     let entries = std::fs::read_dir(live).unwrap();

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_moves_takes_the_databases_with_it() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -25,7 +25,7 @@ async fn a_replica_that_moves_takes_the_databases_with_it() {
     }
     let sum = "SELECT count(*) AS c, sum(r % 1000) AS s FROM t";
     let before = read(&nodes[0], &id, sum, ReadOptions::default()).await;
-    let spare = Site::new("d");
+    let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let dead = nodes.remove(2);
     let gone = dead.node_id();
@@ -50,7 +50,7 @@ async fn a_replica_that_moves_takes_the_databases_with_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_survives_a_full_cluster_restart() {
-    let (sites, nodes) = three().await;
+    let (sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -85,7 +85,7 @@ async fn data_survives_a_full_cluster_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleting_a_namespace_drops_its_database_on_every_replica() {
-    let (sites, nodes) = three().await;
+    let (sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;

@@ -11,7 +11,7 @@ const COUNT: &str = "SELECT count(*) AS c FROM t";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_neighbour_writes_and_reads_on_every_replica_while_an_entry_is_held() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let (slow, quick) = pair(&all).await;
@@ -76,7 +76,7 @@ async fn a_neighbour_writes_and_reads_on_every_replica_while_an_entry_is_held() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_the_group() {
-    let site = Site::new("a");
+    let site = TestNode::new("a");
     let node = site.start(site.options(&[], 1)).await.unwrap();
     settled(&node, 1).await;
     let (slow, quick) = pair(&[&node]).await;

@@ -4,10 +4,10 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_are_visible_on_every_node() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     // A node without a replica.
-    let spare = Site::new("d");
+    let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -104,9 +104,9 @@ async fn until_read(node: &Cluster, id: &DatabaseId, read: ReadOptions) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_results_and_exports_transfer_between_nodes() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
-    let spare = Site::new("d");
+    let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;
@@ -182,14 +182,14 @@ async fn large_results_and_exports_transfer_between_nodes() {
     .await;
     drop(idle);
     let unwritten = DatabaseId {
-        born: orama_proto::Timestamp(1),
+        created_at: orama_proto::Timestamp(1),
         ..id.clone()
     };
     let mut empty = nodes[3].data().export(&unwritten, soon(20)).await.unwrap();
     let chunk = empty.next().await.unwrap().unwrap();
     assert!(chunk.starts_with(b"SQLite format 3\0") && chunk.len() as u64 == empty.bytes);
     assert!(empty.next().await.unwrap().is_none());
-    let copies = |site: &Site| {
+    let copies = |site: &TestNode| {
         let dir = site.dir.path().join("databases").join("copies");
         std::fs::read_dir(dir).map_or(0, Iterator::count)
     };
@@ -202,7 +202,7 @@ async fn large_results_and_exports_transfer_between_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_stop_on_cancellation_and_at_the_deadline() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "acme").await;

@@ -7,7 +7,7 @@ use crate::data::Expect;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_databases_stay_until_the_operator_has_deleted_the_mark() {
-    let site = Site::new("a");
+    let site = TestNode::new("a");
     let node = site.start(site.options(&[], 1)).await.unwrap();
     settled(&node, 1).await;
     let mut ids = BTreeMap::new();

@@ -59,7 +59,7 @@ async fn sum(node: &Cluster, id: &DatabaseId) -> String {
 }
 
 /// The number of files in a directory below `databases/`.
-fn files_in(site: &Site, dir: &str) -> usize {
+fn files_in(site: &TestNode, dir: &str) -> usize {
     let dir = site.dir.path().join("databases").join(dir);
     std::fs::read_dir(dir).map_or(0, Iterator::count)
 }
@@ -77,9 +77,9 @@ async fn mistake(node: &Cluster, id: &DatabaseId) -> Timestamp {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_replica_reads_restores_and_undoes() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
-    let spare = Site::new("d");
+    let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     settled(&nodes[0], 3).await;
     let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
@@ -132,7 +132,7 @@ async fn a_node_without_a_replica_reads_restores_and_undoes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_are_limited_and_a_scrub_deletes_them() {
-    let site = Site::new("a");
+    let site = TestNode::new("a");
     let options = ClusterOptions {
         data_groups: 1,
         erasure_deadline: Duration::from_secs(1),
@@ -153,7 +153,7 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
     let dir = site.dir.path().join("databases").join(&restores);
     std::fs::create_dir_all(&dir).unwrap();
     for sum in 0..FILES_MAX {
-        let name = format!("acme.{}.{}.2.{sum:x}", id.born.0, u64::MAX);
+        let name = format!("acme.{}.{}.2.{sum:x}", id.created_at.0, u64::MAX);
         std::fs::write(dir.join(name), "").unwrap();
     }
     let busy = restore(&node, &id, Timestamp::now(), &[]).await;
@@ -203,7 +203,7 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_missed_the_copy_is_rebuilt() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
     let group = group_of(&nodes[0], &id);

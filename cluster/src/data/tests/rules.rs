@@ -37,9 +37,9 @@ async fn own(node: &Cluster, id: &DatabaseId) -> Result<Written, DataError> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_uses_the_rules_of_its_oldest_member() {
-    let sites: Vec<Site> = ["a", "b", "c"].map(Site::new).into();
+    let sites: Vec<TestNode> = ["a", "b", "c"].map(TestNode::new).into();
     let starts = sites.iter().enumerate().map(|(n, site)| {
-        let others: Vec<&Site> = sites.iter().filter(|o| o.id() != site.id()).collect();
+        let others: Vec<&TestNode> = sites.iter().filter(|o| o.id() != site.id()).collect();
         let mut options = site.options(&others, 3);
         if n == 2 {
             options.version = OLD.into();
@@ -84,11 +84,11 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
 
     // An older release cannot join, because it could not apply the log.
     for (version, reason) in [("0.2.12", "newer SQL rules"), ("0.2.11", "cannot keep")] {
-        let late = Site::new("d");
+        let late = TestNode::new("d");
         let mut options = late.options(&[&sites[0]], 0);
         options.version = version.into();
         match late.start(options).await {
-            Err(ClusterError::Refused(why)) => assert!(why.contains(reason), "{why}"),
+            Err(ClusterError::Rejected(why)) => assert!(why.contains(reason), "{why}"),
             Err(other) => panic!("{other}"),
             Ok(_) => panic!("an old node was let in"),
         }

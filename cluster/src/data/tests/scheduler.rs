@@ -27,7 +27,7 @@ const LONG: &str = "INSERT INTO t SELECT sum(n) FROM (WITH RECURSIVE c(n) AS \
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_writes_of_one_database_do_not_hold_up_another() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let (slow, quick) = pair(&all).await;

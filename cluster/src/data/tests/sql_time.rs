@@ -8,7 +8,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_statements_of_a_tenant_and_of_the_platform_are_reported_once() {
-    let (_sites, nodes) = three().await;
+    let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
     let id = namespace(&all, "shop").await;

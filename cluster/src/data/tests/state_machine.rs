@@ -15,7 +15,7 @@ use super::super::metrics::Metrics;
 use super::super::scheduler::QueueBudget;
 use super::super::state_machine::{DataStateMachine, NodeShared, StateMachineOptions};
 use super::*;
-use orama_raft::{CommandLog, CommittedEntry, DiskMachine, Position, Resumed};
+use orama_raft::{CommandLog, CommittedEntry, DiskMachine, Position, ResumePoint};
 use orama_sql::{DatabasesOptions, Query};
 
 /// The creation time of databases whose namespaces were recreated.
@@ -83,7 +83,7 @@ impl Fixture {
                 own_writes: Arc::default(),
                 sql_time: Arc::default(),
             },
-            Box::new(|id| id.born == STALE),
+            Box::new(|id| id.created_at == STALE),
         );
         let shared = Arc::new(log.clone());
         let resumed = machine.open(shared).unwrap().unwrap();
@@ -116,7 +116,7 @@ impl Fixture {
                 at: Self::at(index),
                 membership: None,
                 command: Some(bytes),
-                asked: true,
+                needs_reply: true,
             }
         });
         let entries = entries.collect();
@@ -127,7 +127,8 @@ impl Fixture {
         let last = entries.last().map(|entry| entry.at);
         let replies = self.machine.apply(entries).unwrap();
         if last.is_some() {
-            self.machine.finished(last, &Resumed::default().membership);
+            self.machine
+                .finished(last, &ResumePoint::default().membership);
         }
         replies.iter().map(|r| Reply::decode(r).unwrap()).collect()
     }
@@ -141,7 +142,7 @@ impl Fixture {
                 at: Self::at(*index),
                 membership: None,
                 command: Some(command.clone()),
-                asked: true,
+                needs_reply: true,
             });
         let entries: Vec<_> = entries.collect();
         self.next = log.keys().max().map_or(1, |last| last + 1);
@@ -150,13 +151,13 @@ impl Fixture {
 
     /// Makes a snapshot and keeps the last two, as the consensus layer does.
     fn snapshot(&mut self) {
-        let at = Resumed {
+        let at = ResumePoint {
             at: Some(Self::at(self.next - 1)),
-            ..Resumed::default()
+            ..ResumePoint::default()
         };
         self.snapshots.insert(0, self.machine.save(&at).unwrap());
         self.snapshots.truncate(2);
-        self.machine.keep(&self.snapshots).unwrap();
+        self.machine.retain_snapshots(&self.snapshots).unwrap();
     }
 
     fn count(&self, id: &DatabaseId) -> String {
@@ -175,7 +176,7 @@ impl Fixture {
 fn id(name: &str) -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse(name).unwrap(),
-        born: orama_proto::Timestamp(1),
+        created_at: orama_proto::Timestamp(1),
     }
 }
 
@@ -253,15 +254,15 @@ fn late_entries_do_not_recreate_a_dropped_database() {
     assert_eq!(again.machine.hash(), hash);
     late(&mut again);
     // A snapshot has it too.
-    let at = Resumed {
+    let at = ResumePoint {
         at: Some(Fixture::at(again.next - 1)),
-        ..Resumed::default()
+        ..ResumePoint::default()
     };
     let manifest = again.machine.save(&at).unwrap();
     again.machine.rebuild(Some((&manifest, &at))).unwrap();
     late(&mut again);
     let recreated = DatabaseId {
-        born: orama_proto::Timestamp(2),
+        created_at: orama_proto::Timestamp(2),
         ..one.clone()
     };
     assert!(committed(
@@ -291,7 +292,7 @@ fn leader_rejects_stale_and_undecodable_commands() {
     rejected(&good[..good.len() - 1]);
     rejected(b"");
     let old = DatabaseId {
-        born: STALE,
+        created_at: STALE,
         ..id("one")
     };
     assert!(rejected(&sql(&old, "SELECT 1").encode().unwrap()).contains("recreated"));
@@ -322,18 +323,21 @@ fn nothing_is_applied_twice_after_a_restart() {
     assert_eq!(again.count(&one), r#"[{"c":1}]"#);
     assert_eq!(again.machine.hash(), hash);
     again.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
-    let at = Resumed {
+    let at = ResumePoint {
         at: Some(Fixture::at(again.next - 1)),
-        ..Resumed::default()
+        ..ResumePoint::default()
     };
     let manifest = again.machine.save(&at).unwrap();
-    again.machine.keep(std::slice::from_ref(&manifest)).unwrap();
+    again
+        .machine
+        .retain_snapshots(std::slice::from_ref(&manifest))
+        .unwrap();
     again.machine.close();
     drop(again);
     let third = Fixture::open(dir.path(), &log);
     assert_eq!(third.next, 6, "the floor is at the snapshot");
     assert_eq!(third.count(&one), r#"[{"c":2}]"#);
-    third.machine.keep(&[manifest]).unwrap();
+    third.machine.retain_snapshots(&[manifest]).unwrap();
     assert_eq!(
         third.machine.saved()[0].at,
         5,
@@ -353,14 +357,14 @@ fn a_file_that_is_damaged_is_rebuilt_while_entries_are_applied() {
             sql(id, "INSERT INTO t VALUES (1)"),
         ]);
     }
-    let at = Resumed {
+    let at = ResumePoint {
         at: Some(Fixture::at(fixture.next - 1)),
-        ..Resumed::default()
+        ..ResumePoint::default()
     };
     let manifest = fixture.machine.save(&at).unwrap();
     fixture
         .machine
-        .keep(std::slice::from_ref(&manifest))
+        .retain_snapshots(std::slice::from_ref(&manifest))
         .unwrap();
     fixture.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
     fixture.machine.close();
@@ -371,7 +375,7 @@ fn a_file_that_is_damaged_is_rebuilt_while_entries_are_applied() {
         std::fs::write(path, vec![7; 8192]).unwrap();
     }
     let mut again = Fixture::open(dir.path(), &log);
-    again.machine.keep(&[manifest]).unwrap();
+    again.machine.retain_snapshots(&[manifest]).unwrap();
     again.replay();
     let replies = again.apply(&[
         sql(&one, "INSERT INTO t VALUES (3)"),
@@ -389,8 +393,12 @@ fn a_snapshot_is_due_by_entries_bytes_and_time() {
     let dir = tempfile::tempdir().unwrap();
     let fixture = Fixture::open(dir.path(), &Log::default());
     let machine = &fixture.machine;
-    assert!(!machine.due(99, 1 << 20, 800) && !machine.due(0, 0, 10_000));
-    assert!(machine.due(100, 0, 0) && machine.due(1, 64 << 20, 0) && machine.due(1, 0, 900));
+    assert!(!machine.is_snapshot_due(99, 1 << 20, 800) && !machine.is_snapshot_due(0, 0, 10_000));
+    assert!(
+        machine.is_snapshot_due(100, 0, 0)
+            && machine.is_snapshot_due(1, 64 << 20, 0)
+            && machine.is_snapshot_due(1, 0, 900)
+    );
     machine.close();
 }
 
@@ -404,7 +412,7 @@ fn entry_from_a_newer_release_stops_the_group() {
         at: Fixture::at(1),
         membership: None,
         command: Some(command),
-        asked: true,
+        needs_reply: true,
     };
     let error = fixture.machine.apply(vec![entry]).unwrap_err().to_string();
     assert!(

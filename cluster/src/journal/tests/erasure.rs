@@ -40,13 +40,13 @@ fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
     let records = [marked("gone", T0, 1), marked("again", T0 + 499, 2)];
     store.append(&[records, stay.clone()].concat()).unwrap();
     let ns = |name| Namespace::parse(name).unwrap();
-    let used = |name: &str| Used::File(name.to_owned());
+    let used = |name: &str| UsedResource::File(name.to_owned());
     let uses = [
         (ns("gone"), used(MARKER), at(1)),
         (ns("again"), used(MARKER), at(499)),
         (ns("again"), used("new"), at(500)),
     ];
-    store.note_uses(&uses).unwrap();
+    store.record_uses(&uses).unwrap();
     for left in ["journal.redb.damaged-7", "journal.redb.new"] {
         fs::write(fixture.dir.path().join(left), MARKER).unwrap();
     }
@@ -80,8 +80,8 @@ fn a_late_record_or_use_of_a_deleted_namespace_is_noticed() {
     store.erase(created_at).unwrap();
     assert!(!has_deleted());
     let gone = Namespace::parse("gone").unwrap();
-    let file = Used::File(MARKER.to_owned());
-    store.note_uses(&[(gone, file, at(1))]).unwrap();
+    let file = UsedResource::File(MARKER.to_owned());
+    store.record_uses(&[(gone, file, at(1))]).unwrap();
     assert!(has_deleted());
 }
 
@@ -91,8 +91,12 @@ fn a_crash_during_a_rewrite_loses_no_record() {
     let stays = record("aa", "f", T0 + 1, 1);
     let records = [stays.clone(), marked("gone", T0, 2)];
     fixture.store.append(&records).unwrap();
-    let used = (stays.namespace.clone(), Used::File("a".into()), at(1));
-    fixture.store.note_uses(&[used]).unwrap();
+    let used = (
+        stays.namespace.clone(),
+        UsedResource::File("a".into()),
+        at(1),
+    );
+    fixture.store.record_uses(&[used]).unwrap();
     // The rewrite calls the closure for the recorded use while both files are open.
     let erased = fixture.store.erase(|name| {
         if fixture.dir.path().join("journal.redb.new").exists() {

@@ -118,21 +118,21 @@ fn the_oldest_last_used_times_are_evicted() {
     let fixture = fixture();
     let namespace = Namespace::parse("aa").unwrap();
     assert_eq!(fixture.store.uses(&namespace).unwrap(), []);
-    let file = |n: usize| Used::File(format!("{n:06}"));
-    let secret = Used::Secret(SecretName::parse("KEY").unwrap());
-    let function = Used::Function(FunctionName::parse("f").unwrap());
+    let file = |n: usize| UsedResource::File(format!("{n:06}"));
+    let secret = UsedResource::Secret(SecretName::parse("KEY").unwrap());
+    let function = UsedResource::Function(FunctionName::parse("f").unwrap());
     let rows = (0..uses::USES_MAX - 2).map(|n| (namespace.clone(), file(n), at(n as u64)));
     let mut rows: Vec<_> = rows.collect();
     rows.push((namespace.clone(), secret.clone(), at(1 << 40)));
     rows.push((namespace.clone(), function.clone(), at(1 << 40)));
-    fixture.store.note_uses(&rows).unwrap();
+    fixture.store.record_uses(&rows).unwrap();
     assert_eq!(
         fixture.store.uses(&namespace).unwrap().len(),
         uses::USES_MAX
     );
     // Use one file again, and add a new file.
     let more = [file(0), file(uses::USES_MAX)].map(|used| (namespace.clone(), used, at(1 << 41)));
-    fixture.store.note_uses(&more).unwrap();
+    fixture.store.record_uses(&more).unwrap();
     let kept = fixture.store.uses(&namespace).unwrap();
     assert_eq!(kept.len(), uses::USES_MAX - uses::USES_MAX / 10);
     for used in [file(0), file(uses::USES_MAX), secret, function] {

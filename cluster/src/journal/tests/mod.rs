@@ -70,7 +70,7 @@ fn with_logs(mut record: InvocationRecord, bytes: usize) -> InvocationRecord {
 
 fn query_for(ns: &str, function: &str, limit: usize) -> JournalQuery {
     let namespace = Namespace::parse(ns).unwrap();
-    JournalQuery::of(namespace, FunctionName::parse(function).unwrap(), limit)
+    JournalQuery::for_function(namespace, FunctionName::parse(function).unwrap(), limit)
 }
 
 /// The time `ms` milliseconds after [`T0`].

@@ -9,7 +9,7 @@ use crate::live::key::MapKind;
 fn map(namespace: &str) -> LiveMap {
     let of = DatabaseId {
         namespace: Namespace::parse(namespace).unwrap(),
-        born: Timestamp(1),
+        created_at: Timestamp(1),
     };
     LiveMap::new(&of, MapKind::Cache, "m")
 }

@@ -33,10 +33,10 @@ fn changes_of_one_draft_see_each_other() {
     let put = Change::Put {
         key: key("t"),
         value: LiveValue::bytes("text"),
-        lives: Some(Duration::from_micros(2)),
+        ttl: Some(Duration::from_micros(2)),
     };
     assert_eq!(draft.change(put), ChangeResult::Put);
-    assert_eq!(draft.change(add(key("t"), 1)), ChangeResult::NoNumber);
+    assert_eq!(draft.change(add(key("t"), 1)), ChangeResult::NotANumber);
     for effect in draft.effects() {
         contents.apply(effect);
     }
@@ -53,15 +53,15 @@ fn changes_of_one_draft_see_each_other() {
 fn a_ttl_starts_when_the_entry_is_created() {
     let key = LiveKey::from_text("n");
     let mut contents = Contents::default();
-    let count = |ttl| Change::AddFor {
+    let count = |ttl| Change::AddWithTtl {
         key: key.clone(),
         by: 1,
-        lives: Duration::from_micros(ttl),
+        ttl: Duration::from_micros(ttl),
     };
     let put = |ttl: u64| Change::PutIfAbsent {
         key: key.clone(),
         value: LiveValue::Number(5),
-        lives: Some(Duration::from_micros(ttl)),
+        ttl: Some(Duration::from_micros(ttl)),
     };
     // The first entry expires at 30, and the second at 50.
     for (now, change, expected) in [
@@ -126,7 +126,7 @@ fn presence_announces_only_the_first_join_and_the_last_leave() {
         LeaderRequest::Change(Change::Own {
             key: key(member, number),
             value: LiveValue::Number(0),
-            lives: None,
+            ttl: None,
             client: client(number),
         })
     };
@@ -156,7 +156,7 @@ fn an_entry_belongs_to_the_client_that_set_it_last() {
         LeaderRequest::Change(Change::Own {
             key: key.clone(),
             value: LiveValue::bytes("v"),
-            lives: None,
+            ttl: None,
             client: client(number),
         })
     };
@@ -185,7 +185,7 @@ fn an_entry_belongs_to_the_client_that_set_it_last() {
     let other = LeaderRequest::Change(Change::Own {
         key: LiveKey::from_text("shop@1\0eroom\0l"),
         value: LiveValue::bytes(""),
-        lives: None,
+        ttl: None,
         client: client(2),
     });
     for (per_namespace, total) in [(100, 1_000), (1_000, 100)] {
@@ -194,7 +194,7 @@ fn an_entry_belongs_to_the_client_that_set_it_last() {
             per_namespace,
         };
         let mut draft = Draft::new(&contents, Timestamp(9)).limited(budget);
-        assert_eq!(draft.decide(other.clone()), ChangeResult::NoRoom);
+        assert_eq!(draft.decide(other.clone()), ChangeResult::OutOfMemory);
         assert_eq!(draft.decide(own(2)), ChangeResult::Put);
     }
 }

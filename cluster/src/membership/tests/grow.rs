@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_standalone_node_forms_a_single_node_cluster() {
-    let site = Site::new("solo");
+    let site = TestNode::new("solo");
     let options = || ClusterOptions {
         links: None,
         ..site.options(&[], 1)
@@ -15,7 +15,10 @@ async fn a_standalone_node_forms_a_single_node_cluster() {
     assert!(topology.groups.values().all(|p| p.formed));
     registers_agree(&[&node], "one").await;
     let rejected = node.leave(&rid(), "solo", soon(1)).await.unwrap_err();
-    assert!(matches!(rejected, OperationError::Refused(_)), "{rejected}");
+    assert!(
+        matches!(rejected, OperationError::Rejected(_)),
+        "{rejected}"
+    );
     let missing = node.data().register(GroupId(9), "k", soon(1)).await;
     assert!(matches!(missing, Err(crate::data::DataError::NoGroup(_))));
     node.shutdown().await;
@@ -37,14 +40,14 @@ async fn a_standalone_node_forms_a_single_node_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     let cluster = nodes[0].topology().cluster;
     assert!(cluster.is_some() && nodes.iter().all(|n| n.topology().cluster == cluster));
     assert!(voters_are(&nodes[0], 3));
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "three").await;
 
-    let more: Vec<Site> = ["d", "e"].map(Site::new).into();
+    let more: Vec<TestNode> = ["d", "e"].map(TestNode::new).into();
     for site in &more {
         nodes.push(site.join(&[&sites[1]]).await);
     }
@@ -55,13 +58,13 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
     assert_eq!(status.nodes.len(), 5);
     assert!(status.silent.is_empty() && status.nodes.iter().all(|n| n.state == "active"));
 
-    let twin = Site::new("a");
+    let twin = TestNode::new("a");
     let rejected = twin
         .start(twin.options(&[&sites[1]], 0))
         .await
         .err()
         .unwrap();
-    assert!(matches!(rejected, ClusterError::Refused(_)), "{rejected}");
+    assert!(matches!(rejected, ClusterError::Rejected(_)), "{rejected}");
 
     // A drained node leads nothing.
     nodes[1].drain(&rid(), "a", false).await.unwrap();
@@ -74,7 +77,7 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
     .await;
     let transfer = nodes[2].transfer(&rid(), GroupId::META, "a", soon(3)).await;
     assert!(
-        matches!(transfer, Err(OperationError::Refused(_))),
+        matches!(transfer, Err(OperationError::Rejected(_))),
         "{transfer:?}"
     );
     nodes[1].drain(&rid(), "a", true).await.unwrap();
@@ -113,7 +116,7 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
     // A node that has left cannot return with its old disk.
     let back = sites[0].start(sites[0].options(&[&sites[1]], 0)).await;
     assert!(
-        matches!(back, Err(ClusterError::Refused(_))),
+        matches!(back, Err(ClusterError::Rejected(_))),
         "{:?}",
         back.err()
     );

@@ -19,8 +19,7 @@ use orama_mesh::{ClusterSecrets, NodeKey};
 use orama_raft::Paths;
 
 /// The directory, identity and port of a test node, which persist across its restarts.
-// RENAME Site TestNode
-pub(crate) struct Site {
+pub(crate) struct TestNode {
     pub(crate) dir: TempDir,
     key: NodeKey,
     name: String,
@@ -47,7 +46,7 @@ pub(crate) fn soon(secs: u64) -> Instant {
     Instant::now() + Duration::from_secs(secs)
 }
 
-impl Site {
+impl TestNode {
     pub(crate) fn new(name: &str) -> Self {
         Self {
             dir: tempfile::tempdir().unwrap(),
@@ -62,7 +61,7 @@ impl Site {
     fn address(&self) -> String {
         format!("/ip4/127.0.0.1/tcp/{}", self.port)
     }
-    pub(crate) fn options(&self, join: &[&Site], expect: u32) -> ClusterOptions {
+    pub(crate) fn options(&self, join: &[&TestNode], expect: u32) -> ClusterOptions {
         let join = join.iter().map(|s| s.address().parse().unwrap());
         ClusterOptions {
             name: self.name.clone(),
@@ -99,17 +98,16 @@ impl Site {
             .await
             .unwrap_or_else(|_| panic!("{} does not start", self.name))
     }
-    pub(crate) async fn join(&self, seeds: &[&Site]) -> Cluster {
+    pub(crate) async fn join(&self, seeds: &[&TestNode]) -> Cluster {
         self.start(self.options(seeds, 0)).await.unwrap()
     }
 }
 
 /// Three nodes that form a cluster.
-// RENAME three start_three_nodes
-pub(crate) async fn three() -> (Vec<Site>, Vec<Cluster>) {
-    let sites: Vec<Site> = ["a", "b", "c"].map(Site::new).into();
+pub(crate) async fn start_three_nodes() -> (Vec<TestNode>, Vec<Cluster>) {
+    let sites: Vec<TestNode> = ["a", "b", "c"].map(TestNode::new).into();
     let starts = sites.iter().map(|s| {
-        let others: Vec<&Site> = sites.iter().filter(|o| o.name != s.name).collect();
+        let others: Vec<&TestNode> = sites.iter().filter(|o| o.name != s.name).collect();
         s.start(s.options(&others, 3))
     });
     let nodes = futures::future::join_all(starts).await;

@@ -8,9 +8,9 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_voter_is_replaced() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
-    let spare = Site::new("d");
+    let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let dead = nodes.remove(2);
     let id = dead.node_id();
@@ -39,13 +39,13 @@ async fn a_dead_voter_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_an_empty_disk_replaces_the_member_of_its_name() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "before").await;
     let old = nodes.pop().unwrap();
     let old_id = old.node_id();
     kill(old).await;
-    let fresh = Site::new("c");
+    let fresh = TestNode::new("c");
     nodes.push(fresh.join(&[&sites[0], &sites[1]]).await);
     until("the new node replaces the old node", || {
         let topology = nodes[0].topology();
@@ -63,7 +63,7 @@ async fn a_node_with_an_empty_disk_replaces_the_member_of_its_name() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_recovers_when_all_addresses_change() {
-    let (mut sites, nodes) = three().await;
+    let (mut sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "before").await;
     let cluster = nodes[0].topology().cluster;
@@ -73,7 +73,7 @@ async fn the_cluster_recovers_when_all_addresses_change() {
     }
     // The second node is the only seed.
     let starts = sites.iter().enumerate().map(|(n, site)| {
-        let seeds: Vec<&Site> = if n == 1 { vec![] } else { vec![&sites[1]] };
+        let seeds: Vec<&TestNode> = if n == 1 { vec![] } else { vec![&sites[1]] };
         site.start(site.options(&seeds, 0))
     });
     let nodes = futures::future::join_all(starts).await;
@@ -96,7 +96,7 @@ async fn the_cluster_recovers_when_all_addresses_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_another_cluster_is_rejected() {
-    let (one, two) = (Site::new("one"), Site::new("two"));
+    let (one, two) = (TestNode::new("one"), TestNode::new("two"));
     let first = one.start(one.options(&[], 1)).await.unwrap();
     let second = two.start(two.options(&[], 1)).await.unwrap();
     assert_ne!(first.topology().cluster, second.topology().cluster);
@@ -104,9 +104,9 @@ async fn a_directory_of_another_cluster_is_rejected() {
     drop(second);
     let rejected = two.start(two.options(&[&one], 0)).await.err().unwrap();
     let text = rejected.to_string();
-    assert!(matches!(rejected, ClusterError::Refused(_)), "{text}");
+    assert!(matches!(rejected, ClusterError::Rejected(_)), "{text}");
     assert!(text.contains("one"), "{text}");
-    let nothing = Site::new("three");
+    let nothing = TestNode::new("three");
     let rejected = nothing.start(nothing.options(&[], 0)).await.err().unwrap();
     assert!(matches!(rejected, ClusterError::Settings(_)), "{rejected}");
     first.shutdown().await;
@@ -114,7 +114,7 @@ async fn a_directory_of_another_cluster_is_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn diverged_metadata_is_detected() {
-    let (sites, mut nodes) = three().await;
+    let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let command = MetaCommand::CreateNamespace {
         namespace: Namespace::parse("half-there").unwrap(),

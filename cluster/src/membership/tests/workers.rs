@@ -6,13 +6,13 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes half a minute of CPU time"]
 async fn a_hundred_workers_leave_nothing_behind_and_move_no_replica() {
-    let (sites, members) = three().await;
+    let (sites, members) = start_three_nodes().await;
     settled(&members[0], 3).await;
     members[0].meta().confirm(soon(20)).await.unwrap();
     let before = members[0].topology();
-    let seeds: Vec<&Site> = sites.iter().collect();
+    let seeds: Vec<&TestNode> = sites.iter().collect();
     for wave in 0..25 {
-        let sites = [0, 1, 2, 3].map(|n| Site::new(&format!("worker-{wave}-{n}")));
+        let sites = [0, 1, 2, 3].map(|n| TestNode::new(&format!("worker-{wave}-{n}")));
         let starts = sites.iter().map(|site| {
             site.start(ClusterOptions {
                 worker: true,

@@ -36,7 +36,7 @@ impl Model {
         for (position, record) in &catalog.outbox.records {
             actual
                 .outbox
-                .push((*position, record.id.clone(), record.born));
+                .push((*position, record.id.clone(), record.namespace_created_at));
         }
         actual.audited = catalog.outbox.drained + actual.outbox.len() as u64;
         for (ns, contents) in &catalog.namespaces {

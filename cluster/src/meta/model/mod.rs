@@ -50,16 +50,16 @@ pub(super) enum Kind {
 
 impl From<&MetaResponse> for Kind {
     fn from(reply: &MetaResponse) -> Self {
-        use orama_proto::command::MetaRefusal as R;
+        use orama_proto::command::MetaRejection as R;
         match reply {
             MetaResponse::Done => Kind::Done,
             MetaResponse::Unchanged => Kind::Unchanged,
             MetaResponse::Version(v) => Kind::Version(v.version),
             MetaResponse::Versions(v) => Kind::Versions(v.len()),
-            MetaResponse::Refused(R::Missing { .. }) => Kind::Missing,
-            MetaResponse::Refused(R::Exists { .. }) => Kind::Exists,
-            MetaResponse::Refused(R::Conflict { .. }) => Kind::Conflict,
-            MetaResponse::Refused(R::LimitReached { .. }) => Kind::Limit,
+            MetaResponse::Rejected(R::Missing { .. }) => Kind::Missing,
+            MetaResponse::Rejected(R::Exists { .. }) => Kind::Exists,
+            MetaResponse::Rejected(R::Conflict { .. }) => Kind::Conflict,
+            MetaResponse::Rejected(R::LimitReached { .. }) => Kind::Limit,
         }
     }
 }

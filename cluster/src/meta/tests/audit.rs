@@ -44,7 +44,11 @@ async fn a_crash_keeps_a_change_with_its_record_and_a_rejected_change_has_none()
     let expected = [(1, OPERATOR, "acme"), (2, "key", "S1"), (3, "key", "hello")];
     assert_eq!(seen, expected);
     let created_at = restarted.namespace(&ns("acme")).unwrap().created_at;
-    assert!(outbox.iter().all(|(_, record)| record.born == created_at));
+    assert!(
+        outbox
+            .iter()
+            .all(|(_, record)| record.namespace_created_at == created_at)
+    );
     assert_eq!(outbox[2].1.details["version"], "1");
     restarted.shutdown().await;
     meta.shutdown().await;
@@ -105,7 +109,7 @@ async fn an_older_member_or_worker_gets_changes_without_audit_records() {
     put(&meta, member("0.2.11")).await;
     let request = propose_as(&meta, OPERATOR, create("acme")).await.unwrap();
     let created_at = meta.namespace(&ns("acme")).unwrap().created_at;
-    assert_eq!(request.unstored[0].born, created_at);
+    assert_eq!(request.unstored[0].namespace_created_at, created_at);
 
     let worker = running(2, "0.2.11");
     put(&meta, MetaCommand::PutWorker { worker }).await;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use orama_proto::command::{ApiKeyRecord, COMMAND_VERSION, MetaCommand, MetaRefusal, MetaResponse};
+use orama_proto::command::{
+    ApiKeyRecord, COMMAND_VERSION, MetaCommand, MetaRejection, MetaResponse,
+};
 use orama_proto::function::FunctionStatus;
 use orama_proto::{RequestId, Timestamp, limits, record};
 use proptest::prelude::*;
@@ -51,7 +53,7 @@ proptest! {
             prop_assert_eq!(&reply, &apply(&two, &mut other, at as u64, command.clone()));
             let kind = model.apply(&envelope(at as u64, command));
             prop_assert_eq!(Kind::from(&reply), kind);
-            if matches!(reply, MetaResponse::Refused(_) | MetaResponse::Unchanged) {
+            if matches!(reply, MetaResponse::Rejected(_) | MetaResponse::Unchanged) {
                 prop_assert_eq!(&before, &stored, "a rejected command changed something");
             }
         }
@@ -92,7 +94,7 @@ fn limits_are_enforced_and_versions_are_pruned() {
     let limited = |reply: &MetaResponse| {
         matches!(
             reply,
-            MetaResponse::Refused(MetaRefusal::LimitReached { .. })
+            MetaResponse::Rejected(MetaRejection::LimitReached { .. })
         )
     };
     assert!(limited(&run(1, secret(9999, 8))));
@@ -245,7 +247,7 @@ async fn a_function_is_deployed_disabled_rolled_back_and_deleted() {
         .await
         .unwrap_err();
     assert!(
-        matches!(error, ProposeError::Refused(MetaRefusal::Missing { .. })),
+        matches!(error, ProposeError::Rejected(MetaRejection::Missing { .. })),
         "{error}"
     );
     let MetaResponse::Version(again) = put(&meta, deploy(&namespace, &name, 5)).await else {

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use orama_proto::ContentId;
-use orama_proto::backup::{NamespaceBackup, PieceId, StoredFile};
+use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
 use super::key::BackupKey;
 use super::store::{CHUNK_BYTES, Store};
@@ -46,7 +46,7 @@ impl<'a> Content<'a> {
     }
 
     /// The names of its chunks, in their order.
-    pub fn chunks(&self, key: &BackupKey) -> Vec<PieceId> {
+    pub fn chunks(&self, key: &BackupKey) -> Vec<ChunkId> {
         let count = self.bytes.div_ceil(CHUNK_BYTES as u64).max(1);
         let id = |n: u64| key.name(self.kind, &[self.cid.as_bytes(), &n.to_le_bytes()]);
         (0..count).map(id).collect()
@@ -91,10 +91,10 @@ pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'static>> {
 pub struct ChunkWriter<'a> {
     store: &'a Store,
     /// The predetermined chunk names. Without them, each chunk is named by the hash of its bytes.
-    expected_ids: Option<Vec<PieceId>>,
+    expected_ids: Option<Vec<ChunkId>>,
     chunk: Vec<u8>,
     /// The chunks so far.
-    ids: Vec<PieceId>,
+    ids: Vec<ChunkId>,
     /// Bytes of the chunks that did not exist before.
     written: u64,
 }
@@ -136,7 +136,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     /// Stores the last chunk. Returns all chunks, and the bytes that were new.
-    pub fn end(mut self) -> Result<(Vec<PieceId>, u64), CliError> {
+    pub fn end(mut self) -> Result<(Vec<ChunkId>, u64), CliError> {
         if !self.chunk.is_empty() || self.ids.is_empty() {
             self.put()?;
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use orama_proto::backup::{Manifest, NamespaceBackup, PieceId, StoredFile};
+use orama_proto::backup::{ChunkId, Manifest, NamespaceBackup, StoredFile};
 
 use super::chunks::{Content, modules};
 use super::retention::{Origin, expired};
@@ -194,7 +194,7 @@ pub fn prune(
 pub(super) fn needed_chunks(
     store: &Store,
     backups: &[(String, Manifest)],
-) -> Result<BTreeSet<PieceId>, CliError> {
+) -> Result<BTreeSet<ChunkId>, CliError> {
     let (mut needed, mut result) = (BTreeSet::new(), Ok(()));
     for (_, manifest) in backups {
         visit_chunks(store, manifest, &mut |found| match found {
@@ -206,7 +206,7 @@ pub(super) fn needed_chunks(
 }
 
 /// A chunk with its owner, or the error that prevented listing further chunks.
-type ChunkOrError<'a> = Result<(PieceId, &'a str), CliError>;
+type ChunkOrError<'a> = Result<(ChunkId, &'a str), CliError>;
 
 /// Calls `visit` for every chunk of a backup. An error in one namespace does not hide the chunks of others.
 fn visit_chunks(store: &Store, manifest: &Manifest, visit: &mut impl FnMut(ChunkOrError<'_>)) {

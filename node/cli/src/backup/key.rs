@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use orama_proto::backup::PieceId;
+use orama_proto::backup::ChunkId;
 use reqwest::header::HeaderValue;
 use ring::hmac;
 use zeroize::Zeroizing;
@@ -89,7 +89,7 @@ impl BackupKey {
     }
 
     /// Derives a chunk's name as a keyed hash of `kind` and `parts`.
-    pub fn name(&self, kind: &str, parts: &[&[u8]]) -> PieceId {
+    pub fn name(&self, kind: &str, parts: &[&[u8]]) -> ChunkId {
         let mut context = hmac::Context::with_key(&self.names);
         for part in [kind.as_bytes()].iter().chain(parts) {
             context.update(&(part.len() as u64).to_le_bytes());
@@ -97,7 +97,7 @@ impl BackupKey {
         }
         let mut id = [0; KEY_BYTES];
         id.copy_from_slice(context.sign().as_ref());
-        PieceId(id)
+        ChunkId(id)
     }
 
     /// Encrypts bytes for a file with this name. They cannot be decrypted under another name.

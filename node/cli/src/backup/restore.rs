@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use orama_proto::Namespace;
 use orama_proto::api::{NamespaceList, NamespaceState, RestoredKeys};
-use orama_proto::backup::{Manifest, PieceId};
+use orama_proto::backup::{ChunkId, Manifest};
 
 use self::choice::choose;
 use self::database_file::restore_platform_database;
@@ -21,7 +21,7 @@ use self::namespace::Target;
 use super::PLATFORM_DATABASE;
 use super::store::Store;
 use crate::App;
-use crate::admin::operator;
+use crate::admin::admin_client;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -33,7 +33,7 @@ pub async fn run(
     from: Option<String>,
     new_name: Option<String>,
 ) -> Result<(), CliError> {
-    let (target, client) = operator(app)?;
+    let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
     let new_name = match (new_name, only) {
         (Some(_), None) => {
@@ -191,7 +191,7 @@ impl Restore {
         &mut self,
         app: &mut App,
         old_name: &Namespace,
-        chunks: &[PieceId],
+        chunks: &[ChunkId],
         name: &Namespace,
     ) -> Result<(), CliError> {
         let target = Target::new(&self.client, &self.store, old_name, name);

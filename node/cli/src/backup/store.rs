@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use orama_proto::backup::{BACKUP_VERSION, Manifest, NamespaceBackup, PieceId};
+use orama_proto::backup::{BACKUP_VERSION, ChunkId, Manifest, NamespaceBackup};
 use orama_proto::record::{self, RecordError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -91,12 +91,12 @@ impl Store {
     }
 
     /// Whether a chunk exists. This does not read it.
-    pub fn has(&self, id: PieceId) -> Result<bool, CliError> {
+    pub fn has(&self, id: ChunkId) -> Result<bool, CliError> {
         self.backend.has(&chunk_path(id))
     }
 
     /// Writes a chunk unless it exists. Returns the number of bytes that were written.
-    pub fn put(&self, id: PieceId, bytes: &[u8]) -> Result<u64, CliError> {
+    pub fn put(&self, id: ChunkId, bytes: &[u8]) -> Result<u64, CliError> {
         if self.has(id)? {
             return Ok(0);
         }
@@ -108,7 +108,7 @@ impl Store {
     }
 
     /// Writes a chunk that is named by the hash of its bytes.
-    pub fn put_data(&self, bytes: &[u8]) -> Result<(PieceId, u64), CliError> {
+    pub fn put_data(&self, bytes: &[u8]) -> Result<(ChunkId, u64), CliError> {
         let id = self.key.name("data", &[bytes]);
         Ok((id, self.put(id, bytes)?))
     }
@@ -117,7 +117,7 @@ impl Store {
     ///
     /// # Errors
     /// When the chunk is missing or damaged.
-    pub fn get(&self, id: PieceId, owner: &str) -> Result<Vec<u8>, CliError> {
+    pub fn get(&self, id: ChunkId, owner: &str) -> Result<Vec<u8>, CliError> {
         let name = chunk_path(id);
         let failed = |problem: &str| {
             CliError::Failed(format!(
@@ -132,7 +132,7 @@ impl Store {
     }
 
     /// Writes a record as chunks.
-    pub fn put_record<T: Serialize>(&self, value: &T) -> Result<(Vec<PieceId>, u64), CliError> {
+    pub fn put_record<T: Serialize>(&self, value: &T) -> Result<(Vec<ChunkId>, u64), CliError> {
         let bytes = record::encode(BACKUP_VERSION, value).map_err(unwritable)?;
         let (mut ids, mut written) = (Vec::new(), 0);
         for part in bytes.chunks(CHUNK_BYTES) {
@@ -146,7 +146,7 @@ impl Store {
     /// Reads a record that [`Self::put_record`] wrote.
     pub fn get_record<T: DeserializeOwned>(
         &self,
-        ids: &[PieceId],
+        ids: &[ChunkId],
         owner: &str,
     ) -> Result<T, CliError> {
         let mut bytes = Vec::new();
@@ -233,7 +233,7 @@ impl Store {
     /// When there is a backup that is not `known`. A bucket has no lock, so one may have been added meanwhile.
     pub fn sweep(
         &self,
-        needed: &BTreeSet<PieceId>,
+        needed: &BTreeSet<ChunkId>,
         known: &[String],
     ) -> Result<(u64, u64), CliError> {
         // Sync first, so that a power failure cannot bring back a manifest whose chunks are deleted.
@@ -268,7 +268,7 @@ fn unreadable(owner: &str, error: &RecordError) -> CliError {
 }
 
 /// The name of a chunk's file.
-fn chunk_path(id: PieceId) -> String {
+fn chunk_path(id: ChunkId) -> String {
     let name = id.to_string();
     let group = name.get(..2).unwrap_or_default();
     format!("{CHUNKS_DIR}/{group}/{name}")

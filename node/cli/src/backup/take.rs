@@ -11,7 +11,7 @@ use std::time::Duration;
 use orama_proto::api::storage::FileList;
 use orama_proto::api::{NamespaceList, NamespaceState, RegisterValue};
 use orama_proto::backup::{
-    BACKUP_VERSION, LAST_BACKUP, Manifest, NamespaceBackup, NamespaceRecord, PieceId, StoredFile,
+    BACKUP_VERSION, ChunkId, LAST_BACKUP, Manifest, NamespaceBackup, NamespaceRecord, StoredFile,
 };
 use orama_proto::limits::FILES_LISTED;
 use orama_proto::{NameError, Namespace, Timestamp, record};
@@ -22,7 +22,7 @@ use super::chunks::{ChunkWriter, Content, modules};
 use super::store::Store;
 use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, format_size};
 use crate::App;
-use crate::admin::operator;
+use crate::admin::admin_client;
 use crate::client::Client;
 use crate::error::CliError;
 
@@ -32,7 +32,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Runs the command.
 pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliError> {
-    let (target, client) = operator(app)?;
+    let (target, client) = admin_client(app)?;
     let begun_at = Timestamp::now();
     let mut names = namespaces(&client).await?;
     if let Some(only) = target.named_namespace() {
@@ -170,7 +170,7 @@ async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<(), C
 fn not_yet_restored(
     store: &Store,
     present: &BTreeMap<Namespace, NamespaceState>,
-) -> Result<Vec<(Namespace, Vec<PieceId>)>, CliError> {
+) -> Result<Vec<(Namespace, Vec<ChunkId>)>, CliError> {
     let is_restoring = |name: &Namespace| present.get(name) == Some(&NamespaceState::Restoring);
     if present.keys().any(is_restoring) {
         for backup in store.backups()?.iter().rev() {
@@ -191,8 +191,8 @@ fn not_yet_restored(
 /// Searches earlier backups, newest first, and returns the first chunks that `find` selects.
 fn last_copy(
     store: &Store,
-    find: impl Fn(Manifest) -> Option<Vec<PieceId>>,
-) -> Result<Option<Vec<PieceId>>, CliError> {
+    find: impl Fn(Manifest) -> Option<Vec<ChunkId>>,
+) -> Result<Option<Vec<ChunkId>>, CliError> {
     for backup in store.backups()?.iter().rev() {
         if let Some(chunks) = find(store.manifest(backup)?) {
             return Ok(Some(chunks));
@@ -240,7 +240,7 @@ impl BackupRun<'_> {
         &mut self,
         app: &mut App,
         name: &Namespace,
-    ) -> Result<Option<(Vec<PieceId>, String)>, CliError> {
+    ) -> Result<Option<(Vec<ChunkId>, String)>, CliError> {
         for _ in 1..ATTEMPTS {
             match self.namespace(name).await {
                 Err(error) if is_temporary(&error) => {
@@ -261,7 +261,7 @@ impl BackupRun<'_> {
     }
 
     /// Backs up the platform's database. Returns no chunks if the cluster is too old to have one.
-    async fn platform_database(&mut self) -> Result<Vec<PieceId>, CliError> {
+    async fn platform_database(&mut self) -> Result<Vec<ChunkId>, CliError> {
         let mut attempt = 1;
         loop {
             let mut chunks = ChunkWriter::new(self.store);
@@ -283,7 +283,7 @@ impl BackupRun<'_> {
     }
 
     /// Returns the chunks with the namespace's description, and a human-readable summary.
-    async fn namespace(&mut self, name: &Namespace) -> Result<(Vec<PieceId>, String), CliError> {
+    async fn namespace(&mut self, name: &Namespace) -> Result<(Vec<ChunkId>, String), CliError> {
         let base_path = ["admin", "backup", "namespaces", name.as_str()];
         let mut database = ChunkWriter::new(self.store);
         let path = [&base_path[..], &["database"]].concat();
@@ -316,7 +316,7 @@ impl BackupRun<'_> {
     }
 
     /// Backs up the files of a namespace. Files that are deleted meanwhile are left out.
-    async fn files(&mut self, base_path: &[&str]) -> Result<(Vec<PieceId>, usize), CliError> {
+    async fn files(&mut self, base_path: &[&str]) -> Result<(Vec<ChunkId>, usize), CliError> {
         let path = [base_path, &["files"]].concat();
         let (mut after, mut lists, mut count) = (String::new(), Vec::new(), 0);
         loop {

@@ -10,7 +10,7 @@ use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without};
 use reqwest::Method;
 
 use super::App;
-use super::admin::{done, operator};
+use super::admin::{admin_client, print_confirmation};
 use super::args::ClusterCommand;
 use super::client::{Client, Response};
 use super::error::CliError;
@@ -26,7 +26,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
     {
         return wait::until_gateway_ready(app, *limit).await;
     }
-    let (_, client) = operator(app)?;
+    let (_, client) = admin_client(app)?;
     match command {
         ClusterCommand::Status {
             without: Some(node),
@@ -47,7 +47,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
             let path = ["admin", "cluster", "nodes", &node, "drain"];
             let body = serde_json::json!({ "undo": undo });
             let response = client.json(Method::POST, &path, &body).await?;
-            done(app, &response, format!("Node {node:?}: done."))
+            print_confirmation(app, &response, format!("Node {node:?}: done."))
         }
         ClusterCommand::Leave { node, force } => leave::run(app, &client, &node, force).await,
         ClusterCommand::DataGroups { count } => {
@@ -56,7 +56,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
                 DataGroupsRequest { count },
             );
             let response = client.json(Method::PUT, &path, &body).await?;
-            done(
+            print_confirmation(
                 app,
                 &response,
                 format!("The cluster has {count} data groups."),
@@ -66,7 +66,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
             let path = ["admin", "cluster", "groups", &group, "transfer"];
             let body = TransferRequest { node: node.clone() };
             let response = client.json(Method::POST, &path, &body).await?;
-            done(
+            print_confirmation(
                 app,
                 &response,
                 format!("Node {node:?} leads group {group}."),
@@ -89,7 +89,7 @@ fn may_stop(
     let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {name_or_id:?}")))?;
     let stopped = groups_losing_quorum_without(status, node);
     if stopped.is_empty() {
-        return done(
+        return print_confirmation(
             app,
             response,
             format!(

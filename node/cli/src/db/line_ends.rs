@@ -84,7 +84,7 @@ pub(super) fn script(text: String) -> Result<String, UnclosedComment> {
 
 #[cfg(test)]
 mod tests {
-    use orama_sql::sql_pieces;
+    use orama_sql::sql_statements;
 
     use super::*;
 
@@ -104,7 +104,7 @@ mod tests {
         #[test]
         fn cr_and_lf_give_the_same_statements(text in "[a;'\"`\\[\\] \n/*é-]{0,60}") {
             let statements = |text: &str| -> Vec<String> {
-                sql_pieces(text).map(|statement| statement.sql.replace('\r', "\n")).collect()
+                sql_statements(text).map(|statement| statement.sql.replace('\r', "\n")).collect()
             };
             let converted = LineEnds::default().convert(&text.replace('\n', "\r"));
             proptest::prop_assert_eq!(statements(&converted), statements(&text));

@@ -107,7 +107,7 @@ impl Shell {
                     }
                 }
                 Ok(Event::End) => break,
-                Err(error) => return Err(error.at(line_label(self.lines.taken() + 1))),
+                Err(error) => return Err(error.at(line_label(self.lines.line_count() + 1))),
             }
         }
         if self.terminal {
@@ -140,7 +140,7 @@ impl Shell {
         line: &str,
     ) -> Result<ShellState, CliError> {
         if self.lines.is_blank() && line.trim_start().starts_with('.') {
-            let at = self.lines.taken() + 1;
+            let at = self.lines.line_count() + 1;
             // The line counts for line numbers, and ends an unfinished statement.
             self.lines.push("");
             return match self.command(app, client, input, line.trim()).await {
@@ -259,7 +259,7 @@ impl Shell {
         statement: &Statement,
         line: usize,
     ) -> Result<(), CliError> {
-        if let Some(KeyPragma::Enforce(on)) = KeyPragma::of(&statement.sql) {
+        if let Some(KeyPragma::Enforce(on)) = KeyPragma::parse(&statement.sql) {
             self.foreign_keys = on;
             if !on {
                 if self.terminal {

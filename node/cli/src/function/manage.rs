@@ -77,7 +77,7 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError>
         let own = env!("CARGO_PKG_VERSION");
         if let Some(engine) = engine
             .as_ref()
-            .filter(|e| Release::of(e) < Release::of(own))
+            .filter(|e| Release::from_version(e) < Release::from_version(own))
         {
             out.line(format!(
                 "{name} runs on the JavaScript engine of release {}; redeploy it to use the engine of {own}",

@@ -6,7 +6,7 @@ use orama_proto::trigger::TriggerSource;
 use reqwest::Method;
 
 use super::super::App;
-use super::super::admin::done;
+use super::super::admin::print_confirmation;
 use super::super::args::TriggersCommand;
 use super::super::error::CliError;
 use super::super::output::short_time;
@@ -70,7 +70,7 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
             };
             let [functions, name, triggers] = path;
             let response = client.delete(&[functions, name, triggers, &id]).await?;
-            done(app, &response, "Trigger deleted.".into())
+            print_confirmation(app, &response, "Trigger deleted.".into())
         }
     }
 }

@@ -86,7 +86,7 @@ impl Api {
                 label: key.label.clone(),
                 created_at: key.created_at,
                 scopes: key.limits().scopes(),
-                expires_at: key.limits().ends(),
+                expires_at: key.limits().expires_at(),
             })
             .collect();
         respond::ok(&KeyList {
@@ -97,7 +97,7 @@ impl Api {
 
     pub(super) async fn create_key(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = self.existing_namespace(&call).await?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         // Every field has a default, so the body may be empty.
         let request = if body.is_empty() {
@@ -116,7 +116,7 @@ impl Api {
             &CreateKeyResponse {
                 id: record.id,
                 scopes: limits.scopes(),
-                expires_at: limits.ends(),
+                expires_at: limits.expires_at(),
                 namespace: namespace.into(),
                 api_key: key.as_str().to_owned(),
             },
@@ -225,7 +225,7 @@ pub(super) async fn read_json<T: serde::de::DeserializeOwned>(
     mut call: Call,
     body_name: &str,
 ) -> Result<T, ApiError> {
-    body::refuse_encoding(call.request.headers())?;
+    body::reject_encoding(call.request.headers())?;
     let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
     parse_json(body_name, &body)
 }

@@ -38,7 +38,7 @@ impl Api {
                 ));
             }
             query.namespace = Some(own.clone());
-            query.is_of_tenant = true;
+            query.is_tenant_query = true;
         }
         let (events, has_more) = self.platform.audit().read(&query).await?;
         respond::ok(&AuditPage {
@@ -72,7 +72,7 @@ fn parse(query: &str) -> Result<AuditQuery, ApiError> {
     let namespace = text("namespace")?.map(|name| Namespace::parse(&name));
     Ok(AuditQuery {
         namespace: namespace.transpose()?,
-        is_of_tenant: false,
+        is_tenant_query: false,
         action: text("action")?.map(known_action).transpose()?,
         principal: text("principal")?,
         resource: text("resource")?,

@@ -40,7 +40,7 @@ impl Api {
         let outcome = match &result {
             Err(error) => Outcome::Failed(error.code),
             Ok(response) if response.status().is_success() => Outcome::Succeeded,
-            Ok(response) => Outcome::Failed(ErrorCode::of_status(response.status().as_u16())),
+            Ok(response) => Outcome::Failed(ErrorCode::from_status(response.status().as_u16())),
         };
         if recording.finish(outcome) {
             self.platform.audit().settle().await;
@@ -133,7 +133,8 @@ impl Api {
     fn complete(&self, mut record: AuditRecord) -> AuditRecord {
         let namespace = record.namespace.take();
         if let Some(entry) = namespace.and_then(|name| self.platform.meta().namespace(&name)) {
-            (record.namespace, record.born) = (Some(entry.name.clone()), entry.created_at);
+            (record.namespace, record.namespace_created_at) =
+                (Some(entry.name.clone()), entry.created_at);
         }
         record.stamped()
     }

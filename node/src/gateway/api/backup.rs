@@ -10,7 +10,7 @@ use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
 use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
-use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, OwnRows};
+use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, PlatformRows};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES, WASM_MAX_BYTES};
 use orama_proto::sealed::WrappedKey;
@@ -132,7 +132,7 @@ impl Api {
         let (body, _share) = self
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
-        let rows: OwnRows = decode(&body)?;
+        let rows: PlatformRows = decode(&body)?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         self.platform.admin().restore_rows(caller, rows).await?;
         message("Rows restored")
@@ -212,9 +212,10 @@ impl Api {
         limit: usize,
         owner: &str,
     ) -> Result<(Bytes, Option<Share>), ApiError> {
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let owner = Namespace::parse(owner)?;
-        call.read_counted(limit, self.uploads.of(&owner)).await
+        call.read_counted(limit, self.uploads.for_namespace(&owner))
+            .await
     }
 }
 

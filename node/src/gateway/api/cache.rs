@@ -6,7 +6,7 @@ use actix_web::HttpResponse;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_actors::cache;
-use orama_cluster::live::{LiveValue, Shared};
+use orama_cluster::live::{LiveValue, SharedBytes};
 use orama_proto::ApiError;
 use orama_proto::api::cache::{
     CacheCleared, CacheDone, CacheEntry, CacheHealth, CacheIncrRequest, CacheKeyRequest, CacheKeys,
@@ -127,9 +127,9 @@ impl Api {
         call: &mut Call,
         limit: usize,
     ) -> Result<T, ApiError> {
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let namespace = call.namespace()?;
-        let bodies = self.platform.bodies().of(&namespace);
+        let bodies = self.platform.bodies().for_namespace(&namespace);
         let (body, _share) = call.read_counted(limit, bodies).await?;
         parse_json("cache", &body)
     }
@@ -162,7 +162,7 @@ fn parse_value(json: &RawValue) -> Result<LiveValue, ApiError> {
     }
     Ok(match text.parse() {
         Ok(number) => LiveValue::Number(number),
-        Err(_) => LiveValue::Json(Shared(text.to_owned().into())),
+        Err(_) => LiveValue::Json(SharedBytes(text.to_owned().into())),
     })
 }
 

@@ -26,7 +26,7 @@ impl Api {
 
     pub(super) async fn drain_node(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let requested = parse_undo(path::query(call.request.query_string(), "undo")?)?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request = if body.is_empty() {
             DrainRequest::default()
@@ -163,7 +163,7 @@ fn leave_response(
     departure: Departure,
     answered_by: NodeId,
 ) -> (StatusCode, LeaveResponse) {
-    let (status, text) = if departure.gone {
+    let (status, text) = if departure.has_left {
         (StatusCode::OK, "has left the cluster")
     } else {
         (StatusCode::ACCEPTED, "is leaving")
@@ -171,7 +171,7 @@ fn leave_response(
     let body = LeaveResponse {
         message: format!("Node \"{node}\" {text}"),
         id: departure.id.to_string(),
-        gone: departure.gone,
+        gone: departure.has_left,
         answered_by: answered_by.to_string(),
     };
     (status, body)
@@ -240,7 +240,7 @@ mod tests {
         let response = |gone| {
             let departure = Departure {
                 id: NodeId(7),
-                gone,
+                has_left: gone,
             };
             leave_response("n1", departure, NodeId(9))
         };

@@ -51,7 +51,7 @@ impl Api {
 
     pub(super) async fn deploy_atomically(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: PublishTogetherRequest = parse_json("deployment", &body)?;
         let count = request.functions.len();
@@ -70,7 +70,7 @@ impl Api {
                     ..deploy::settings(request.metadata, &namespace)?
                 },
                 module: stored("wasm_cid", &request.wasm_cid, request.proof)?,
-                pages: pages.transpose()?,
+                assets: pages.transpose()?,
             })
         };
         let publications = request.functions.into_iter().map(publication);

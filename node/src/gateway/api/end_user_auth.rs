@@ -110,7 +110,7 @@ fn site(call: &Call) -> SignInSite<'_> {
 }
 
 async fn read<T: DeserializeOwned>(call: &mut Call, body_name: &str) -> Result<T, ApiError> {
-    body::refuse_encoding(call.request.headers())?;
+    body::reject_encoding(call.request.headers())?;
     parse_json(
         body_name,
         &call.read(BODY_MAX_BYTES, "the request body").await?,

@@ -35,11 +35,11 @@ const PAGE_SIZE_MAX: u64 = 1_000;
 impl Api {
     pub(super) async fn publish(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let (body, _reservation) = call
             .read_counted(
                 PUBLISH_BODY_MAX_BYTES,
-                self.platform.bodies().of(&namespace),
+                self.platform.bodies().for_namespace(&namespace),
             )
             .await?;
         let request: PublishRequest = parse_json("publish", &body)?;
@@ -62,9 +62,12 @@ impl Api {
 
     pub(super) async fn publish_batch(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let (body, _reservation) = call
-            .read_counted(BATCH_BODY_MAX_BYTES, self.platform.bodies().of(&namespace))
+            .read_counted(
+                BATCH_BODY_MAX_BYTES,
+                self.platform.bodies().for_namespace(&namespace),
+            )
             .await?;
         let request: PublishBatchRequest = parse_json("publish", &body)?;
         let count = request.messages.len();
@@ -121,7 +124,7 @@ impl Api {
     pub(super) async fn add_trigger(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let function = FunctionRef::without_version(call.capture(0))?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: AddTriggerRequest = parse_json("trigger", &body)?;
         let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
@@ -239,13 +242,12 @@ impl Api {
     }
 
     /// Retries or discards the dead letters that match the filter in the body.
-    // RENAME move_chosen_dead_letters move_filtered_dead_letters
-    pub(super) async fn move_chosen_dead_letters(
+    pub(super) async fn move_filtered_dead_letters(
         &self,
         mut call: Call,
         retry: bool,
     ) -> Result<HttpResponse, ApiError> {
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let filter: DeadLetterChoice = parse_json("dead letters", &body)?;
         if filter == DeadLetterChoice::default() {

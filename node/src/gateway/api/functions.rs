@@ -10,7 +10,7 @@ use orama_proto::api::{
     TriggerChanges, VersionList,
 };
 use orama_proto::function::{FunctionInfo, FunctionVersion, VersionSettings};
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName};
@@ -68,7 +68,9 @@ impl Api {
         };
         let info = |function: &Arc<FunctionVersion>| FunctionInfo {
             calls: calls.get(&function.name).copied(),
-            last_used: uses.get(&Used::Function(function.name.clone())).copied(),
+            last_used: uses
+                .get(&UsedResource::Function(function.name.clone()))
+                .copied(),
             ..FunctionInfo::from(&**function)
         };
         respond::ok(&FunctionList {
@@ -89,7 +91,7 @@ impl Api {
                 ..form.function
             },
             wasm: form.wasm,
-            pages: form.assets,
+            assets: form.assets,
             principal: call.principal,
         };
         let deployed = self
@@ -114,7 +116,7 @@ impl Api {
         let found = found.ok_or_else(missing)?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         respond::ok(&FunctionInfo {
-            start: Some(self.platform.deployer().start_of(&found)),
+            start: Some(self.platform.deployer().start_info(&found)),
             ..info(&found, settings)
         })
     }
@@ -203,7 +205,7 @@ impl Api {
     pub(super) async fn rollback(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let FunctionRef { name, version, .. } = FunctionRef::parse(call.capture(0))?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let requested = match version {
             Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => {
@@ -241,9 +243,9 @@ impl Api {
         respond::ok(&RollbackResponse {
             deployed: published(message, copy),
             triggers: triggers.map(|after| TriggerChanges {
-                back: texts(after.back),
-                gone: texts(after.gone),
-                stay: texts(after.stay),
+                back: texts(after.restored),
+                gone: texts(after.removed),
+                stay: texts(after.unchanged),
             }),
         })
     }

@@ -15,8 +15,8 @@ const BODY_MAX_BYTES: usize = FILE_CALL_MAX_BYTES / 3 * 4 + MIB;
 impl Api {
     pub(super) async fn host_call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::refuse_encoding(call.request.headers())?;
-        let bodies = self.platform.bodies().of(&namespace);
+        body::reject_encoding(call.request.headers())?;
+        let bodies = self.platform.bodies().for_namespace(&namespace);
         let (body, _share) = call.read_counted(BODY_MAX_BYTES, bodies).await?;
         let request = parse_json("host call", &body)?;
         drop(body);

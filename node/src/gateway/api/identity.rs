@@ -36,7 +36,7 @@ impl Api {
             Principal::Admin => known("admin"),
             Principal::ApiKey { .. } => WhoAmI {
                 api_key: Some(mask_key(credential)),
-                expires_at: limits.and_then(KeyLimits::ends).map(Timestamp::secs),
+                expires_at: limits.and_then(KeyLimits::expires_at).map(Timestamp::secs),
                 ..known("api_key")
             },
             Principal::Jwt { subject, .. } => WhoAmI {
@@ -61,7 +61,7 @@ impl Api {
             ));
         };
         let namespace = call.namespace()?;
-        let expiry = KeyLimits::of_id(key_id).ends();
+        let expiry = KeyLimits::from_id(key_id).expires_at();
         let remaining = expiry.map_or(u64::MAX, |expiry| {
             expiry.secs().saturating_sub(Timestamp::now().secs())
         });

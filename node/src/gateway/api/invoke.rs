@@ -12,8 +12,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::stream;
 use orama_actors::admission::rate_limit::ClientRequest;
-use orama_actors::invoke::{Completed, Invoke, UNCOUNTED_BYTES};
-use orama_actors::outbound::belongs_to_connection;
+use orama_actors::invoke::{Invoke, InvokeOutput, UNCOUNTED_BYTES};
+use orama_actors::outbound::is_hop_by_hop;
 use orama_actors::runtime::HttpExchange;
 use orama_proto::api::InvokeText;
 use orama_proto::api::events::InvokeOptions;
@@ -153,7 +153,7 @@ impl Api {
             }
         }
         let repeatable = is_repeatable(call.request.headers());
-        let bodies = self.platform.bodies().of(&namespace);
+        let bodies = self.platform.bodies().for_namespace(&namespace);
         let queue_options = match async_options(call) {
             Ok(options) => options,
             Err(error) => {
@@ -296,7 +296,7 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
 
 /// The response of an invocation that has ended.
 pub(super) fn completed(
-    completed: Completed,
+    completed: InvokeOutput,
     request_id: &RequestId,
     is_head: bool,
 ) -> Result<HttpResponse, ApiError> {
@@ -334,7 +334,7 @@ pub(super) fn custom_response(head: HttpHead, body: Bytes, is_head: bool) -> Htt
     let mut response = HttpResponse::with_body(status, body);
     for (name, value) in head.headers {
         let name = name.to_ascii_lowercase();
-        if belongs_to_connection(&name) || PLATFORM_HEADERS.contains(&&*name) {
+        if is_hop_by_hop(&name) || PLATFORM_HEADERS.contains(&&*name) {
             continue;
         }
         // Names and values were validated when the function set them.

@@ -45,7 +45,7 @@ impl Api {
             .map_err(storage::api_error)?;
         let opened = storage.open(caller(call, &namespace), cid).await;
         let (record, file) = opened.map_err(storage::api_error)?;
-        storage.note_read(&namespace, &record);
+        storage.record_read(&namespace, &record);
 
         let cache_control = match until.map(|until| until.saturating_sub(Timestamp::now().secs())) {
             None => "public, max-age=31536000, immutable".to_owned(),

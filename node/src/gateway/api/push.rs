@@ -102,7 +102,7 @@ impl Api {
 }
 
 async fn read<T: DeserializeOwned>(call: &mut Call, limit: usize) -> Result<T, ApiError> {
-    body::refuse_encoding(call.request.headers())?;
+    body::reject_encoding(call.request.headers())?;
     let body = call.read(limit, "the request body").await?;
     parse_json("request", &body)
 }

@@ -2,7 +2,7 @@
 
 use actix_web::HttpResponse;
 use orama_proto::api::{SecretList, SecretResponse, SetSecretRequest};
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, SecretName};
 use zeroize::Zeroizing;
@@ -22,7 +22,7 @@ impl Api {
             false => Default::default(),
         };
         let last_used = names.iter().filter_map(|name| {
-            let at = uses.get(&Used::Secret(name.clone()))?;
+            let at = uses.get(&UsedResource::Secret(name.clone()))?;
             Some((name.to_string(), *at))
         });
         respond::ok(&SecretList {
@@ -35,7 +35,7 @@ impl Api {
 
     pub(super) async fn set_secret(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: SetSecretRequest = parse_json("secret", &body)?;
         let value = Zeroizing::new(request.value.into_bytes());

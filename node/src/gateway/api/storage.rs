@@ -15,7 +15,7 @@ use orama_proto::ApiError;
 use orama_proto::api::storage::{
     FileList, FileStatus, PinRequest, Pinned, Unpinned, UploadRequest, Uploaded,
 };
-use orama_proto::journal::Used;
+use orama_proto::journal::UsedResource;
 use orama_proto::limits::{FILES_LISTED, JSON_BODY_MAX_BYTES, KIB, MIB};
 
 use super::Api;
@@ -41,7 +41,7 @@ fn page_length(query: &str) -> Result<usize, ApiError> {
 
 impl Api {
     pub(super) async fn upload(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let record = if is_form(&call.request)? {
             let mut source = Source::new(std::mem::replace(
                 &mut call.body,
@@ -101,7 +101,7 @@ impl Api {
 
     async fn upload_json(&self, call: &mut Call) -> Result<FileRecord, ApiError> {
         let namespace = call.namespace()?;
-        let bodies = self.platform.bodies().of(&namespace);
+        let bodies = self.platform.bodies().for_namespace(&namespace);
         let (body, _share) = call.read_counted(JSON_UPLOAD_MAX_BYTES, bodies).await?;
         let request: UploadRequest = parse_json("upload", &body)?;
         let data = STANDARD.decode(&request.data);
@@ -130,7 +130,7 @@ impl Api {
         let opened = storage.open(caller, call.capture(0)).await;
         let (record, file) = opened.map_err(storage::api_error)?;
         if is_use {
-            storage.note_read(&namespace, &record);
+            storage.record_read(&namespace, &record);
         }
         // A content id always has the same contents. Only authorized callers may read them, so shared caches must not
         // store them.
@@ -187,7 +187,7 @@ impl Api {
             false => Default::default(),
         };
         let files = found.into_iter().map(|record| FileStatus {
-            last_used: uses.get(&Used::File(record.cid.clone())).copied(),
+            last_used: uses.get(&UsedResource::File(record.cid.clone())).copied(),
             ..self.to_status(record)
         });
         let files: Vec<FileStatus> = files.collect();
@@ -233,14 +233,14 @@ impl Api {
         let nodes = record.nodes().into_iter();
         let names = nodes.filter_map(|node| Some(topology.nodes.get(&node)?.name.clone()));
         let peers: Vec<String> = names.collect();
-        let status = match record.ends_at() {
+        let status = match record.expires_at() {
             None => "pinned",
             Some(_) => "unpinned",
         };
         FileStatus {
             status: status.into(),
             created_at: record.stored_at(),
-            expires_at: record.ends_at(),
+            expires_at: record.expires_at(),
             replication_min: 1,
             replication_max: self.platform.storage().copies(),
             replication_factor: peers.len(),
@@ -342,7 +342,7 @@ fn chunks(
     let read = file.range(from, until).map(move |(index, begin, end)| {
         let file = file.clone();
         async move {
-            let bytes = file.piece(index).await;
+            let bytes = file.chunk(index).await;
             let bytes = bytes.map_err(|error| storage::api_error(error.into()))?;
             Ok(bytes.slice(begin.min(bytes.len())..end.min(bytes.len())))
         }

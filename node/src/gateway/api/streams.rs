@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, stream};
 use orama_actors::Platform;
-use orama_actors::invoke::{Completed, Invoke, Share};
+use orama_actors::invoke::{Invoke, InvokeOutput, Share};
 use orama_actors::runtime::{HttpExchange, ResponsePart};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
@@ -26,7 +26,7 @@ use crate::gateway::download::set;
 /// Tells nginx to forward each chunk without buffering.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-type Invocation = LocalBoxFuture<'static, Result<Completed, ApiError>>;
+type Invocation = LocalBoxFuture<'static, Result<InvokeOutput, ApiError>>;
 
 /// The client's side of an invocation. It is dropped when the response has been sent, or the client has left.
 struct Client {
@@ -48,7 +48,7 @@ impl Drop for Client {
 
 impl Client {
     /// Runs the invocation until it sends a part. Returns its result if it ends without one.
-    async fn run(&mut self) -> Option<Result<Completed, ApiError>> {
+    async fn run(&mut self) -> Option<Result<InvokeOutput, ApiError>> {
         let (http, invocation) = (&self.http, self.invocation.as_mut()?);
         let ended = tokio::select! {
             biased;
@@ -151,7 +151,7 @@ impl Api {
                 body,
                 duration_ms,
             } => {
-                let whole = Completed {
+                let whole = InvokeOutput {
                     output: body,
                     http: head,
                     duration_ms,

@@ -66,7 +66,9 @@ impl Api {
         let present = match member {
             Some(member) => {
                 let client = self.platform.clients().connect(&namespace);
-                client.present(&topic, &member.id, member.meta).await?;
+                client
+                    .announce_presence(&topic, &member.id, member.meta)
+                    .await?;
                 Some(client)
             }
             None => None,
@@ -87,7 +89,10 @@ impl Api {
                 replies: publisher.publish(messages).await,
                 close: None,
             };
-            let bodies = publisher.platform.bodies().of(&publisher.namespace);
+            let bodies = publisher
+                .platform
+                .bodies()
+                .for_namespace(&publisher.namespace);
             let ends = credential.until_invalid_or_denied(|principal| {
                 let Publisher {
                     platform, topic, ..
@@ -210,7 +215,7 @@ async fn next_text(subscription: &mut Subscription) -> Bytes {
             Event::Message(message) if message.data.is_empty() => {}
             // These messages are for the sockets of functions.
             Event::Message(message) if message.kind == MessageKind::Broadcast => {}
-            Event::Message(message) => return message.shown(encode_frame),
+            Event::Message(message) => return message.encoded(encode_frame),
             Event::Dropped(count) => {
                 let notice = json!({
                     "_orama": "pubsub.dropped",

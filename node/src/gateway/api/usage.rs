@@ -1,7 +1,7 @@
 //! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: usage reports of namespaces.
 
 use actix_web::HttpResponse;
-use orama_actors::reports::usage::{UsageOf, UsageQuery};
+use orama_actors::reports::usage::{UsageQuery, UsageScope};
 use orama_proto::{ApiError, Namespace};
 
 use super::Api;
@@ -12,7 +12,7 @@ use crate::gateway::{path, respond};
 impl Api {
     pub(super) async fn own_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         reject_unknown_parameters(call.request.query_string(), &["by"])?;
-        let of = UsageOf::Tenant(call.namespace()?);
+        let of = UsageScope::Tenant(call.namespace()?);
         self.usage_report(call, of).await
     }
 
@@ -24,11 +24,11 @@ impl Api {
             Ok(text.map(|text| Namespace::parse(&text)).transpose()?)
         };
         let after = name("after")?;
-        let of = name("namespace")?.map_or(UsageOf::All { after }, UsageOf::Named);
+        let of = name("namespace")?.map_or(UsageScope::All { after }, UsageScope::Named);
         self.usage_report(call, of).await
     }
 
-    async fn usage_report(&self, call: &Call, of: UsageOf) -> Result<HttpResponse, ApiError> {
+    async fn usage_report(&self, call: &Call, of: UsageScope) -> Result<HttpResponse, ApiError> {
         let invalid =
             |field: &str, reason: &str| ApiError::validation(format!("{field}: {reason}"));
         let month = call.capture(0).parse();
@@ -39,7 +39,7 @@ impl Api {
                 .transpose()
                 .map_err(|reason| invalid("by", reason))?
                 .unwrap_or_default(),
-            of,
+            scope: of,
         };
         respond::ok(&self.platform.usage().report(query).await?)
     }

@@ -22,7 +22,7 @@ use crate::gateway::{body, respond};
 const PAGE_SIZE_DEFAULT: u64 = 100;
 
 async fn read_body(call: &mut Call) -> Result<Bytes, ApiError> {
-    body::refuse_encoding(call.request.headers())?;
+    body::reject_encoding(call.request.headers())?;
     call.read(WORKFLOW_VALUE_MAX_BYTES, "the request body")
         .await
 }

@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use actix_web::HttpRequest;
 use actix_web::http::header::ORIGIN;
-use orama_actors::outbound::OF_FUNCTIONS;
+use orama_actors::outbound::FUNCTION_HEADER;
 use orama_proto::ApiError;
 
 use crate::gateway::credential::forbidden;
@@ -15,7 +15,7 @@ use crate::gateway::pipeline;
 
 /// `hosts` are the configured host names.
 pub(super) fn check(request: &HttpRequest, hosts: &[String]) -> Result<(), ApiError> {
-    if request.headers().contains_key(OF_FUNCTIONS) {
+    if request.headers().contains_key(FUNCTION_HEADER) {
         return Err(forbidden("this port is closed to functions"));
     }
     let host = pipeline::host(request);

@@ -72,12 +72,12 @@ where
     if !is_form(request)? {
         return Err(not_multipart(request, source.clone()).await);
     }
-    body::refuse_encoding(request.headers())?;
+    body::reject_encoding(request.headers())?;
     let content_length = body::content_length(request.headers());
     let size = content_length
         .unwrap_or(usize::MAX)
         .min(WASM_MAX_BYTES + ASSETS_MAX_BYTES + REST_MAX_BYTES);
-    let share = memory.of(namespace).take(size).await?;
+    let share = memory.for_namespace(namespace).take(size).await?;
 
     let mut parts = Multipart::new(request.headers(), source.clone());
     let mut fields = Fields::default();

@@ -78,7 +78,7 @@ impl Current {
 
     /// Waits until the API key expires, or until the token has expired and was not renewed in time.
     async fn expires(&self) {
-        let key_expiry = self.principal.key_limits().and_then(KeyLimits::ends);
+        let key_expiry = self.principal.key_limits().and_then(KeyLimits::expires_at);
         let token_expiry = self.expires_at.map(|at| {
             let seconds = at.saturating_add(RENEWAL_TIMEOUT.as_secs());
             Timestamp(seconds.saturating_mul(1_000_000))
@@ -208,7 +208,7 @@ impl SocketCredential {
                 () = current.expires() => return expired(),
                 reason = self.is_revoked(&current, &allowed) => return reason,
                 reason = self.is_rejected_by_provider(&current) => return reason,
-                () = self.platform.cluster().turns_stale(), if current.principal.namespace().is_some() => {
+                () = self.platform.cluster().wait_until_stale(), if current.principal.namespace().is_some() => {
                     return close_reason(CloseCode::Again, "this node is cut off from its cluster; reconnect");
                 }
             }

@@ -51,7 +51,7 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                 };
                 let count = stream::iter(0..50).map(|n| Frame::Data(n.to_string().into()));
                 actix_web::rt::spawn(async move {
-                    let bodies = memory.of(&namespace);
+                    let bodies = memory.for_namespace(&namespace);
                     let echo = async |messages: Vec<Received>| {
                         let reply = |(message, _)| match message {
                             AggregatedMessage::Text(text) => text.into_bytes(),
@@ -282,7 +282,7 @@ async fn an_unfinished_message_takes_a_share_of_the_memory_for_bodies() {
     };
     let namespace = Namespace::parse("shop").unwrap();
     let messages = Messages::new(payload, 90 * KIB);
-    let mut messages = pin!(messages.received(memory.of(&namespace)));
+    let mut messages = pin!(messages.received(memory.for_namespace(&namespace)));
     let data = || vec![7; 20 * KIB];
     let header = |first| header(first, 20 * KIB as u64);
     for (part, kib) in [

@@ -41,7 +41,7 @@ async fn one_table_is_recovered_from_an_offline_copy_of_the_namespace() {
     let shop = node.tenant("shop").await;
     let site = Deploy::new("site", &guests::constant("hello")).public();
     shop.deploy(site.metadata("site", json!(true))).await;
-    let database = Database::of(&shop);
+    let database = Database::for_tenant(&shop);
     for sql in [
         "CREATE TABLE users(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT)",
         "CREATE TABLE orders(user REFERENCES users ON DELETE CASCADE)",
@@ -117,7 +117,7 @@ async fn a_table_is_replaced_completely_or_not_at_all() {
         .start()
         .await;
     let shop = node.tenant("shop").await;
-    let (database, orama) = (Database::of(&shop), Orama::for_tenant(&shop));
+    let (database, orama) = (Database::for_tenant(&shop), Orama::for_tenant(&shop));
     let exec = async |sql: &str| database.exec(sql, Vec::new()).await.done();
     let value = async |sql: &str| database.value(sql, Vec::new()).await;
     let path = node.scratch().join("old.db");

@@ -26,7 +26,10 @@ fn with_worker<F: Future<Output = ()>>(
         cluster.add_worker().await;
         let shop = cluster.node(0).tenant("shop").await;
         let create = "CREATE TABLE seen (kind, id)";
-        Database::of(&shop).exec(create, vec![]).await.done();
+        Database::for_tenant(&shop)
+            .exec(create, vec![])
+            .await
+            .done();
         for group in [0, 1] {
             cluster.make_leader(0, group, 0).await;
         }
@@ -36,7 +39,7 @@ fn with_worker<F: Future<Output = ()>>(
 
 async fn can_write(tenant: &Tenant) -> bool {
     let (database, visit) = (
-        Database::of(tenant),
+        Database::for_tenant(tenant),
         json!({"dmap": "counts", "key": "visits"}),
     );
     database
@@ -72,7 +75,7 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
                 )
             };
             cluster.wait_until(node, is_named).await;
-            let via = cluster.node(node).tenant_of(&shop);
+            let via = cluster.node(node).client_for(&shop);
             until("writes", async || can_write(&via).await).await;
             via.deploy(Deploy::new("f", &guests::constant(&node.to_string())))
                 .await;
@@ -85,7 +88,7 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
 
         revoke(cluster.node(0), &key).await.expect(200);
         for node in [1, 3] {
-            let via = cluster.node(node).tenant_of(&shop);
+            let via = cluster.node(node).client_for(&shop);
             until("the revocation", async || {
                 status_with(&via, &key).await == 401
             })
@@ -183,7 +186,7 @@ fn lossy_node_loses_leadership_and_is_avoided() {
         cluster.wait_until(1, is_avoided).await;
         let unstable = async || cluster.node(0).metric("orama_cluster_node_unstable").await == 1.0;
         until("the metric", unstable).await;
-        let via = cluster.node(3).tenant_of(&shop);
+        let via = cluster.node(3).client_for(&shop);
         until("writes", async || can_write(&via).await).await;
     });
 }
@@ -191,7 +194,7 @@ fn lossy_node_loses_leadership_and_is_avoided() {
 #[test]
 fn removed_worker_rejoins_without_losing_or_repeating_messages() {
     with_worker(&[], async |mut cluster, shop| {
-        let via = cluster.node(3).tenant_of(&shop);
+        let via = cluster.node(3).client_for(&shop);
         let mut subscribers = [
             Subscriber::open(&shop, "news").await,
             Subscriber::open(&via, "news").await,
@@ -236,7 +239,7 @@ async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
     })
     .await;
     let shop = cluster.node(0).tenant("shop").await;
-    let database = Database::of(&shop);
+    let database = Database::for_tenant(&shop);
     database
         .exec("CREATE TABLE seen (kind, id)", vec![])
         .await
@@ -245,10 +248,10 @@ async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
     let term = meta_term().await;
     latency.set(Duration::from_millis(150));
     for node in 0..3 {
-        let via = cluster.node(node).tenant_of(&shop);
+        let via = cluster.node(node).client_for(&shop);
         until("writes", async || can_write(&via).await).await;
         // The lease is often over before the next heartbeat is acknowledged.
-        let (database, count) = (Database::of(&via), "SELECT count(*) FROM seen");
+        let (database, count) = (Database::for_tenant(&via), "SELECT count(*) FROM seen");
         assert!(database.value_at("weak", count, vec![]).await.as_u64() > Some(node as u64));
     }
     assert_eq!(meta_term().await, term);

@@ -37,7 +37,10 @@ async fn application(node: &Node) -> Tenant {
     let shop = node.tenant("shop").await;
     // Without a unique constraint, which would hide a repeated write.
     let create = "CREATE TABLE seen (kind, id)";
-    Database::of(&shop).exec(create, vec![]).await.done();
+    Database::for_tenant(&shop)
+        .exec(create, vec![])
+        .await
+        .done();
     let module = guests::script(include_str!("../../../guests/scripts/network.js"));
     // A tick would wait behind its own function's backlog of events.
     for (name, trigger) in [
@@ -60,7 +63,7 @@ async fn application(node: &Node) -> Tenant {
 /// The number of rows of a kind; 0 if they cannot be read now.
 async fn row_count(tenant: &Tenant, kind: &str) -> u64 {
     let (database, sql) = (
-        Database::of(tenant),
+        Database::for_tenant(tenant),
         "SELECT count(*) FROM seen WHERE kind = ?",
     );
     let rows = database.query(sql, vec![json!(kind)]).await.ok();

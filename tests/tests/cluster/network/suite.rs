@@ -126,7 +126,7 @@ impl Trial {
             .await
             .expect(200);
         for node in nodes {
-            let via = self.cluster.node(*node).tenant_of(&self.shop);
+            let via = self.cluster.node(*node).client_for(&self.shop);
             assert_eq!(status_with(&via, &self.key).await, 401, "on node {node}");
         }
         reply.json()["unconfirmed_nodes"].clone()
@@ -135,7 +135,7 @@ impl Trial {
     /// Waits for the end of the fault's time, in which cron must keep running.
     async fn wait_out(&self, began: Instant) -> Instant {
         let end = (began + FAULT_TIME).max(Instant::now() + secs(20));
-        let via = self.cluster.node(4).tenant_of(&self.shop);
+        let via = self.cluster.node(4).client_for(&self.shop);
         sleep_until((end - secs(15)).into()).await;
         let (ticks, events) = (
             row_count(&via, "tick").await,
@@ -401,7 +401,7 @@ fn leaders_are_stable_when_nodes_are_150_ms_apart() {
         sleep(secs(5)).await;
         trial.revoke_on(&ALL).await;
         // Each cron run takes several commits in sequence, so they are too few to count in a fixed time.
-        let via = trial.cluster.node(4).tenant_of(&trial.shop);
+        let via = trial.cluster.node(4).client_for(&trial.shop);
         sleep_until((began + FAULT_TIME).into()).await;
         let ticks = row_count(&via, "tick").await;
         until("a cron run", async || row_count(&via, "tick").await > ticks).await;

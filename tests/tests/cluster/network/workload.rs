@@ -216,7 +216,7 @@ impl Workload {
         );
         let client = |node| Client {
             node,
-            tenant: cluster.node(node).tenant_of(shop),
+            tenant: cluster.node(node).client_for(shop),
             records: Arc::clone(&records),
         };
         let clients = Vec::from_iter((0..cluster.len()).map(client));
@@ -258,7 +258,7 @@ impl Workload {
             let records = self.records.lock();
             (records.files.clone(), records.acknowledged.clone())
         };
-        let database = Database::of(&self.clients[0].tenant);
+        let database = Database::for_tenant(&self.clients[0].tenant);
         for (kind, name) in [
             (Kind::Write, "write"),
             (Kind::Run, "run"),

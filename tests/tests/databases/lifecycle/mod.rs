@@ -23,7 +23,7 @@ async fn three(options: Options) -> Cluster {
 
 /// The tenant's database through a node.
 fn database_via(cluster: &Cluster, node: usize, tenant: &Tenant) -> Database {
-    Database::of(&cluster.node(node).tenant_of(tenant))
+    Database::for_tenant(&cluster.node(node).client_for(tenant))
 }
 
 async fn all_caught_up(cluster: &Cluster, tenant: &Tenant) {

@@ -18,7 +18,7 @@ const SHOP: [&str; 4] = [
 ];
 
 async fn contents(tenant: &Tenant) -> String {
-    dump(&Database::of(tenant), "linearizable").await
+    dump(&Database::for_tenant(tenant), "linearizable").await
 }
 
 #[tokio::test]

@@ -142,14 +142,14 @@ async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
     cluster.start_node(2).await;
     assert_eq!(rebuilt_state(&cluster, &shop).await, GOOD);
     cluster.make_leader(0, group, 2).await;
-    let joined = cluster.node(2).tenant_of(&shop);
+    let joined = cluster.node(2).client_for(&shop);
     assert!(history(&joined).await.since.unwrap() <= at);
     assert_eq!(value_at(&joined, at, STATE).await, GOOD);
     restore(&joined, undo_at, &[]).await;
     assert_eq!(agreed_state(&cluster, &shop).await, BAD);
 
     let worker = cluster.add_worker().await;
-    let worker = cluster.node(worker).tenant_of(&shop);
+    let worker = cluster.node(worker).client_for(&shop);
     restore(&worker, at, &["stock"]).await;
     assert_eq!(value(&shop, STATE).await, "0 7");
 }

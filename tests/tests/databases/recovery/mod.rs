@@ -31,7 +31,7 @@ const MISSED_RESTORE: &str = "the past copy for entry";
 async fn write(tenant: &Tenant, statements: &[&str]) -> Timestamp {
     let ops = statements.iter().map(|sql| Op::exec(*sql, Vec::new()));
     let ops: Vec<Op> = ops.collect();
-    let database = Database::of(tenant).timeout(PATIENCE);
+    let database = Database::for_tenant(tenant).timeout(PATIENCE);
     database.transaction(&ops).await.done();
     Timestamp::now()
 }

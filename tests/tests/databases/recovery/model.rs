@@ -45,7 +45,7 @@ async fn commit(nodes: &[Tenant], mut rng: Rng, step: u64, op: Op) {
         op,
     ];
     until("a write is committed", async || {
-        let database = Database::of(&nodes[rng.below(3) as usize]);
+        let database = Database::for_tenant(&nodes[rng.below(3) as usize]);
         match database.transaction(&ops).await {
             SqlOutcome::Done(_) => true,
             SqlOutcome::Failed(_, body) => {
@@ -67,7 +67,7 @@ async fn past_states_match_a_model_after_random_writes_and_kills() {
     cluster.allow_error(MISSED_RESTORE);
     cluster.converged(THREE_NODES).await;
     let shop = cluster.node(0).tenant("shop").await;
-    let nodes: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect();
+    let nodes: Vec<Tenant> = (0..3).map(|i| cluster.node(i).client_for(&shop)).collect();
     let schema = [
         "CREATE TABLE t(k INTEGER PRIMARY KEY, v INTEGER, noise)",
         "CREATE TABLE steps(n INTEGER PRIMARY KEY)",

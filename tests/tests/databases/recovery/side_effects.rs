@@ -81,7 +81,7 @@ async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
     let at = write(&shop, &[USERS, SIGN_UP]).await;
     for upgraded in 0..3 {
         // An older node restores under the older rules, on all replicas.
-        let old = cluster.node(2).tenant_of(&shop);
+        let old = cluster.node(2).client_for(&shop);
         write(&old, &[SIGN_UP]).await;
         assert_eq!(value(&old, LAST_ID).await, 2);
         restore(&old, at, &[]).await;
@@ -93,11 +93,11 @@ async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
         cluster.start_node(upgraded).await;
         cluster.converged(THREE_NODES).await;
         if upgraded < 2 {
-            let early = try_restore(&cluster.node(upgraded).tenant_of(&shop), at, &[]).await;
+            let early = try_restore(&cluster.node(upgraded).client_for(&shop), at, &[]).await;
             early.expect_error(ErrorCode::ServiceUnavailable, &["older release"]);
         }
     }
-    let shop = cluster.node(0).tenant_of(&shop);
+    let shop = cluster.node(0).client_for(&shop);
     write(&shop, &[SIGN_UP]).await;
     until("all members know the upgrade", async || {
         try_restore(&shop, at, &[]).await.status == 200

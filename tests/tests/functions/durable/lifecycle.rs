@@ -96,7 +96,7 @@ async fn durable_work_survives_a_crash_and_a_restore() {
     shop.await_notes("nap", json!(["before"])).await;
 
     node.crash_and_restart().await;
-    let shop = Shop(node.tenant_of(&shop.0));
+    let shop = Shop(node.client_for(&shop.0));
     // No request wakes this run.
     shop.await_notes("nap", json!(["before", "after"])).await;
     shop.signal("restarted", "go", "").await;
@@ -115,7 +115,7 @@ async fn durable_work_survives_a_crash_and_a_restore() {
     let node = Node::start().await;
     operator(&node).ok(&["restore", backup]).await;
     operator(&node).ok(&["namespace", "resume", "shop"]).await;
-    let shop = Shop(node.tenant_of(&shop.0));
+    let shop = Shop(node.client_for(&shop.0));
     // The attempt that was running during the backup is repeated, and still holds its key.
     shop.await_notes("ordered", json!(["1", "1"])).await;
     shop.open_gate("ordered").await;

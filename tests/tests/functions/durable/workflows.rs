@@ -39,7 +39,7 @@ async fn an_order_is_charged_once_and_shipped(shop: &Shop) {
         json!(["done", "done", "waiting"])
     );
     assert_eq!(sleeping["run"]["wakes_at"], sleeping["steps"][2]["due_at"]);
-    let paid = Database::of(&shop.0)
+    let paid = Database::for_tenant(&shop.0)
         .value("SELECT paid FROM orders", Vec::new())
         .await;
     assert_eq!(paid, "payment-7");

@@ -40,7 +40,10 @@ pub async fn the_binding_behaves_like_d1(tenant: &Tenant) {
     assert_eq!(tenant.invoke("d1", "").await.json(), "a secret");
 
     // Clients cannot ask for the binding's row format.
-    let (status, _) = (Database::of(tenant).query("\0SELECT 1", Vec::new()).await).failed();
+    let (status, _) = (Database::for_tenant(tenant)
+        .query("\0SELECT 1", Vec::new())
+        .await)
+        .failed();
     assert_eq!(status, 400);
 }
 

@@ -75,7 +75,7 @@ async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
     assert!(per_script <= 32 << 10, "{per_script} bytes, first {first}");
 
     restart_from_blobs(&mut node).await;
-    let shop = node.tenant_of(&shop);
+    let shop = node.client_for(&shop);
     assert_eq!(shop.invoke("f22", "").await.output(), b"22");
 
     let [shared] = &entries(&blobs.join("shared"))[..] else {
@@ -85,7 +85,7 @@ async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
     bytes[1000] ^= 1;
     fs::write(shared, bytes).unwrap();
     restart_from_blobs(&mut node).await;
-    let shop = node.tenant_of(&shop);
+    let shop = node.client_for(&shop);
     let reply = shop.invoke("f22", "").await;
     reply.expect_error(ErrorCode::FunctionUnavailable, &[]);
     assert_eq!(entries(&blobs.join("corrupt")).len(), 1);
@@ -127,7 +127,7 @@ async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
     fs::remove_file(&shared).unwrap();
     remove_states(cluster.node(1));
     cluster.start_node(1).await;
-    let shop = cluster.node(1).tenant_of(&shop);
+    let shop = cluster.node(1).client_for(&shop);
     for (name, output) in [("whole", b"1"), ("split", b"2")] {
         assert_eq!(expect_success(&shop, name, "").await.0.output(), output);
     }

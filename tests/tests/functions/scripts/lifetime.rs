@@ -286,7 +286,7 @@ async fn background_work_outlives_the_response_the_client_and_a_drain() {
     held.release().await;
     assert!(node.wait(PATIENCE).await.success());
     node.start_again().await;
-    let tenant = node.tenant_of(&app.tenant);
+    let tenant = node.client_for(&app.tenant);
     let record = await_record(&tenant, "app", &id).await;
     assert_eq!(log(&record), "background done", "{record:?}");
 }

@@ -39,7 +39,7 @@ pub async fn scripts_can_use_every_platform_service(node: &Node, tenant: &Tenant
         (&json!([true, false]), &json!([]))
     );
     let ada = node
-        .tenant_of(tenant)
+        .client_for(tenant)
         .with_credential(people["token"].as_str().unwrap());
     let reply = call(&ada, "context?q=a%20b", json!({})).await;
     assert_eq!(
@@ -70,7 +70,7 @@ pub async fn scripts_can_use_every_platform_service(node: &Node, tenant: &Tenant
     );
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let received = Database::of(tenant).value(all, Vec::new()).await;
+        let received = Database::for_tenant(tenant).value(all, Vec::new()).await;
         if received == expected.as_str() {
             break;
         }

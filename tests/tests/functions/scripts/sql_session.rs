@@ -76,7 +76,7 @@ pub async fn sql_calls_of_an_invocation_share_connection_state(tenant: &Tenant) 
         }
     }
 
-    let database = Database::of(tenant);
+    let database = Database::for_tenant(tenant);
     let child = "INSERT INTO child VALUES (last_insert_rowid()) RETURNING parent";
     let (status, error) = database.exec(child, vec![]).await.failed();
     assert!(

@@ -47,7 +47,7 @@ async fn run(page: &mut Console, sql: &str) {
 async fn rows_are_edited_exactly_and_exported_as_text() {
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
-    let db = Database::of(&shop);
+    let db = Database::for_tenant(&shop);
     let mut page = Console::start(&node).await;
     page.sign_in(&shop.credential).await;
     page.visit("database").await;
@@ -195,7 +195,7 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
 async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
-    let db = Database::of(&shop);
+    let db = Database::for_tenant(&shop);
     for sql in [
         "CREATE TABLE customers(name TEXT)",
         "CREATE TABLE orders(id INTEGER PRIMARY KEY, item TEXT)",

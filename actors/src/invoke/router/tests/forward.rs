@@ -345,7 +345,7 @@ async fn invocation_is_forwarded_to_a_peer_that_has_the_module() {
     let module = a.disk.0.lock().remove(&newer.wasm_cid).unwrap();
     assert_eq!(&*a.invoker.invoke(invoke(&newer)).await.unwrap().node, "b");
     // If no peer has a free slot, the invocation waits for the module and reports the load error.
-    a.net.fail(&[&b], super::Fate::Busy);
+    a.net.fail(&[&b], super::CallOutcome::Busy);
     let error = a.invoker.invoke(invoke(&newer)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::FunctionUnavailable);
     assert_eq!(a.invoker.admission.load(), (0, 0), "its slot is free again");

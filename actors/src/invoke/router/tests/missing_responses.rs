@@ -6,11 +6,11 @@ use orama_proto::invocation::InvocationStatus;
 use super::super::metrics::SentResult;
 use super::*;
 
-const NOT_STARTED: [(Fate, SentResult); 4] = [
-    (Fate::NotSent, SentResult::NotSent),
-    (Fate::Busy, SentResult::Busy),
-    (Fate::Declined, SentResult::Declined),
-    (Fate::TooLarge, SentResult::Declined),
+const NOT_STARTED: [(CallOutcome, SentResult); 4] = [
+    (CallOutcome::NotSent, SentResult::NotSent),
+    (CallOutcome::Busy, SentResult::Busy),
+    (CallOutcome::Declined, SentResult::Declined),
+    (CallOutcome::TooLarge, SentResult::Declined),
 ];
 
 /// Starts three nodes. Only `a` has no free slot.
@@ -57,7 +57,7 @@ async fn unstarted_invocation_tries_another_peer_then_runs_locally() {
 
 #[actix::test]
 async fn lost_invocation_is_reported_and_not_retried() {
-    for fate in [Fate::Unanswered, Fate::Late] {
+    for fate in [CallOutcome::ResponseLost, CallOutcome::Late] {
         let (a, b, function) = pair().await;
         a.fill(&function).await;
         b.gate.open();
@@ -88,7 +88,7 @@ async fn lost_invocation_is_reported_and_not_retried() {
 
 #[actix::test]
 async fn lost_invocation_with_an_idempotency_key_is_retried() {
-    for fate in [Fate::Unanswered, Fate::Late] {
+    for fate in [CallOutcome::ResponseLost, CallOutcome::Late] {
         let (a, b, function) = pair().await;
         a.fill(&function).await;
         b.gate.open();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::fakes::Disk;
-use self::net::{Fate, Net};
+use self::net::{CallOutcome, Net};
 use self::node::Node;
 use bytes::Bytes;
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};

@@ -18,7 +18,7 @@ use super::Node;
 use crate::invoke::router::peers::{ConnectedPeer, Peers};
 use crate::runtime::BoxFuture;
 
-pub(super) use self::fake_network::Fate;
+pub(super) use self::fake_network::CallOutcome;
 
 /// All nodes and the links between them.
 #[derive(Clone, Default)]
@@ -30,11 +30,11 @@ pub(super) struct Net {
 impl Net {
     /// From now on, invocations that are sent to these nodes end in this way. Load reports always arrive, so
     /// that the nodes stay eligible.
-    pub(super) fn fail(&self, to: &[&Node], fate: Fate) {
+    pub(super) fn fail(&self, to: &[&Node], fate: CallOutcome) {
         let to: Vec<NodeId> = to.iter().map(|node| node.id).collect();
         self.links.rule(move |packet| match packet.service {
             Service::Invoke if to.contains(&packet.to) => fate,
-            _ => Fate::Arrives,
+            _ => CallOutcome::Arrives,
         });
     }
 }

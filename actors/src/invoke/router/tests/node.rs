@@ -21,7 +21,7 @@ use crate::instrumentation::journal::{Journal, JournalOptions};
 use crate::invoke::router::Router;
 use crate::invoke::router::peers::ConnectedPeer;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
-use crate::invoke::{BodyMemory, Completed, Invoke};
+use crate::invoke::{BodyMemory, Invoke, InvokeOutput};
 use crate::platform::HostServices;
 use crate::runtime::{Compiler, Runtime, RuntimeOptions};
 
@@ -64,7 +64,7 @@ impl Node {
         let memory = MemoryBudget::register(1 << 30, &registry).unwrap();
         let options = RuntimeOptions {
             compiled_dir: dir.path().join("compiled"),
-            compiler: Compiler::Here,
+            compiler: Compiler::InProcess,
             max_instances: 16,
             max_loaded_modules: 16,
             warm_memory: 16 << 20,
@@ -139,7 +139,7 @@ impl Node {
     pub(super) fn spawn(
         &self,
         invoke: Invoke,
-    ) -> tokio::task::JoinHandle<Result<Completed, ApiError>> {
+    ) -> tokio::task::JoinHandle<Result<InvokeOutput, ApiError>> {
         let invoker = Arc::clone(&self.invoker);
         actix::spawn(async move { invoker.invoke(invoke).await })
     }
@@ -164,7 +164,8 @@ impl Node {
 
     pub(super) async fn records(&self, function: &FunctionVersion) -> Vec<InvocationRecord> {
         assert!(self.invoker.journal.flush(Duration::from_secs(10)).await);
-        let query = JournalQuery::of(function.namespace.clone(), function.name.clone(), 50);
+        let query =
+            JournalQuery::for_function(function.namespace.clone(), function.name.clone(), 50);
         let found = self.journal.search(&query, Duration::from_secs(10));
         found.unwrap().records
     }

@@ -22,7 +22,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let slow = guests::sleeper(u64::try_from(SLEEP_TIME.as_millis())?);
     tenant.deploy(Deploy::new("slow", &slow).timeout(60)).await;
     for i in 0..3 {
-        let client = cluster.node(i).tenant_of(&tenant);
+        let client = cluster.node(i).client_for(&tenant);
         for _ in 0..200 {
             client.invoke("echo", "[0]").await;
         }
@@ -40,7 +40,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut busy = tokio::task::JoinSet::new();
     for _ in 0..SLOTS {
         let tenant = tenant.with_own_connections();
-        busy.spawn(async move { tenant.invoke_or_die("slow", "").await });
+        busy.spawn(async move { tenant.invoke_if_alive("slow", "").await });
     }
     let started_at = Instant::now();
     loop {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use orama_benches::in_process::{Begin, calls, plain_wasmtime_calls};
+use orama_benches::in_process::{StartMode, calls, plain_wasmtime_calls};
 use orama_benches::report::goal;
 use orama_benches::statistics::{format_duration, median};
 use orama_tests::guests;
@@ -29,7 +29,7 @@ fn measure() -> anyhow::Result<String> {
         ("Go echo", guests::go("echo"), CALLS / 25),
     ];
     for (name, wasm, count) in guests {
-        let latencies = calls(&wasm, BODY, Begin::Plainly, count)?;
+        let latencies = calls(&wasm, BODY, StartMode::Initialize, count)?;
         let p50 = latencies.percentile(0.5);
         writeln!(
             text,
@@ -43,7 +43,7 @@ fn measure() -> anyhow::Result<String> {
     let echo = guests::echo();
     let (mut ratios, mut micros) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let ours = calls(&echo, BODY, Begin::Plainly, CALLS)?.percentile(0.5);
+        let ours = calls(&echo, BODY, StartMode::Initialize, CALLS)?.percentile(0.5);
         let bare = plain_wasmtime_calls(&echo, BODY, CALLS)?.percentile(0.5);
         micros.push(ours.as_secs_f64() * 1e6);
         ratios.push(ours.as_secs_f64() / bare.as_secs_f64());

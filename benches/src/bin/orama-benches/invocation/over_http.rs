@@ -134,7 +134,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let loops: Vec<_> = (0..cores)
         .map(|_| {
             let tenant = tenant.with_own_connections();
-            tokio::spawn(async move { tenant.invoke_or_die("endless", "").await })
+            tokio::spawn(async move { tenant.invoke_if_alive("endless", "").await })
         })
         .collect();
     tokio::time::sleep(Duration::from_secs(1)).await;

@@ -36,7 +36,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             cluster.make_leader(1, META, 0).await;
             let mut load = JoinSet::new();
             for i in 0..3 {
-                let client = cluster.node(i).tenant_of(&tenant);
+                let client = cluster.node(i).client_for(&tenant);
                 let server = Server::Orama(cluster.node(i).addr(), client.credential.clone());
                 if loaded {
                     load.spawn(flood(server.subscribers(SUBSCRIBERS).await?));
@@ -91,11 +91,11 @@ async fn flood(mut subscribers: Subscribers) {
 
 /// Kills the first node, and returns the time until a write succeeds through another node.
 async fn failover_time(cluster: &mut Cluster, tenant: &Tenant) -> anyhow::Result<Duration> {
-    let other = cluster.node(1).tenant_of(tenant);
+    let other = cluster.node(1).client_for(tenant);
     cluster.kill(0);
     let started_at = Instant::now();
     loop {
-        let reply = other.set_secret_or_die("S", "v").await;
+        let reply = other.set_secret_if_alive("S", "v").await;
         let reply = reply.context("the second node is gone")?;
         if reply.status < 300 {
             return Ok(started_at.elapsed());

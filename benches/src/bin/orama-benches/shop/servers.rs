@@ -92,7 +92,7 @@ pub(super) async fn deploy(
         let prefix = format!("/v1/invoke/shop/{}", function.id);
         let status = format!("{prefix}/status");
         try_join_all(nodes.iter().map(async |node| {
-            let tenant = node.tenant_of(&tenant);
+            let tenant = node.client_for(&tenant);
             compiled::wait_for_snapshot(&tenant, function.id, async || tenant.get(&status).await)
                 .await
         }))

@@ -96,7 +96,7 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
 
     let mut search = plain.prepare(SEARCH)?;
     for (name, terms) in QUERIES {
-        let found = Database::of(tenant)
+        let found = Database::for_tenant(tenant)
             .query(SEARCH, vec![json!(terms)])
             .await
             .done();

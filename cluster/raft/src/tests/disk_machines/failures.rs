@@ -27,7 +27,12 @@ async fn disk_machine_failure_on_the_leader_stops_only_that_replica() {
         let other = FileMachine::new(nodes[0].dir.path().join("other"), NEVER);
         let other = nodes[0]
             .groups
-            .start(GroupId(9), Backend::Files(other), &options(9), Begin::Found)
+            .start(
+                GroupId(9),
+                Backend::Files(other),
+                &options(9),
+                StartMode::Bootstrap,
+            )
             .await
             .unwrap();
         let file_machine = &nodes[0].file_machine;
@@ -58,7 +63,7 @@ async fn disk_machine_failure_on_the_leader_stops_only_that_replica() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
     let net = Arc::<FakeNetwork>::default();
-    let node = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
+    let node = DiskNode::start(&net, 1, StartMode::Bootstrap, NEVER).await;
     node.set("a", "1").await.unwrap();
     let files = node.groups.files_of(GROUP);
     assert!(files.join("live").exists());
@@ -72,7 +77,7 @@ async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
     fs::create_dir_all(&files).unwrap();
     fs::write(files.join("live"), b"old").unwrap();
     let dir = node.stop().await;
-    let node = DiskNode::start_in(dir, &net, NodeId(1), Begin::Found, NEVER, None).await;
+    let node = DiskNode::start_in(dir, &net, NodeId(1), StartMode::Bootstrap, NEVER, None).await;
     assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
     assert_eq!(node.get("a").await, None);
     // Files without any log are a lost log, not an empty one.

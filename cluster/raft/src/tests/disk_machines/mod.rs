@@ -32,7 +32,7 @@ async fn open(
     dir: &TempDir,
     net: &Arc<FakeNetwork>,
     id: NodeId,
-    begin: Begin,
+    begin: StartMode,
     snapshot_every: u64,
 ) -> Result<(Groups, Group, Arc<FileMachine>), OpenFault> {
     let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
@@ -56,7 +56,7 @@ async fn open(
 }
 
 impl DiskNode {
-    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: Begin, snapshot_every: u64) -> Self {
+    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: StartMode, snapshot_every: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         Self::start_in(dir, net, NodeId(id), begin, snapshot_every, None).await
     }
@@ -65,7 +65,7 @@ impl DiskNode {
         dir: TempDir,
         net: &Arc<FakeNetwork>,
         id: NodeId,
-        begin: Begin,
+        begin: StartMode,
         snapshot_every: u64,
         crash: Option<Step>,
     ) -> Self {
@@ -92,7 +92,7 @@ impl DiskNode {
     async fn restart(self, snapshot_every: u64) -> Self {
         let (net, id) = (Arc::clone(&self.net), self.id);
         let dir = self.stop().await;
-        Self::start_in(dir, &net, id, Begin::Wait, snapshot_every, None).await
+        Self::start_in(dir, &net, id, StartMode::Wait, snapshot_every, None).await
     }
 
     async fn set(&self, key: &str, value: &str) -> Result<Committed, ProposeFault> {
@@ -147,9 +147,9 @@ async fn admit_disk_node(leader: &DiskNode, node: NodeId) {
 }
 
 async fn three_voters(net: &Arc<FakeNetwork>, snapshot_every: u64) -> Vec<DiskNode> {
-    let mut nodes = vec![DiskNode::start(net, 1, Begin::Found, snapshot_every).await];
+    let mut nodes = vec![DiskNode::start(net, 1, StartMode::Bootstrap, snapshot_every).await];
     for id in 2..=3 {
-        nodes.push(DiskNode::start(net, id, Begin::Wait, snapshot_every).await);
+        nodes.push(DiskNode::start(net, id, StartMode::Wait, snapshot_every).await);
         admit_disk_node(&nodes[0], NodeId(id)).await;
     }
     let voters = (1..=3).map(NodeId).collect();

@@ -58,8 +58,8 @@ async fn snapshots_do_not_pass_an_unfinished_entry_and_its_failure_loses_nothing
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
     let net = Arc::<FakeNetwork>::default();
-    let first = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
-    let successor = DiskNode::start(&net, 2, Begin::Wait, NEVER).await;
+    let first = DiskNode::start(&net, 1, StartMode::Bootstrap, NEVER).await;
+    let successor = DiskNode::start(&net, 2, StartMode::Wait, NEVER).await;
     admit_disk_node(&first, successor.id).await;
     let both = BTreeSet::from([first.id, successor.id]);
     first.group.set_voters(both).await.unwrap();

@@ -35,7 +35,7 @@ async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
     let log = third.dir.path().join("raft").join("log");
     let dir = third.stop().await;
     let old = files(&log);
-    let third = DiskNode::start_in(dir, &net, NodeId(3), Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, NEVER, None).await;
     nodes.push(third);
     // Its log will not have these, as if it had been killed before they were written.
     for n in 0..20 {
@@ -55,24 +55,24 @@ async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
 
     let log_end = || {
         let storage = OfflineStorage::open(&Node::paths(&dir)).unwrap();
-        storage.copy(GROUP).unwrap().unwrap()
+        storage.log_end(GROUP).unwrap().unwrap()
     };
     let found = log_end();
     assert!(found.last.index < reached);
-    assert_eq!(found.newest.unwrap()[STAMP..], *b"a=1");
+    assert_eq!(found.newest_command.unwrap()[STAMP..], *b"a=1");
     // Recovery can be repeated, for example after an interruption.
     force_new_cluster(&dir, NodeId(3)).await;
     force_new_cluster(&dir, NodeId(3)).await;
     assert!(log_end().last.index > reached);
 
-    let third = DiskNode::start_in(dir, &net, NodeId(3), Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, NEVER, None).await;
     assert_eq!(third.group.view().voters, BTreeSet::from([NodeId(3)]));
     assert_eq!(third.file_machine.rebuilds.load(Ordering::Acquire), 0);
     assert_eq!(third.get("b19").await.as_deref(), Some("2"));
     assert_eq!(third.get("last").await.as_deref(), Some("word"));
     third.set("c", "3").await.unwrap();
     // A new node also receives the entries that the log never had.
-    let fourth = DiskNode::start(&net, 4, Begin::Wait, NEVER).await;
+    let fourth = DiskNode::start(&net, 4, StartMode::Wait, NEVER).await;
     admit_disk_node(&third, NodeId(4)).await;
     let nodes = [third, fourth];
     assert_converged(&nodes).await;

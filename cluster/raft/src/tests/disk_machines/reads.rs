@@ -57,7 +57,7 @@ async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
             u64::from(packet.service == Service::Group),
             Ordering::AcqRel,
         );
-        Fate::Arrives
+        CallOutcome::Arrives
     });
     let follower = nodes.iter().find(|n| n.group.view().leader != Some(n.id));
     let follower = follower.unwrap();

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_replays_the_log_from_the_last_checkpoint() {
     let net = Arc::<FakeNetwork>::default();
-    let node = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
+    let node = DiskNode::start(&net, 1, StartMode::Bootstrap, NEVER).await;
     for n in 0..30 {
         node.set(&format!("k{n}"), "x").await.unwrap();
     }
@@ -40,7 +40,7 @@ async fn restart_replays_the_log_from_the_last_checkpoint() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_files_are_rebuilt_from_snapshot_and_log() {
     let net = Arc::<FakeNetwork>::default();
-    let node = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
+    let node = DiskNode::start(&net, 1, StartMode::Bootstrap, NEVER).await;
     node.set("a", "1").await.unwrap();
     fs::write(node.file_machine.live_file(), b"torn").unwrap();
     let node = node.restart(15).await;
@@ -72,8 +72,8 @@ async fn corrupt_files_are_rebuilt_from_snapshot_and_log() {
     }
     fs::write(node.file_machine.live_file(), b"torn").unwrap();
     let dir = node.stop().await;
-    let rejected = open(&dir, &net, NodeId(1), Begin::Wait, NEVER).await;
-    let Err(OpenFault::Storage(fault @ StorageFault::NoBridge { .. })) = rejected else {
+    let rejected = open(&dir, &net, NodeId(1), StartMode::Wait, NEVER).await;
+    let Err(OpenFault::Storage(fault @ StorageFault::SnapshotGap { .. })) = rejected else {
         panic!("it starts without its state");
     };
     assert!(fault.to_string().contains("the copy is damaged"), "{fault}");
@@ -111,7 +111,7 @@ async fn replica_rejects_a_leader_that_lacks_committed_entries() {
         .collect();
     let mut nodes = Vec::new();
     for (id, dir) in dirs {
-        nodes.push(DiskNode::start_in(dir, &net, id, Begin::Wait, NEVER, None).await);
+        nodes.push(DiskNode::start_in(dir, &net, id, StartMode::Wait, NEVER, None).await);
     }
     for n in 0..20 {
         write(&nodes, &format!("lost{n}")).await;
@@ -126,7 +126,7 @@ async fn replica_rejects_a_leader_that_lacks_committed_entries() {
 
     let mut nodes = Vec::new();
     for ((id, _), dir) in dirs.iter().zip(old) {
-        nodes.push(DiskNode::start_in(dir, &net, *id, Begin::Wait, NEVER, None).await);
+        nodes.push(DiskNode::start_in(dir, &net, *id, StartMode::Wait, NEVER, None).await);
     }
     // If its entries had the later leader, the third would win an election, and the other two would diverge from it.
     let deadline = deadline_in(TIMEOUT_SECS);
@@ -142,7 +142,7 @@ async fn replica_rejects_a_leader_that_lacks_committed_entries() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     write(&nodes, "b").await;
-    let third = DiskNode::start_in(newest, &net, third, Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(newest, &net, third, StartMode::Wait, NEVER, None).await;
     until("it sees that their histories differ", || {
         third.group.divergence().is_some()
     })
@@ -167,7 +167,7 @@ async fn replica_that_lost_acknowledged_entries_is_excluded_until_it_rejoins() {
     let third = nodes.pop().unwrap().stop().await;
     let old = tempfile::tempdir().unwrap();
     copy(third.path(), old.path());
-    nodes.push(DiskNode::start_in(third, &net, NodeId(3), Begin::Wait, NEVER, None).await);
+    nodes.push(DiskNode::start_in(third, &net, NodeId(3), StartMode::Wait, NEVER, None).await);
     for n in 0..20 {
         nodes[0].set(&format!("b{n}"), "2").await.unwrap();
     }
@@ -176,7 +176,7 @@ async fn replica_that_lost_acknowledged_entries_is_excluded_until_it_rejoins() {
     nodes[0].set("c", "3").await.unwrap();
     assert_converged(&nodes).await;
     nodes.pop().unwrap().stop().await;
-    let third = DiskNode::start_in(old, &net, NodeId(3), Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(old, &net, NodeId(3), StartMode::Wait, NEVER, None).await;
     until("the leader detects the lost entries", || {
         nodes[0].groups.lost_acknowledged(NodeId(3))
     })
@@ -190,7 +190,7 @@ async fn replica_that_lost_acknowledged_entries_is_excluded_until_it_rejoins() {
     let voters = (1..=2).map(NodeId).collect();
     nodes[0].group.set_voters(voters).await.unwrap();
     nodes[0].group.remove_learner(NodeId(3)).await.unwrap();
-    nodes.push(DiskNode::start(&net, 3, Begin::Wait, NEVER).await);
+    nodes.push(DiskNode::start(&net, 3, StartMode::Wait, NEVER).await);
     admit_disk_node(&nodes[0], NodeId(3)).await;
     assert_converged(&nodes).await;
 }
@@ -206,7 +206,7 @@ async fn write(nodes: &[DiskNode], key: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sole_voter_does_not_start_when_its_log_is_behind_its_state() {
     let net = Arc::<FakeNetwork>::default();
-    let node = DiskNode::start(&net, 1, Begin::Found, 15).await;
+    let node = DiskNode::start(&net, 1, StartMode::Bootstrap, 15).await;
     let log = node.dir.path().join("raft").join("log");
     node.set("a", "1").await.unwrap();
     let dir = node.stop().await;
@@ -215,7 +215,7 @@ async fn sole_voter_does_not_start_when_its_log_is_behind_its_state() {
         .flatten()
         .map(|file| (file.path(), fs::read(file.path()).unwrap()))
         .collect();
-    let node = DiskNode::start_in(dir, &net, NodeId(1), Begin::Wait, 15, None).await;
+    let node = DiskNode::start_in(dir, &net, NodeId(1), StartMode::Wait, 15, None).await;
     node.write_until_purged("x").await;
     let dir = node.stop().await;
     fs::remove_dir_all(&log).unwrap();
@@ -223,7 +223,7 @@ async fn sole_voter_does_not_start_when_its_log_is_behind_its_state() {
     for (path, bytes) in old {
         fs::write(path, bytes).unwrap();
     }
-    let rejected = open(&dir, &net, NodeId(1), Begin::Wait, 15).await;
+    let rejected = open(&dir, &net, NodeId(1), StartMode::Wait, 15).await;
     assert!(
         matches!(
             rejected,

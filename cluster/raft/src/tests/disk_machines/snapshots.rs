@@ -5,24 +5,24 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_transfer_succeeds_over_lossy_links() {
     let net = Arc::<FakeNetwork>::default();
-    let mut nodes = vec![DiskNode::start(&net, 1, Begin::Found, 15).await];
+    let mut nodes = vec![DiskNode::start(&net, 1, StartMode::Bootstrap, 15).await];
     nodes[0].write_until_purged(&"v".repeat(500_000)).await;
     let mut count = 0u64;
     net.rule(move |packet| {
         if packet.lane != Lane::Bulk {
-            return Fate::Arrives;
+            return CallOutcome::Arrives;
         }
         count += 1;
         match count % 6 {
-            2 => Fate::Lost,
-            3 if packet.body.len() > 100_000 => Fate::Damaged,
-            5 => Fate::Unanswered,
-            _ => Fate::Arrives,
+            2 => CallOutcome::Lost,
+            3 if packet.body.len() > 100_000 => CallOutcome::Damaged,
+            5 => CallOutcome::ResponseLost,
+            _ => CallOutcome::Arrives,
         }
     });
-    nodes.push(DiskNode::start(&net, 2, Begin::Wait, 15).await);
+    nodes.push(DiskNode::start(&net, 2, StartMode::Wait, 15).await);
     admit_disk_node(&nodes[0], NodeId(2)).await;
-    net.no_rule();
+    net.clear_rule();
     assert_converged(&nodes).await;
     assert_eq!(nodes[1].get("k3").await.unwrap().len(), 500_000);
     assert!(nodes[1].purged() >= 20, "it came as a snapshot");
@@ -50,7 +50,7 @@ async fn snapshot_transfer_succeeds_over_lossy_links() {
 async fn corrupt_snapshot_is_set_aside_and_a_valid_snapshot_is_sent() {
     for restart in [false, true] {
         let net = Arc::<FakeNetwork>::default();
-        let mut node = DiskNode::start(&net, 1, Begin::Found, 15).await;
+        let mut node = DiskNode::start(&net, 1, StartMode::Bootstrap, 15).await;
         node.write_until_purged("x").await;
         while node.file_machine.copies().len() < 2 || node.purged() < 20 {
             node.write_until_purged("x").await;
@@ -60,7 +60,7 @@ async fn corrupt_snapshot_is_set_aside_and_a_valid_snapshot_is_sent() {
         }
         fs::write(node.file_machine.copies().last().unwrap(), b"rotten").unwrap();
         let mut nodes = vec![node];
-        nodes.push(DiskNode::start(&net, 2, Begin::Wait, NEVER).await);
+        nodes.push(DiskNode::start(&net, 2, StartMode::Wait, NEVER).await);
         admit_disk_node(&nodes[0], NodeId(2)).await;
         assert_converged(&nodes).await;
         assert!(nodes[1].purged() > 0, "it came as a snapshot");
@@ -91,7 +91,8 @@ async fn crash_while_installing_a_snapshot_loses_no_data() {
         while nodes[0].purged() <= applied {
             nodes[0].write_until_purged(&value).await;
         }
-        let restarted = DiskNode::start_in(dir, &net, NodeId(3), Begin::Wait, 15, Some(step)).await;
+        let restarted =
+            DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, 15, Some(step)).await;
         until("it dies while it installs", || {
             restarted.group.view().stopped
         })
@@ -120,7 +121,7 @@ async fn crash_while_installing_a_snapshot_loses_no_data() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_while_building_a_snapshot_loses_no_data() {
     let net = Arc::<FakeNetwork>::default();
-    let mut node = DiskNode::start(&net, 1, Begin::Found, 15).await;
+    let mut node = DiskNode::start(&net, 1, StartMode::Bootstrap, 15).await;
     for step in [Step::Saved, Step::Written] {
         *node.group.inner.driver.as_ref().unwrap().crash.lock() = Some(step);
         let newest = node.file_machine.copies().pop();
@@ -146,7 +147,7 @@ async fn crash_while_building_a_snapshot_loses_no_data() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_is_postponed_until_there_is_disk_space() {
     let net = Arc::<FakeNetwork>::default();
-    let node = DiskNode::start(&net, 1, Begin::Found, 15).await;
+    let node = DiskNode::start(&net, 1, StartMode::Bootstrap, 15).await;
     node.file_machine.size.store(u64::MAX, Ordering::Release);
     let postponed = || {
         let snapshots = &node.group.inner.shared.metrics.snapshots;

@@ -144,7 +144,7 @@ impl Histories<'_> {
         let horizon = self.state.options.horizon(Timestamp::now());
         let Some(slot) = self.databases.table.get(id) else {
             return Ok(DatabaseHistory {
-                since: Some(id.born.max(horizon)),
+                since: Some(id.created_at.max(horizon)),
                 ..DatabaseHistory::default()
             });
         };
@@ -170,7 +170,7 @@ impl Histories<'_> {
             &mut **store.get_or_insert_with(|| {
                 let start = slot.history.start;
                 let since = match start {
-                    0 => slot.id.born,
+                    0 => slot.id.created_at,
                     _ => unchanged_since(&slot.path),
                 };
                 let mut store = Box::new(Store::new(self.history_dir(slot), start, since));

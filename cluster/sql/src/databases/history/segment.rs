@@ -37,7 +37,7 @@ impl Record<'_> {
             index: self.index,
             stamp: Stamp { clock, seed, rules },
             transaction: &self.transaction,
-            asked: false,
+            needs_reply: false,
         }
     }
 }

@@ -275,7 +275,7 @@ impl Store {
             return Ok(());
         }
         let bytes = self.buffer.len() as u64;
-        if !disk::leaves(&self.dir, bytes, 2 * disk::BULK_RESERVED_BYTES) {
+        if !disk::leaves_free(&self.dir, bytes, 2 * disk::BULK_RESERVED_BYTES) {
             return Err(no_space());
         }
         let base = self.bases.last().map_or(0, |base| base.index);

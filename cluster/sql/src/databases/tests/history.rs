@@ -109,7 +109,7 @@ impl Fixture {
                 index,
                 stamp: *stamp,
                 transaction,
-                asked: false,
+                needs_reply: false,
             })
             .collect();
         self.databases.apply(&self.id, &items)?.unwrap();

@@ -159,7 +159,7 @@ fn power_loss_loses_only_entries_after_the_floor() {
                         index,
                         stamp: stamp(index),
                         transaction: &transaction,
-                        asked: true,
+                        needs_reply: true,
                     };
                     let _ = databases.apply(id, &[item]).unwrap();
                 }

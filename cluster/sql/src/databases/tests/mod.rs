@@ -26,7 +26,7 @@ const GROUP: GroupId = GroupId(3);
 fn id(name: &str) -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse(name).unwrap(),
-        born: Timestamp(7),
+        created_at: Timestamp(7),
     }
 }
 
@@ -96,7 +96,7 @@ fn write(
         index,
         stamp: stamp(index),
         transaction: &transaction,
-        asked: true,
+        needs_reply: true,
     };
     databases.apply(id, &[item])
 }
@@ -167,7 +167,7 @@ fn apply_entry(databases: &Databases, index: u64, entry: &Entry) {
                 index,
                 stamp: stamp(index),
                 transaction: &transaction,
-                asked: true,
+                needs_reply: true,
             };
             databases.apply(id, &[item]).unwrap().unwrap();
         }

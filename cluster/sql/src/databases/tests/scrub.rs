@@ -25,7 +25,7 @@ fn old_pages_are_erased_after_a_kill_and_without_waiting_for_other_databases() {
         index: 4,
         stamp: stamp(4),
         transaction: &scrub,
-        asked: true,
+        needs_reply: true,
     };
     databases.apply(&shop, &[item]).unwrap().unwrap();
     let killed = killed.path().join("group");

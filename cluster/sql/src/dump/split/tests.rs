@@ -55,12 +55,12 @@ fn unterminated_statements_are_marked_incomplete() {
         "CREATE TRIGGER a AFTER INSERT ON b BEGIN SELECT 1;",
         "CREATE TRIGGER a AFTER INSERT ON b BEGIN SELECT 1; END",
     ] {
-        let statements: Vec<_> = sql_pieces(text).collect();
+        let statements: Vec<_> = sql_statements(text).collect();
         assert_eq!(statements.len(), 1, "{text}");
         assert!(!statements[0].complete, "{text}");
         assert_eq!(statements[0].sql, text);
     }
-    assert!(sql_pieces("SELECT 1;").all(|p| p.complete));
+    assert!(sql_statements("SELECT 1;").all(|p| p.complete));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn dump_boilerplate_is_omitted() {
             (8, "ROLLBACK")
         ]
     );
-    assert_eq!(sql_pieces(text).count(), 8);
+    assert_eq!(sql_statements(text).count(), 8);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn foreign_key_pragmas_are_parsed_in_every_spelling() {
         ("PRAGMA foreign_keys = ON, 1", None),
         ("PRAGMA foreign_key_list(t)", None),
     ] {
-        assert_eq!(KeyPragma::of(sql), pragma, "{sql}");
+        assert_eq!(KeyPragma::parse(sql), pragma, "{sql}");
     }
 }
 
@@ -168,17 +168,17 @@ proptest::proptest! {
         text in "([a-z;'\"`\\[\\] \n/*é-]|create |trigger |end|;){0,60}"
     ) {
         let mut end = 0;
-        for statement in sql_pieces(&text) {
+        for statement in sql_statements(&text) {
             // Compare addresses, because the same text may also occur in a comment.
             let start = statement.sql.as_ptr() as usize - text.as_ptr() as usize;
             proptest::prop_assert!(start >= end);
             proptest::prop_assert!(!statement.sql.trim().is_empty());
             // Only whitespace, comments and semicolons lie between statements.
-            proptest::prop_assert!(sql_pieces(&text[end..start]).count() == 0);
+            proptest::prop_assert!(sql_statements(&text[end..start]).count() == 0);
             proptest::prop_assert_eq!(statement.line, 1 + lines(&text[..start]));
             end = start + statement.sql.len();
         }
-        proptest::prop_assert!(sql_pieces(&text[end..]).count() == 0);
+        proptest::prop_assert!(sql_statements(&text[end..]).count() == 0);
     }
 }
 

@@ -56,7 +56,7 @@ fn import(path: &Path, ops: Vec<SqlOp>) {
         let transaction = SqlTransaction {
             database: DatabaseId {
                 namespace: Namespace::parse("ns").unwrap(),
-                born: Timestamp(1),
+                created_at: Timestamp(1),
             },
             request_id: RequestId::random(),
             limits: SqlLimits {
@@ -73,7 +73,7 @@ fn import(path: &Path, ops: Vec<SqlOp>) {
                 rules: SqlRules::NEWEST,
             },
             transaction: &transaction,
-            asked: true,
+            needs_reply: true,
         };
         let applied = writer.apply(&[item]).unwrap();
         match applied[0].outcome.as_ref().unwrap() {
@@ -164,7 +164,7 @@ fn check(conn: Connection, path: &Path) {
     let by_text = dir.path().join("text.db");
     import(
         &by_text,
-        sql_pieces(&text).map(|piece| exec(piece.sql)).collect(),
+        sql_statements(&text).map(|piece| exec(piece.sql)).collect(),
     );
     same(&contents(&by_text), &before);
 
@@ -338,7 +338,11 @@ fn a_comment_at_the_end_swallows_no_statement() {
         .iter()
         .map(|s| s.to_sql() + ";\n")
         .collect();
-    assert_eq!(sql_pieces(&text).count(), statements(&path).len(), "{text}");
+    assert_eq!(
+        sql_statements(&text).count(),
+        statements(&path).len(),
+        "{text}"
+    );
 }
 
 fn value() -> impl Strategy<Value = Value> {

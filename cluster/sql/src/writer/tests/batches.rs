@@ -208,11 +208,11 @@ fn the_hash_tells_different_effects_apart() {
 /// Rows without a waiting caller are discarded, but still hashed.
 #[test]
 fn rows_without_a_caller_are_discarded() {
-    let run = |asked| {
+    let run = |needs_reply| {
         let mut db = Db::new();
         let tx = transaction(vec![query("SELECT random() AS r")]);
         let mut item = item(1, &tx);
-        item.asked = asked;
+        item.needs_reply = needs_reply;
         let applied = db.writer.apply(&[item]).unwrap().remove(0);
         let Some(SqlOutcome::Committed(done)) = applied.outcome else {
             panic!("it was not committed");

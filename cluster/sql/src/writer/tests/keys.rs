@@ -298,8 +298,8 @@ fn migrates(before: &[&str], migration: &str) -> Db {
 
 /// Splits a script as migration tools do.
 fn split(script: &str) -> Vec<String> {
-    let pieces = crate::sql_pieces(script);
-    pieces.map(|piece| piece.sql.to_owned()).collect()
+    let spans = crate::sql_statements(script);
+    spans.map(|span| span.sql.to_owned()).collect()
 }
 
 #[test]

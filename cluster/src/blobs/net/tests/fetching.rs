@@ -60,9 +60,9 @@ async fn another_holder_resumes_an_interrupted_transfer() {
         BlobRequest::Read { offset, .. }
             if *offset >= 2 << 20 && *broken.get_or_insert(to) == to =>
         {
-            Fate::Lost
+            CallOutcome::Lost
         }
-        _ => Fate::Arrives,
+        _ => CallOutcome::Arrives,
     });
     assert_eq!(nodes[0].net.get(cid).await.unwrap(), bytes);
     let reads = cluster.reads();
@@ -79,10 +79,10 @@ async fn a_busy_holder_is_retried() {
     let bytes = content(2 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
     // The faults are applied in reverse order.
-    let mut faults = vec![Fate::Arrives, Fate::Busy, Fate::Busy];
+    let mut faults = vec![CallOutcome::Arrives, CallOutcome::Busy, CallOutcome::Busy];
     cluster.rule(move |_, request| match request {
-        BlobRequest::Read { offset: 1.., .. } => faults.pop().unwrap_or(Fate::Arrives),
-        _ => Fate::Arrives,
+        BlobRequest::Read { offset: 1.., .. } => faults.pop().unwrap_or(CallOutcome::Arrives),
+        _ => CallOutcome::Arrives,
     });
     assert_eq!(a.net.get(cid).await.unwrap(), bytes);
     let offsets: Vec<_> = cluster.reads().iter().map(|(_, o)| o >> 20).collect();
@@ -98,9 +98,9 @@ async fn a_broken_link_to_the_only_holder_does_not_start_over() {
     let mut once = true;
     cluster.rule(move |_, request| match request {
         BlobRequest::Read { offset, .. } if *offset == 2 << 20 && std::mem::take(&mut once) => {
-            Fate::Lost
+            CallOutcome::Lost
         }
-        _ => Fate::Arrives,
+        _ => CallOutcome::Arrives,
     });
     assert_eq!(a.net.get(cid).await.unwrap(), bytes);
     let offsets: Vec<_> = cluster.reads().iter().map(|(_, o)| o >> 20).collect();
@@ -113,7 +113,7 @@ fn serve_bytes(
     tamper: impl Fn(&mut BlobChunk) + Send + Sync + 'static,
 ) -> impl Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static {
     move |request| match request {
-        BlobRequest::Has { .. } => BlobResponse::Here {
+        BlobRequest::Has { .. } => BlobResponse::Present {
             bytes: bytes.len() as u64,
         },
         BlobRequest::Hold { .. } => BlobResponse::Held,
@@ -185,7 +185,7 @@ async fn a_fetch_from_only_faulty_peers_fails_and_stores_nothing() {
     let bytes = content(BLOB_CHUNK_BYTES + 1);
     add_scripted_peer(&cluster, 2, serve_bytes(bytes.clone(), |_| ()));
     add_scripted_peer(&cluster, 3, |_| BlobResponse::Held);
-    add_scripted_peer(&cluster, 4, |_| BlobResponse::Here { bytes: u64::MAX });
+    add_scripted_peer(&cluster, 4, |_| BlobResponse::Present { bytes: u64::MAX });
     let cid = ContentId::of(b"something else");
     assert!(matches!(a.net.get(cid).await, Err(BlobError::Missing(_))));
     assert!(!a.net.store().contains(cid).await);
@@ -212,8 +212,8 @@ async fn a_hash_mismatch_across_holders_retries_each_holder_alone() {
     add_scripted_peer(&cluster, 2, serve_bytes(bad, |_| ()));
     // The faulty node sends one wrong chunk and disconnects. The healthy node then sends the rest.
     cluster.rule(|to, request| match request {
-        BlobRequest::Read { offset: 1.., .. } if to == NodeId(2) => Fate::Lost,
-        _ => Fate::Arrives,
+        BlobRequest::Read { offset: 1.., .. } if to == NodeId(2) => CallOutcome::Lost,
+        _ => CallOutcome::Arrives,
     });
     let got = a.net.inner.fetch(cid, Some(NodeId(2))).await;
     assert_eq!(got.unwrap(), good);
@@ -293,7 +293,7 @@ async fn concurrent_transfers_are_limited() {
                 n.fetch_sub(1, Ordering::SeqCst);
             }
         }
-        Fate::Arrives
+        CallOutcome::Arrives
     });
     let all = futures::future::join_all(cids.iter().map(|cid| a.net.get(*cid))).await;
     assert!(all.iter().all(Result::is_ok));

@@ -16,7 +16,7 @@ use orama_proto::{ContentId, NodeId, record};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-use self::fake_network::{FakeNetwork, Fate, Packet};
+use self::fake_network::{CallOutcome, FakeNetwork, Packet};
 use super::peers::Peers;
 use super::*;
 use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
@@ -33,7 +33,10 @@ pub(super) struct TestCluster {
 
 impl TestCluster {
     /// Sets the rule that decides the outcome of each further call.
-    pub(super) fn rule(&self, mut rule: impl FnMut(NodeId, &BlobRequest) -> Fate + Send + 'static) {
+    pub(super) fn rule(
+        &self,
+        mut rule: impl FnMut(NodeId, &BlobRequest) -> CallOutcome + Send + 'static,
+    ) {
         let read = |packet: &Packet| record::decode(BLOB_VERSION, &packet.body).unwrap();
         self.network
             .rule(move |packet| rule(packet.to, &read(packet)));

@@ -12,7 +12,7 @@ async fn a_single_voter_replicates_without_calls() {
     let a = Node::new(&cluster, 1);
     cluster.set_voters(&[1]);
     let cid = a.put(b"x").await;
-    a.net.spread(cid, Instant::now()).await.unwrap();
+    a.net.replicate(cid, Instant::now()).await.unwrap();
     assert!(cluster.calls.lock().is_empty());
 }
 
@@ -24,7 +24,7 @@ async fn replication_returns_at_quorum_and_continues_in_the_background() {
     let cid = nodes[0].put(&content(3_000_000)).await;
     // Two of five voters are unreachable, and one of them returns later.
     [4, 5].into_iter().for_each(|id| cluster.cut(id));
-    nodes[0].net.spread(cid, soon()).await.unwrap();
+    nodes[0].net.replicate(cid, soon()).await.unwrap();
     for node in &nodes[..3] {
         assert!(node.holds(cid).await);
     }
@@ -44,7 +44,7 @@ async fn replication_without_a_quorum_fails_at_the_deadline() {
     let cid = nodes[0].put(b"x").await;
     let since = Instant::now();
     let deadline = since + Duration::from_secs(2);
-    let too_few = nodes[0].net.spread(cid, deadline).await.unwrap_err();
+    let too_few = nodes[0].net.replicate(cid, deadline).await.unwrap_err();
     assert_eq!((too_few.held, too_few.needed), (2, 3));
     assert!(since.elapsed() < Duration::from_secs(5));
 }
@@ -58,10 +58,10 @@ async fn a_learner_does_not_count_towards_the_quorum() {
     cluster.cut(3);
     let cid = nodes[3].put(b"x").await;
     let deadline = Instant::now() + Duration::from_secs(2);
-    let too_few = nodes[3].net.spread(cid, deadline).await.unwrap_err();
+    let too_few = nodes[3].net.replicate(cid, deadline).await.unwrap_err();
     assert_eq!((too_few.held, too_few.needed), (1, 2));
     cluster.reconnect(2);
-    nodes[3].net.spread(cid, soon()).await.unwrap();
+    nodes[3].net.replicate(cid, soon()).await.unwrap();
 }
 
 #[tokio::test]
@@ -70,13 +70,13 @@ async fn a_paused_voter_does_not_hold_up_the_others() {
     let nodes = [1, 2, 3].map(|id| Node::new(&cluster, id));
     cluster.set_voters(&[1, 2, 3]);
     cluster.rule(|to, _| match to {
-        NodeId(3) => Fate::Silent,
-        _ => Fate::Arrives,
+        NodeId(3) => CallOutcome::Silent,
+        _ => CallOutcome::Arrives,
     });
     let cid = nodes[0].put(b"x").await;
     let since = Instant::now();
     let deadline = since + Duration::from_secs(10);
-    nodes[0].net.spread(cid, deadline).await.unwrap();
+    nodes[0].net.replicate(cid, deadline).await.unwrap();
     assert!(since.elapsed() < Duration::from_secs(5));
     assert!(nodes[1].holds(cid).await);
 }
@@ -86,13 +86,13 @@ async fn a_voter_is_retried_after_transient_failures() {
     let cluster = Arc::<TestCluster>::default();
     let nodes = [1, 2].map(|id| Node::new(&cluster, id));
     cluster.set_voters(&[1, 2]);
-    let mut faults = vec![Fate::Lost, Fate::Busy];
+    let mut faults = vec![CallOutcome::Lost, CallOutcome::Busy];
     cluster.rule(move |_, request| match request {
-        BlobRequest::Hold { .. } => faults.pop().unwrap_or(Fate::Arrives),
-        _ => Fate::Arrives,
+        BlobRequest::Hold { .. } => faults.pop().unwrap_or(CallOutcome::Arrives),
+        _ => CallOutcome::Arrives,
     });
     let cid = nodes[0].put(b"x").await;
-    nodes[0].net.spread(cid, soon()).await.unwrap();
+    nodes[0].net.replicate(cid, soon()).await.unwrap();
     assert_eq!(cluster.count(hold), 3);
 }
 
@@ -110,7 +110,7 @@ async fn an_existing_copy_is_verified_and_its_age_is_reset() {
         .unwrap();
     let old = std::time::SystemTime::now() - Duration::from_secs(7_200);
     file.set_modified(old).unwrap();
-    nodes[0].net.spread(cid, soon()).await.unwrap();
+    nodes[0].net.replicate(cid, soon()).await.unwrap();
     assert!(cluster.reads().is_empty());
     // A node that does not know of the deploy yet must not sweep the blob.
     let hour = Duration::from_secs(3_600);
@@ -118,7 +118,7 @@ async fn an_existing_copy_is_verified_and_its_age_is_reset() {
     assert_eq!(swept.unwrap(), 0);
     // A corrupt copy does not count until it is repaired.
     std::fs::write(nodes[1].file(cid), b"rot").unwrap();
-    nodes[0].net.spread(cid, soon()).await.unwrap();
+    nodes[0].net.replicate(cid, soon()).await.unwrap();
     assert_eq!(std::fs::read(nodes[1].file(cid)).unwrap(), good);
 }
 
@@ -128,9 +128,9 @@ async fn only_a_held_response_counts_towards_the_quorum() {
     let a = Node::new(&cluster, 1);
     cluster.set_voters(&[1, 2, 3]);
     add_scripted_peer(&cluster, 2, |_| BlobResponse::Absent);
-    add_scripted_peer(&cluster, 3, |_| BlobResponse::Here { bytes: 1 });
+    add_scripted_peer(&cluster, 3, |_| BlobResponse::Present { bytes: 1 });
     let cid = a.put(b"x").await;
     let deadline = Instant::now() + Duration::from_millis(300);
-    let too_few = a.net.spread(cid, deadline).await.unwrap_err();
+    let too_few = a.net.replicate(cid, deadline).await.unwrap_err();
     assert_eq!((too_few.held, too_few.needed), (1, 2));
 }

@@ -12,15 +12,19 @@ fn snapshots_wait_for_fenced_databases_but_not_for_ever() {
     let machine = &fixture.machine;
     machine.fence(&one, "for a test").unwrap();
     assert_eq!(machine.postponed_for(), Duration::ZERO, "none is due yet");
-    assert!(!machine.due(99, 0, 0) && !machine.due(100, 0, 0) && !machine.due(1, 1 << 30, 900));
+    assert!(
+        !machine.is_snapshot_due(99, 0, 0)
+            && !machine.is_snapshot_due(100, 0, 0)
+            && !machine.is_snapshot_due(1, 1 << 30, 900)
+    );
     while machine.postponed_for() == Duration::ZERO {
         std::thread::yield_now();
     }
-    assert!(machine.due(1000, 0, 0) && machine.due(100, 4 << 30, 0));
-    assert!(!machine.due(100, 0, 0));
+    assert!(machine.is_snapshot_due(1000, 0, 0) && machine.is_snapshot_due(100, 4 << 30, 0));
+    assert!(!machine.is_snapshot_due(100, 0, 0));
     rebuild::locally(machine, &machine.databases().unwrap(), &one).unwrap();
     assert_eq!(machine.postponed_for(), Duration::ZERO);
-    assert!(machine.due(100, 0, 0));
+    assert!(machine.is_snapshot_due(100, 0, 0));
     machine.close();
 }
 
@@ -31,8 +35,11 @@ fn snapshots_do_not_wait_for_fenced_databases_on_a_disk_that_is_nearly_full() {
     let one = id("one");
     fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
     fixture.machine.fence(&one, "for a test").unwrap();
-    assert!(!fixture.machine.due(99, 0, 0), "only what is due");
-    assert!(fixture.machine.due(100, 0, 0));
+    assert!(
+        !fixture.machine.is_snapshot_due(99, 0, 0),
+        "only what is due"
+    );
+    assert!(fixture.machine.is_snapshot_due(100, 0, 0));
     assert_eq!(fixture.machine.postponed_for(), Duration::ZERO);
     fixture.machine.close();
 }
@@ -217,7 +224,7 @@ fn a_database_is_rebuilt_while_others_are_written_to() {
             at: Fixture::at(fixture.next),
             membership: None,
             command: Some(bytes),
-            asked: true,
+            needs_reply: true,
         };
         let replies = machine.apply(vec![entry]).unwrap();
         assert!(committed(&Reply::decode(&replies[0]).unwrap()));

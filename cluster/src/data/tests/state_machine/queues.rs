@@ -15,7 +15,7 @@ impl Fixture {
             at: Self::at(self.next - 1),
             membership: None,
             command: Some(bytes),
-            asked: true,
+            needs_reply: true,
         }]
     }
 }

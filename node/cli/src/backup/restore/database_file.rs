@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use orama_proto::backup::PieceId;
+use orama_proto::backup::ChunkId;
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{SqlOp, SqlValue};
 use orama_sql::{Dump, DumpError, DumpStatement};
@@ -30,7 +30,7 @@ pub(super) struct DatabaseFile {
 impl DatabaseFile {
     pub(super) fn decrypt(
         store: &Store,
-        chunks: &[PieceId],
+        chunks: &[ChunkId],
         owner: &str,
     ) -> Result<Self, CliError> {
         let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
@@ -120,7 +120,7 @@ pub(super) fn size(values: &[SqlValue]) -> usize {
 pub(super) async fn restore_platform_database(
     client: &Client,
     store: &Store,
-    chunks: &[PieceId],
+    chunks: &[ChunkId],
 ) -> Result<(), CliError> {
     let database = DatabaseFile::decrypt(store, chunks, PLATFORM_DATABASE)?;
     let path = ["admin", "restore", "platform"];

@@ -7,9 +7,9 @@ use futures::stream;
 use orama_proto::Namespace;
 use orama_proto::api::RestoredNamespace;
 use orama_proto::api::storage::Uploaded;
-use orama_proto::backup::{NamespaceBackup, OwnRow, OwnRows, PieceId, StoredFile};
+use orama_proto::backup::{ChunkId, NamespaceBackup, PlatformRow, PlatformRows, StoredFile};
 use orama_proto::limits::SQL_OPS_MAX;
-use orama_sql::{DumpError, PlatformRows};
+use orama_sql::DumpError;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Body, Method};
 
@@ -58,7 +58,7 @@ impl<'a> Target<'a> {
     pub(super) async fn restore(
         &self,
         app: &mut App,
-        chunks: &[PieceId],
+        chunks: &[ChunkId],
     ) -> Result<Option<String>, CliError> {
         let backup: NamespaceBackup = self.store.get_record(chunks, &self.owner)?;
         self.modules(&backup).await?;
@@ -102,7 +102,7 @@ impl<'a> Target<'a> {
         import_through(app, self.client, &database.file.0, &path).await?;
         let path = self.path(&["rows"]);
         let write = async |rows| {
-            let sent = send(self.client, self.store, &path, &OwnRows { rows }).await;
+            let sent = send(self.client, self.store, &path, &PlatformRows { rows }).await;
             sent.map(drop)
         };
         database.in_batches(SQL_OPS_MAX, read_rows, write).await
@@ -139,6 +139,6 @@ impl<'a> Target<'a> {
 }
 
 /// Reads the rows of the platform's own tables.
-fn read_rows(database: &Path, batches: &mut Batches<OwnRow>) -> Result<(), DumpError> {
-    PlatformRows::open(database)?.each(|row| batches.push(size(&row.values), row))
+fn read_rows(database: &Path, batches: &mut Batches<PlatformRow>) -> Result<(), DumpError> {
+    orama_sql::PlatformRows::open(database)?.each(|row| batches.push(size(&row.values), row))
 }

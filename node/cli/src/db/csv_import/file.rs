@@ -10,7 +10,7 @@ use super::inference::{CellSummary, Outlier};
 use super::records::{Cell, Record, Records, Unclosed, separator};
 use crate::args::ColumnType;
 use crate::db::csv::needs_quotes;
-use crate::text::{CODE_PAGE, NotText, into_text};
+use crate::text::{DecodeError, ENCODING_HINT, into_text};
 
 /// The size limit of a row: the transaction limit, minus room for the SQL and the per-value overhead.
 const ROW_MAX_BYTES: usize = SQL_REQUEST_MAX_BYTES - (64 << 10);
@@ -22,8 +22,8 @@ const SHOWN_CHARS: usize = 60;
 /// Why a file cannot be imported.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CsvError {
-    #[error("{0}; {CODE_PAGE}")]
-    NotText(NotText),
+    #[error("{0}; {ENCODING_HINT}")]
+    NotText(DecodeError),
     #[error("it is a workbook; save it as CSV")]
     Workbook,
     #[error("it has no header; the first line must name the columns")]

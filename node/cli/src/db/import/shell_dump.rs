@@ -1,17 +1,17 @@
 //! Recognizes the statements in dumps of the sqlite3 shell that need special treatment.
 
-use orama_sql::{KeyPragma, SqlPiece, sql_pieces};
+use orama_sql::{KeyPragma, SqlSpan, sql_statements};
 
 /// Whether a statement resets the AUTOINCREMENT counters of all tables. Dumps of the sqlite3 shell do that,
 /// because they are made for an empty database.
-pub(super) fn resets_counters(parsed: &SqlPiece<'_>) -> bool {
+pub(super) fn resets_counters(parsed: &SqlSpan<'_>) -> bool {
     starts_with_words(parsed, &["delete", "from", "sqlite_sequence"], 4)
 }
 
 /// Resets only the counters that the file sets.
 pub(super) fn reset_dumped_counters(text: &str) -> String {
     let sets = ["insert", "into", "sqlite_sequence", "values"];
-    let names: Vec<&str> = sql_pieces(text)
+    let names: Vec<&str> = sql_statements(text)
         .filter(|parsed| starts_with_words(parsed, &sets, sets.len()))
         .filter_map(|parsed| {
             let (_, values) = parsed.sql.split_once('(')?;
@@ -25,17 +25,17 @@ pub(super) fn reset_dumped_counters(text: &str) -> String {
 }
 
 /// The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
-pub(super) fn writes_schema(parsed: &SqlPiece<'_>) -> bool {
+pub(super) fn writes_schema(parsed: &SqlSpan<'_>) -> bool {
     let writes = |table| starts_with_words(parsed, &["insert", "into", table], 3);
     writes("sqlite_schema") || writes("sqlite_master")
 }
 
 /// Whether a text is a complete dump of the sqlite3 shell with a virtual table. A failed dump ends with ROLLBACK.
 pub(super) fn is_dump_with_virtual_tables(text: &str) -> bool {
-    let mut statements = sql_pieces(text);
+    let mut statements = sql_statements(text);
     let first = statements
         .next()
-        .and_then(|parsed| KeyPragma::of(parsed.sql));
+        .and_then(|parsed| KeyPragma::parse(parsed.sql));
     first == Some(KeyPragma::Enforce(false))
         && statements.any(|parsed| writes_schema(&parsed))
         && statements
@@ -44,7 +44,7 @@ pub(super) fn is_dump_with_virtual_tables(text: &str) -> bool {
 }
 
 /// Whether a statement begins with these words.
-pub(super) fn starts_with_words(parsed: &SqlPiece<'_>, words: &[&str], words_max: usize) -> bool {
+pub(super) fn starts_with_words(parsed: &SqlSpan<'_>, words: &[&str], words_max: usize) -> bool {
     let found: Vec<&str> = parsed.words(words_max).collect();
     found.len() == words.len()
         && found

@@ -8,8 +8,8 @@ use encoding_rs::{Encoding, UTF_8};
 use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
 use orama_proto::sql::{OpKind, SqlOp, SqlValue, quote_identifier};
 use orama_sql::{
-    Dump, DumpError, KeyPragma, SqlPiece, builds_index, is_search_table, refused_pragma,
-    sql_pieces, with_arguments,
+    Dump, DumpError, KeyPragma, SqlSpan, builds_index, is_search_table, pragma_rejection,
+    sql_statements, with_arguments,
 };
 use tokio::sync::mpsc;
 
@@ -21,7 +21,7 @@ use super::shell_dump::{
 use crate::db::line_ends;
 use crate::error::CliError;
 use crate::prompt::file_bytes;
-use crate::text::{CODE_PAGE, into_text};
+use crate::text::{ENCODING_HINT, into_text};
 
 /// The size limit of an SQL file, which is read into memory.
 const SQL_FILE_MAX_BYTES: usize = 1 << 30;
@@ -144,14 +144,14 @@ impl Source {
                 let bytes = file_bytes(file, SQL_FILE_MAX_BYTES)?;
                 match into_text(bytes, encoding.unwrap_or(UTF_8)).map(line_ends::script) {
                     Ok(Ok(text)) if is_dump_with_virtual_tables(&text) => {
-                        match Dump::of_shell_dump(&text) {
+                        match Dump::from_shell_dump(&text) {
                             Ok(dump) => Ok(Self::Database(Box::new(dump), None)),
                             Err(error) => rejected(error.to_string()),
                         }
                     }
                     Ok(Ok(text)) => Ok(Self::Sql(text)),
                     Ok(Err(error)) => rejected(error.to_string()),
-                    Err(error) => rejected(format!("{error}; {CODE_PAGE}")),
+                    Err(error) => rejected(format!("{error}; {ENCODING_HINT}")),
                 }
             }
             Kind::Database if head.is_empty() => {
@@ -290,8 +290,8 @@ impl Source {
         match self {
             Self::Sql(text) => {
                 let is_dump = self.is_dump();
-                for parsed in sql_pieces(text) {
-                    if let Some(pragma) = KeyPragma::of(parsed.sql) {
+                for parsed in sql_statements(text) {
+                    if let Some(pragma) = KeyPragma::parse(parsed.sql) {
                         take(FilePart::ForeignKeys(pragma))?;
                         continue;
                     }
@@ -380,7 +380,7 @@ fn too_long(bytes: usize, limit: usize) -> String {
 }
 
 /// Converts a statement of an SQL file, or says why it cannot be imported.
-fn import_op(parsed: &SqlPiece<'_>) -> Result<SqlOp, String> {
+fn import_op(parsed: &SqlSpan<'_>) -> Result<SqlOp, String> {
     if parsed.sql.starts_with('.') {
         return Err("commands of the sqlite3 shell are not SQL".into());
     }
@@ -401,7 +401,7 @@ fn import_op(parsed: &SqlPiece<'_>) -> Result<SqlOp, String> {
     if writes_schema(parsed) {
         return Err(SHELL_DUMP.into());
     }
-    match refused_pragma(parsed.sql) {
+    match pragma_rejection(parsed.sql) {
         Some(why) => Err(why),
         None => bounded_op(parsed.sql),
     }
@@ -434,7 +434,7 @@ fn bounded_op(sql: &str) -> Result<SqlOp, String> {
 fn table_of(sql: &str) -> Option<&str> {
     /// Longest name of a table in messages.
     const NAME_MAX: usize = 200;
-    let parsed = sql_pieces(sql).next()?;
+    let parsed = sql_statements(sql).next()?;
     let mut words = parsed.words(4);
     let first = words.next()?;
     if !first.eq_ignore_ascii_case("insert") && !first.eq_ignore_ascii_case("replace") {

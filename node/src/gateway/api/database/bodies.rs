@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use orama_actors::database::{Fields, TransactionRequest, Unknown};
+use orama_actors::database::{Fields, TransactionRequest, UnknownFields};
 use orama_cluster::{SqlQuery, first_word};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{OpKind, SqlError, SqlOp};
@@ -59,11 +59,11 @@ pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshne
     let read = || -> Result<Select<'_>, SqlError> {
         let top_level = options(&fields)?;
         let nested = match fields.raw("options") {
-            Some(raw) => options(&Fields::of(
+            Some(raw) => options(&Fields::from_object(
                 raw,
                 "options".to_owned(),
                 &[OPTIONS],
-                Unknown::Refused,
+                UnknownFields::Rejected,
             )?)?,
             None => Options::default(),
         };
@@ -121,7 +121,7 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
         (Some(_), false) => Err(ApiError::validation(
             "statements: cannot be given together with ops",
         )),
-        (Some(ops), true) => TransactionRequest::of_client(ops)
+        (Some(ops), true) => TransactionRequest::from_client(ops)
             .map(|request| request.ops)
             .map_err(to_api_error),
         (None, true) => Err(ApiError::validation(format!(
@@ -197,7 +197,7 @@ pub(super) fn time(text: &str) -> Result<Timestamp, ApiError> {
 }
 
 fn request<'a>(body: &'a [u8], known: &[&[&'static str]]) -> Result<Fields<'a>, ApiError> {
-    Fields::of_request(body, known, Unknown::Refused).map_err(to_api_error)
+    Fields::from_request(body, known, UnknownFields::Rejected).map_err(to_api_error)
 }
 
 fn required(fields: &Fields<'_>, name: &str) -> Result<String, ApiError> {
@@ -216,7 +216,8 @@ fn exec_op(sql: String) -> SqlOp {
 
 fn options<'a>(fields: &Fields<'a>) -> Result<Options<'a>, SqlError> {
     let texts = |name| fields.texts(name, LIST_MAX);
-    let nested = |raw, path, known| Fields::of(raw, path, &[known], Unknown::Refused);
+    let nested =
+        |raw, path, known| Fields::from_object(raw, path, &[known], UnknownFields::Rejected);
     let joins = fields.list("joins", LIST_MAX, |raw, path| {
         let fields = nested(raw, path, &["kind", "table", "on"])?;
         Ok(Join {
@@ -239,8 +240,8 @@ fn options<'a>(fields: &Fields<'a>) -> Result<Options<'a>, SqlError> {
         wheres: wheres?,
         group_by: texts("group_by")?,
         order_by: texts("order_by")?,
-        limit: fields.whole("limit")?,
-        offset: fields.whole("offset")?,
+        limit: fields.integer("limit")?,
+        offset: fields.integer("offset")?,
     })
 }
 

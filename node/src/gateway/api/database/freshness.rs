@@ -84,7 +84,7 @@ impl RequestedFreshness {
 mod tests {
     use std::time::Duration;
 
-    use orama_actors::database::Unknown;
+    use orama_actors::database::UnknownFields;
     use orama_proto::sql::ReadLevel;
 
     use super::*;
@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(error.code.status(), 400);
         assert!(error.message.starts_with("level"), "{error}");
         let body = |json: &str| {
-            let fields = Fields::of_request(json.as_bytes(), &[FIELDS], Unknown::Refused);
+            let fields = Fields::from_request(json.as_bytes(), &[FIELDS], UnknownFields::Rejected);
             RequestedFreshness::read(&fields.unwrap())
         };
         let both = body(r#"{"level":"weak","consistency":"none"}"#).unwrap_err();

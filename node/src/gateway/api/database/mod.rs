@@ -195,7 +195,7 @@ impl Api {
             .into_iter()
             .map(|one| DatabaseInfo {
                 namespace: one.database.namespace.into(),
-                born: one.database.born,
+                born: one.database.created_at,
                 node: one.node.to_string(),
                 applied: one.applied,
                 hash: one.hash,
@@ -211,9 +211,9 @@ impl Api {
 
     /// Reads a body, which counts against the memory for all bodies.
     async fn sql_body(&self, call: &mut Call) -> Result<(Bytes, Option<Share>), ApiError> {
-        body::refuse_encoding(call.request.headers())?;
+        body::reject_encoding(call.request.headers())?;
         let namespace = call.namespace()?;
-        let bodies = self.platform.bodies().of(&namespace);
+        let bodies = self.platform.bodies().for_namespace(&namespace);
         call.read_counted(SQL_BODY_MAX_BYTES, bodies).await
     }
 

@@ -13,7 +13,7 @@ use crate::gateway::respond;
 
 /// Rejects a truncated result, because clients would assume that it is complete.
 fn require_complete(rows: Rows) -> Result<Rows, ApiError> {
-    if !rows.cut {
+    if !rows.truncated {
         return Ok(rows);
     }
     Err(ApiError::new(
@@ -179,7 +179,7 @@ mod tests {
             columns: columns.iter().map(|c| (*c).to_owned()).collect(),
             json: json.as_bytes().to_vec(),
             count,
-            cut: false,
+            truncated: false,
         }
     }
 
@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn truncated_result_is_rejected_with_the_limits() {
         let mut cut = rows("[]", &[], 0);
-        cut.cut = true;
+        cut.truncated = true;
         let error = items(cut, "items").unwrap_err();
         assert_eq!(error.code.status(), 413);
         assert!(error.message.contains("100000 rows"), "{error}");

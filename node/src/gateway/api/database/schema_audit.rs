@@ -2,7 +2,7 @@
 //! statement, which may hold data.
 
 use orama_actors::reports::audit::AuditScope;
-use orama_cluster::{first_word, sql_pieces};
+use orama_cluster::{first_word, sql_statements};
 use orama_proto::sql::SqlOp;
 
 use crate::gateway::audit::{MIGRATION, SCHEMA_CHANGE};
@@ -39,7 +39,7 @@ pub(super) fn describe(ops: &[SqlOp]) {
 fn change(sql: &str) -> Option<(String, &str)> {
     // SQLite skips empty statements at the start.
     let mut rest = match first_word(sql) {
-        "" => sql_pieces(sql).next()?.sql,
+        "" => sql_statements(sql).next()?.sql,
         _ => sql,
     };
     let is = |word: &str, any: &[&str]| any.iter().any(|one| one.eq_ignore_ascii_case(word));

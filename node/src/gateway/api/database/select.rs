@@ -8,7 +8,7 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-use orama_actors::database::{argument, brief, shown};
+use orama_actors::database::{abbreviate, argument, quote_for_error};
 use orama_cluster::SqlQuery;
 use orama_proto::ApiError;
 use orama_proto::limits::SQL_PARAMETERS_MAX;
@@ -127,7 +127,7 @@ impl Select<'_> {
         let mut all = Vec::new();
         for (key, value) in &self.criteria {
             let column = table.column(key)?;
-            let path = || format!("criteria.{}", brief(key));
+            let path = || format!("criteria.{}", abbreviate(key));
             match argument(value, path).map_err(to_api_error)? {
                 SqlValue::Null => all.push(format!("{column} IS NULL")),
                 value => {
@@ -259,7 +259,7 @@ impl<'a> Table<'a> {
         if table.is_empty() || column.is_empty() {
             return Err(ApiError::validation(format!(
                 "criteria: {} is not a valid column name",
-                shown(key)
+                quote_for_error(key)
             )));
         }
         let table = checked_identifier(table, "criteria")?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use orama_actors::invoke::Completed;
+use orama_actors::invoke::InvokeOutput;
 use orama_actors::sockets::Outgoing;
 use orama_cluster::pubsub::{Delivery, MessageKind};
 use orama_proto::{ApiError, ErrorCode, RequestId};
@@ -46,7 +46,7 @@ fn bridged(message: &Delivery, stamped: bool) -> Bytes {
 /// Builds the frame that carries an invocation's result.
 pub(super) fn response_frame(
     request_id: &RequestId,
-    completed: Result<Completed, ApiError>,
+    completed: Result<InvokeOutput, ApiError>,
     elapsed: Duration,
 ) -> Bytes {
     let completed = match completed {
@@ -70,7 +70,7 @@ pub(super) fn response_frame(
             return response.to_string().into();
         }
     };
-    let Completed {
+    let InvokeOutput {
         output,
         duration_ms,
         ..
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     fn frame_for(output: &'static [u8]) -> Value {
-        let completed = Completed {
+        let completed = InvokeOutput {
             output: Bytes::from_static(output),
             http: None,
             duration_ms: 3,

@@ -16,7 +16,7 @@ use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::admission::rate_limit::ClientRequest;
 use orama_actors::invoke::{Invoke, Share, SocketSession};
-use orama_actors::sockets::Connected;
+use orama_actors::sockets::ClientConnection;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
@@ -58,7 +58,7 @@ struct Session {
     /// The version that was current when the socket was opened.
     function: Arc<FunctionVersion>,
     credential: Arc<SocketCredential>,
-    client: Arc<Connected>,
+    client: Arc<ClientConnection>,
     address: ClientAddress,
     /// The negotiated subprotocol.
     protocol: Option<String>,
@@ -133,7 +133,7 @@ impl Api {
                     reason = until_access_revoked(&platform, &namespace, &requested, &credential) => reason,
                 }
             });
-            let (bodies, credential) = (platform.bodies().of(&namespace), &credential);
+            let (bodies, credential) = (platform.bodies().for_namespace(&namespace), &credential);
             // The closure owns the queue's sender. Dropping it closes the queue, after the remaining frames are
             // handled.
             let on_messages = async move |messages: Vec<Received>| {
@@ -253,7 +253,7 @@ impl Session {
                 Ok(frame) => frame,
                 Err(cause) => return self.close_normally(cause),
             };
-            self.client.speaks(frame.binary);
+            self.client.set_binary(frame.binary);
             let request_id = self.platform.telemetry().resume(RequestId::random());
             if let Err(error) = self.charge().await {
                 let rejection = response_frame(&request_id, Err(error), Duration::ZERO);
@@ -330,7 +330,7 @@ impl Session {
                     return self.close_normally(cause);
                 }
             };
-            self.client.speaks(frame.binary);
+            self.client.set_binary(frame.binary);
             // This protocol is the function's own and has no error frame, and a frame must not be lost silently.
             if self.charge().await.is_err() {
                 self.client.close(TRY_AGAIN_LATER, "rate limit exceeded");

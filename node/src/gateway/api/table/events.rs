@@ -49,11 +49,11 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("RetryDeadLetters", handler!(|api, call| api.move_dead_letters(&call, true).await))
         .returns("Retries all dead letters of a function.", &[(200, json::<DeadLettersMoved>)]),
     on(POST, "/v1/functions/{function}/dead-letters/retry-chosen", Owner, Audit::Request("dead_letters.retry"), LimitClass::Sql)
-        .calls("RetryChosenDeadLetters", handler!(|api, call| api.move_chosen_dead_letters(call, true).await))
+        .calls("RetryChosenDeadLetters", handler!(|api, call| api.move_filtered_dead_letters(call, true).await))
         .takes(json::<DeadLetterChoice>)
         .returns("Retries the dead letters that match the filter in the body.", &[(200, json::<DeadLettersMoved>)]),
     on(POST, "/v1/functions/{function}/dead-letters/discard-chosen", Owner, Audit::Request("dead_letters.discard"), LimitClass::Standard)
-        .calls("DiscardChosenDeadLetters", handler!(|api, call| api.move_chosen_dead_letters(call, false).await))
+        .calls("DiscardChosenDeadLetters", handler!(|api, call| api.move_filtered_dead_letters(call, false).await))
         .takes(json::<DeadLetterChoice>)
         .returns("Discards the dead letters that match the filter in the body.", &[(200, json::<DeadLettersMoved>)]),
     on(GET, "/v1/functions/{function}/dead-letters/{event}", READ, Audit::Read, LimitClass::Sql)
