@@ -78,7 +78,7 @@ impl HostForTests {
 
     async fn dispatch(&self, call: NativeCall<'_>) -> NativeResult {
         if call.is_in(auth::host::FAMILY) {
-            auth::host::call_natively(&*self.0.end_users, call).await
+            auth::host::call_natively(&self.0.end_users, call).await
         } else if call.is_in(cache::host::FAMILY) {
             cache::host::call_natively(&*self.0.cache, call).await
         } else if call.is_in(database::host::FAMILY) {

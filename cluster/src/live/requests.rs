@@ -300,6 +300,7 @@ impl Inner {
         };
         match wire::RPC.call(mesh, node, request, deadline).await {
             Ok(response) => response,
+            Err(orama_mesh::CallError::Undecodable(_)) => Response::Unknown,
             Err(error) if error.maybe_handled() && changes => Response::Unknown,
             Err(_) => Response::NotLeader(None),
         }

@@ -24,7 +24,7 @@ pub(super) enum State {
     Joining,
     /// The node looks for a cluster, and takes no part in a bootstrap.
     OnlyJoins,
-    /// Weak: the mesh holds the server, and the core holds the mesh.
+    /// Weak, so that the server does not keep a stopped core alive.
     Member(Weak<Core>),
 }
 

@@ -1,7 +1,7 @@
 //! Guards: statements that roll their transaction back, by violating a constraint, if a precondition does not hold.
 //!
 //! A failed guard is recognised by its position and the error's code. A tenant's deferred foreign key has the same code
-//! and is reported at the last statement, so a guard must not be last in a transaction with a tenant's statements.
+//! and is reported at the last statement, so only SQLite's message tells it from a guard in that position.
 
 use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome};
 
@@ -73,6 +73,7 @@ impl Guards {
                     .iter()
                     .find(|(position, _)| *position == failed as usize)
                     .filter(|_| error.code == SqlCode::ConstraintViolation)
+                    .filter(|_| !error.message.contains("FOREIGN KEY constraint failed"))
                     .map(|(_, guard)| *guard);
                 Err(WriteError { guard, error })
             }
@@ -108,5 +109,14 @@ mod tests {
             };
             assert_eq!(guards.interpret(outcome).unwrap_err().guard, expected);
         }
+        let deferred_key = SqlOutcome::RolledBack {
+            failed: 2,
+            error: SqlError::new(
+                SqlCode::ConstraintViolation,
+                "FOREIGN KEY constraint failed",
+            ),
+            before: Vec::new(),
+        };
+        assert_eq!(guards.interpret(deferred_key).unwrap_err().guard, None);
     }
 }

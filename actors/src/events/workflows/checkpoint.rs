@@ -74,12 +74,11 @@ impl Stepper<'_> {
         let admits = headroom == Headroom::None;
         let mut transaction = GuardedTransaction::default();
         transaction.extend(tenant_ops);
+        transaction.extend(ops);
         if admits {
-            // The guard precedes the checkpoint, because a deferred foreign key fails at the last statement.
             let quota = 2 * queue.durable_max_bytes(namespace);
             transaction.push_guard(Guard::DurableQuota, check_durable_bytes(quota));
         }
-        transaction.extend(ops);
         if admits && self.execution.is_paused {
             let args = vec![text(&self.execution.run), SqlValue::Null];
             transaction.push(platform_op(SET_ERROR, args));
