@@ -122,7 +122,7 @@ function nodeModules(unenv, aliases) {
     name: "orama",
     setup(build) {
       build.onResolve({ filter: /\.wasm(\?module)?$/ }, ({ importer }) => ({
-        errors: [{ text: `${ownerOf(importer)} imports WebAssembly, which a JavaScript function io_error run` }],
+        errors: [{ text: `${ownerOf(importer)} imports WebAssembly, which a JavaScript function cannot run` }],
       }));
       build.onResolve({ filter: /^[^./]/ }, resolve);
       build.onLoad({ filter: /^/, namespace: "shim" }, ({ pluginData }) =>
