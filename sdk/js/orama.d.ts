@@ -122,7 +122,7 @@ declare module "orama" {
     /** Returns a claim of the JWT. */
     claim(name: string): string | undefined;
   };
-  /** Keeps the invocation running until the promise settles. With `compatibility: workers`, the response goes first. */
+  /** Keeps the invocation alive until the promise settles. With `compatibility: workers`, responses do not wait. */
   export function waitUntil(promise: Promise<unknown>): void;
 
   /** Booleans are stored as 1 and 0, bytes as a BLOB, a Date in SQLite's format, and other objects as JSON. */
@@ -280,7 +280,7 @@ declare module "orama" {
     delay?: Duration;
     /** When to run, instead of `delay`. */
     at?: Date | string;
-    /** The function accepts this ID once, until 24 hours after the invocation is due. */
+    /** Deduplicates invocations of the same function, until 24 hours after the invocation is due. */
     id?: string;
     /** The function's invocations with the same key run one at a time, in order. */
     key?: string;
@@ -366,7 +366,7 @@ declare module "orama" {
   export function issueToken(user: string, options?: Lifetime & { claims?: Record<string, string> }): Promise<string>;
   /** Hashes a password for storage. */
   export function hashPassword(password: string): Promise<string>;
-  /** Verifies a password against a hash from `hashPassword`. Without a hash it takes as long, and returns false. */
+  /** Verifies a password against a hash from `hashPassword`. A missing hash returns false after the same delay. */
   export function checkPassword(password: string, hash: string | undefined): Promise<boolean>;
 
   export interface Notification {

@@ -94,7 +94,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 .json(Method::POST, &["admin", "namespaces"], &body)
                 .await?;
             let created: CreateNamespaceResponse = response.parse()?;
-            // Printed before it is stored, because the key is shown only this once.
+            // Print the key before storing it: storing may fail, and the key cannot be fetched again.
             let text = format!(
                 "Namespace {:?} created.\nAPI key (shown only now): {}",
                 created.namespace, created.api_key

@@ -59,7 +59,7 @@ pub struct AuditArgs {
 struct Reader {
     client: Client,
     filters: Vec<(&'static str, String)>,
-    /// Whether an API key narrows the log for an operator who did not name a namespace.
+    /// Whether an operator sees only their API key's namespace without having asked for that. Prints a hint.
     is_narrowed: bool,
 }
 

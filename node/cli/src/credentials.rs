@@ -174,7 +174,7 @@ impl Credentials {
             .get(gateway.default_index)
             .map(|c| c.namespace.clone());
         gateway.credentials.retain(|c| c.namespace != name);
-        // The default stays the default although its index has changed.
+        // Look up the default key again, because the removal may have shifted its index.
         gateway.default_index = gateway
             .credentials
             .iter()

@@ -30,7 +30,7 @@ fn data_dir_beside(home: Option<&Home>, requested: &Path) -> PathBuf {
         || ["environments.json", "credentials.json"]
             .iter()
             .any(|file| requested.join(file).exists());
-    // Earlier releases could put a node's data there, which is still used if it exists.
+    // Use a subdirectory, unless an earlier release already put node data (a `FORMAT` file) in the CLI's home.
     if is_home && !requested.join("FORMAT").exists() {
         return requested.join("dev");
     }
@@ -143,8 +143,8 @@ async fn is_another_node_running(home: &Home, port: u16) -> Result<bool, CliErro
     ))
 }
 
-/// An environment that was added besides `local` is removed with its node. If it was the active one, `local`
-/// becomes active again.
+/// Removes the node's `local-PORT` environment, if it has one. If that environment was active, `local` becomes active
+/// again.
 impl Drop for RegisteredNode {
     fn drop(&mut self) {
         if self.environment == LOCAL {

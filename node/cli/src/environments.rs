@@ -182,7 +182,7 @@ pub fn base_url(text: &str) -> Result<Url, CliError> {
         return Err(invalid("it must start with http:// or https://"));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        // The text is not repeated, because it may be a password.
+        // Leave the URL out of the error, because it may contain a password.
         return Err(CliError::Usage(
             "a gateway's URL must not carry a user or password".into(),
         ));

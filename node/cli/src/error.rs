@@ -33,8 +33,8 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// An error response of a gateway. The gateway may be another program or version, so the code is text, and a
-/// body without an envelope is shown as it is, shortened.
+/// An error response from a gateway. The code is a string because other gateway versions may use unknown codes. A body
+/// that is not a JSON envelope is truncated and used as the message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiFailure {
     pub status: u16,
@@ -60,11 +60,11 @@ impl ApiFailure {
     /// Whether it is certain that a write did not happen.
     pub fn changed_nothing(&self) -> bool {
         match self.status {
-            // A proxy may have stopped waiting.
+            // A proxy may have timed out while the write was still running.
             408 => false,
             400..=499 => true,
             503 => self.retryable == Some(true),
-            // This is an error of the database: the statement ran out of time, or there is no space.
+            // With an error code, the database itself failed the statement (timeout or no space), not a proxy.
             504 | 507 => !self.code.is_empty(),
             _ => false,
         }
@@ -217,8 +217,8 @@ impl CliError {
                 400 | 413 | 422 if failure.of_deploy => Exit::Rejected,
                 409 | 412 if failure.of_deploy => Exit::Conflict,
                 429 | 502 | 503 => Exit::Unavailable,
-                // A function's own timeout is the function's failure; a
-                // proxy's 504 has no code of ours.
+                // A 504 without an error code comes from a proxy. A function timeout has a code and is an ordinary
+                // error.
                 504 if failure.code.is_empty() => Exit::Unavailable,
                 _ => Exit::Error,
             },

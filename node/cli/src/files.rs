@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use super::error::CliError;
 use super::new_file::replace_private;
 
-/// A larger file was not written by this program.
+/// A sanity limit: the CLI never writes files this large.
 const FILE_MAX_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The directory of environments and credentials.
@@ -65,7 +65,7 @@ impl Home {
             Err(e) if e.kind() == ErrorKind::NotFound => return Ok(T::default()),
             Err(e) => return Err(CliError::file("cannot read", path)(e)),
         };
-        // The reason names line and column, never the content: it may be a key.
+        // Report only the position of the error, because the content may be an API key.
         let damaged = |position: String| {
             CliError::Failed(format!(
                 "{} is damaged ({position}); repair or remove it",

@@ -68,7 +68,7 @@ struct App {
 }
 
 impl App {
-    /// The beginning of a command line for the same gateway, for hints.
+    /// `orama` plus the current gateway and namespace flags, as the prefix of commands suggested in hints.
     fn orama(&self) -> String {
         let GlobalArgs {
             environment,
@@ -154,7 +154,7 @@ fn node_exit_code(result: anyhow::Result<()>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The causes belong to the message: they name the file or the key.
+            // Print the whole error chain, because the causes name the file or setting at fault.
             Output::standard(false).failure(&CliError::Failed(format!("{error:#}")));
             Exit::Error.into()
         }
@@ -175,13 +175,13 @@ fn run_blocking(global: GlobalArgs, command: Command, out: &mut Output) -> Resul
     std::mem::swap(&mut app.out, out);
     let result = runtime.block_on(run(&mut app, command));
     std::mem::swap(&mut app.out, out);
-    // A thread may still wait for a line from the terminal.
+    // Do not wait for blocking tasks: one may still be reading from the terminal.
     runtime.shutdown_background();
     result
 }
 
-/// Runs a command. A user who has just installed the CLI needs a node and not a credential. So when a credential is
-/// missing, this first checks whether any node is running.
+/// Runs a command. If a credential is missing and the local node is not running, reports the latter, because a new user
+/// has to start a node first.
 async fn run(app: &mut App, command: Command) -> Result<(), CliError> {
     let variable = command.credential_variable();
     let mut result = dispatch(app, command).await;

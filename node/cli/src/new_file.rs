@@ -32,7 +32,7 @@ impl Target {
         let meta = match fs::symlink_metadata(given) {
             Err(e) if e.kind() == ErrorKind::NotFound => None,
             Err(e) => return Err(CliError::file("cannot access", given)(e)),
-            // Its target is replaced, and the link stays.
+            // Follow a symlink, so that its target is replaced and the link is kept.
             Ok(meta) if meta.is_symlink() => match fs::metadata(given) {
                 Ok(meta) => Some(meta),
                 Err(_) => {
@@ -183,12 +183,12 @@ fn by_renameat(from: &Path, to: &Path) -> io::Result<()> {
     Ok(renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)?)
 }
 
-/// Adds the new name. The old one is deleted when the part is dropped.
+/// Hard-links the new name. The old name is deleted when the [`PartialFile`] is dropped.
 fn by_hard_link(from: &Path, to: &Path) -> io::Result<()> {
     fs::hard_link(from, to)
 }
 
-/// Creates an empty file with the new name and then replaces it, so that only a file of ours is replaced.
+/// Reserves the name by exclusively creating an empty file, then renames over that file.
 fn by_placeholder(from: &Path, to: &Path) -> io::Result<()> {
     OpenOptions::new().create_new(true).write(true).open(to)?;
     fs::rename(from, to).inspect_err(|_| {

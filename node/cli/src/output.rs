@@ -74,7 +74,7 @@ impl Output {
     }
 
     /// Prints bytes unchanged, with a line end if they have none. On a terminal, control characters in JSON are
-    /// escaped, which means the same to a program.
+    /// escaped, which does not change the parsed value.
     pub fn raw(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.has_printed = true;
         let end: &[u8] = if bytes.ends_with(b"\n") { b"" } else { b"\n" };
@@ -196,8 +196,8 @@ pub fn printable(text: &str) -> String {
     shown
 }
 
-/// Escapes control characters in JSON. In valid JSON they are only in strings, where an escape means the same,
-/// except for line ends and tabs, which stay.
+/// Escapes control characters in JSON, except newlines and tabs. They can occur only inside strings, so the parsed
+/// value does not change.
 fn escaped(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for c in json.chars() {

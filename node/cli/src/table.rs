@@ -104,7 +104,7 @@ fn fit(widths: &mut [usize], total: usize) {
     if used(widest) <= room {
         return;
     }
-    // The largest width that fits; used() grows with it.
+    // Binary search for the largest column width at which the table fits.
     let (mut low, mut high) = (COLUMN_MIN.min(widest), widest);
     while low < high {
         let middle = low + (high - low).div_ceil(2);

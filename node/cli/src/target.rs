@@ -45,7 +45,7 @@ impl Variables {
             api_url: variable("ORAMA_API_URL"),
             gateway_url: variable("ORAMA_GATEWAY_URL"),
             token: secret("ORAMA_TOKEN", "ORAMA_TOKEN_FILE")?,
-            // Nodes accept several tokens during a rotation.
+            // During a rotation the variable holds several tokens. Use the first.
             admin_token: secret("ORAMA_ADMIN_TOKEN", "ORAMA_ADMIN_TOKEN_FILE")?
                 .and_then(|all| Some(Zeroizing::new(all.split_whitespace().next()?.to_owned()))),
             backup_key: secret("ORAMA_BACKUP_KEY", "ORAMA_BACKUP_KEY_FILE")?,

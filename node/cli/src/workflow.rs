@@ -206,7 +206,7 @@ async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<(), Cl
         tokio::time::sleep(pause).await;
         pause = POLL_MAX.min(pause * 2);
         let response = match client.get(&["runs", id], &[]).await {
-            // The run waits for the same limit.
+            // Keep polling: a rate limit delays the run too, but does not fail it.
             Err(CliError::Api(failure)) if failure.code == "RATE_LIMITED" => continue,
             response => response?,
         };

@@ -111,7 +111,7 @@ type Freshness struct {
 	Strict bool
 }
 
-// options returns the argument of operations, which is never nil.
+// options encodes f for the options parameter of operations. The result is never nil, because nil marks a write.
 func (f Freshness) options() []byte {
 	options := []byte{}
 	if f.Consistency != "" {

@@ -11,7 +11,7 @@ type InvokeOptions struct {
 	// Delay or At postpones the invocation, by up to a year.
 	Delay time.Duration
 	At    time.Time
-	// ID is accepted once per function, until a day after the invocation is due.
+	// ID deduplicates invocations of the same function, until a day after the invocation is due.
 	ID string
 	// Key makes the function's invocations with the same key run one at a time, in order.
 	Key string
@@ -19,9 +19,9 @@ type InvokeOptions struct {
 
 // Accepted is an invocation or a workflow run that has been queued.
 type Accepted struct {
-	// ID identifies it, for example to cancel it.
+	// ID identifies the invocation or run, for example to cancel it.
 	ID string
-	// Duplicate is true if it had been accepted before, so that nothing was queued.
+	// Duplicate is true if the ID was already used, in which case nothing was queued.
 	Duplicate bool
 }
 
@@ -118,7 +118,8 @@ func durable(call string, encoded, payload []byte, result any) error {
 	return json.Unmarshal(response.Result, result)
 }
 
-// members completes a JSON object, or makes one, with pairs of names and values. It omits empty values.
+// members appends name-value pairs to an open JSON object and closes it. A nil out starts a new object. Empty values
+// are omitted.
 func members(out []byte, pairs ...string) []byte {
 	if out == nil {
 		out = []byte{'{'}

@@ -41,7 +41,7 @@ func Run(handler func(input []byte) ([]byte, error)) {
 			// The previous line may lack its newline.
 			fmt.Fprintln(os.Stderr, "\n"+line)
 		}
-		// A goroutine that the handler left behind would run for the next caller.
+		// Reuse the instance only if no goroutine leaked, because it would run during the next caller's invocation.
 		if runtime.NumGoroutine() <= goroutines && nextInvocation(uint32(code)) == 1 {
 			continue
 		}

@@ -8,8 +8,8 @@ import (
 	"unsafe"
 )
 
-// jsonReader reads the JSON that the platform writes, since encoding/json takes longer than most handlers. It does
-// not validate: commas and colons count as spaces. The data must not change later, as strings point into it.
+// jsonReader is a fast parser for the platform's responses; encoding/json would take longer than most handlers. It does
+// not validate: commas and colons count as spaces. Returned strings point into the data, so do not modify it.
 type jsonReader struct {
 	data []byte
 	at   int
@@ -28,7 +28,8 @@ func (r *jsonReader) peek() byte {
 	return 0
 }
 
-// enter moves into an array or an object. It skips any other value, of which only null is expected.
+// enter consumes the opening bracket of an array or object. Any other value is skipped, and sets broken unless it is
+// null.
 func (r *jsonReader) enter(bracket byte) bool {
 	if r.peek() == bracket {
 		r.at++
@@ -40,7 +41,7 @@ func (r *jsonReader) enter(bracket byte) bool {
 	return false
 }
 
-// more reports whether the array or object has another element, and leaves it otherwise.
+// more reports whether the array or object has another element. If not, it consumes the closing bracket.
 func (r *jsonReader) more() bool {
 	c := r.peek()
 	if c == ']' || c == '}' {

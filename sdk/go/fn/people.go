@@ -42,7 +42,8 @@ func HashPassword(password string) (string, error) {
 	return string(hash), nil
 }
 
-// CheckPassword reports whether a password matches a hash. With an empty hash it takes as long, and returns false.
+// CheckPassword reports whether a password matches a hash. An empty hash returns false after the same delay, so timing
+// does not reveal whether a user exists.
 func CheckPassword(password, hash string) bool {
 	given, givenLen := text(password)
 	stored, storedLen := text(hash)

@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// prepare warms the type cache of encoding/json, which takes longer than most handlers. It runs before the input is
-// read, where the platform takes the snapshot that invocations start from. Without a snapshot it would only add
-// work to each invocation.
+// prepare warms the type cache of encoding/json, which is slow to fill. The platform takes its snapshot when the input
+// is first read, so invocations start with a warm cache. Without a snapshot, prepare does nothing.
 func prepare[T any]() {
 	if os.Getenv("ORAMA_SNAPSHOT") == "" {
 		return

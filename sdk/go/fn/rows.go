@@ -135,7 +135,7 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 			found.integer = t == reflect.TypeOf(0) || t == reflect.TypeOf(int64(0))
 		}
 		if !r.changed {
-			// Other goroutines may be using the old layout.
+			// Copy the layout before changing it, because other goroutines may be using it.
 			r.layout, r.changed = &layout{r.rowType, true, r.columns[:i:i]}, true
 		}
 		r.columns = append(r.columns, found)

@@ -56,15 +56,15 @@ type Step struct {
 	timeout string
 }
 
-// Retry returns a Step with which Do retries that often. The pause starts at backoff and doubles. The default is 3
-// retries and one second.
+// Retry returns a copy of the Step with this retry policy for Do. The delay starts at backoff and doubles. The default
+// is 3 retries and one second.
 func (s Step) Retry(retries int, backoff time.Duration) Step {
 	s.retries, s.backoff = &retries, milliseconds(backoff)
 	return s
 }
 
-// Timeout returns a Step with which an attempt of Do fails after that time. The default and the maximum is the
-// function's timeout.
+// Timeout returns a copy of the Step with this timeout for each attempt of Do. The function's timeout is both the
+// default and the maximum.
 func (s Step) Timeout(timeout time.Duration) Step {
 	s.timeout = milliseconds(timeout)
 	return s
@@ -196,7 +196,8 @@ type stepResponse struct {
 	Input, Output, Until  json.RawMessage
 }
 
-// send exits if the run is suspended or aborted, so that the workflow cannot ignore that.
+// send passes a step request to the host. If the run is suspended or aborted, it exits the process, because workflow
+// code could ignore a returned error.
 func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 	encoded, _ := json.Marshal(r)
 	request, requestLen := raw(encoded)

@@ -39,7 +39,7 @@ const REPLACEMENTS: &[(&str, &str)] = &[
             stack = stack_with_message(ctx, error_obj, (char *)dbuf.buf, dbuf.size);
         else $0",
     ),
-    // As in V8, it takes any value. React Router sets it to `undefined`.
+    // Let `error.stack` be set to any value, as in V8. React Router sets it to `undefined`.
     (
         "return JS_ThrowTypeError(ctx, \"Error.prototype.stack setter expects a string\");",
         "{}",
@@ -65,8 +65,8 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         JS_FreeValue(ctx, job);
         if (failed)",
     ),
-    // Speed. A shape is changed in place while only one object has it, so the next object of the same kind has to
-    // build all its shapes again. This keeps the latest small ones.
+    // Speed: keep the most recent small shapes (hidden classes) alive. QuickJS mutates a shape in place while only one
+    // object uses it, so the next similar object would have to rebuild all its shapes.
     (
         "return &p->prop[p->shape->prop_count - 1];",
         "if (p->shape->is_hashed && p->shape->prop_count <= 24 && !__JS_AtomIsTaggedInt(prop)) {
@@ -78,7 +78,7 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         }
         $0",
     ),
-    // Speed. `JSON.stringify` copies the plain start of a string at once.
+    // Speed: `JSON.stringify` bulk-copies the prefix of a string that needs no escaping.
     (
         "for(i = 0; i < p->len; ) {\n        c = string_getc(p, &i);\n        switch(c) {\n        case '\\t':",
         "i = 0;
@@ -91,9 +91,9 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Functions that recurse without a JavaScript call, by the start of their names, with the bytes that are added to
-/// their frames. QuickJS measures only the stack in linear memory, so each must use at least 1 byte of that for 3 bytes
-/// of its native frame.
+/// Stack padding for C functions that recurse without a JavaScript call: a name prefix, and the bytes to add to the
+/// frame. QuickJS detects overflow only on the linear-memory stack, so each frame there must be at least a third the
+/// size of its native frame.
 const PADDINGS: &[(&str, usize)] = &[
     ("JS_FlattenIntoArray(", 48),
     ("internalize_json_property(", 64),

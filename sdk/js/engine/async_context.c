@@ -6,7 +6,7 @@
 static JSValue current = JS_UNDEFINED;
 
 void set_async_context(JSContext *js, JSValueConst context) {
-    // A script that has no context must not write to this page.
+    // Skip the redundant write, so that scripts without a context do not dirty this memory page.
     if (JS_IsUndefined(current) && JS_IsUndefined(context)) return;
     JSValue previous = current;
     current = JS_DupValue(js, context);

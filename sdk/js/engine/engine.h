@@ -54,7 +54,7 @@ bool write_undo_log(void);
 bool has_undo_log(void);
 void undo_top_level(void);
 
-// Ends the instance after an exception of the runtime itself, which has no memory or stack left to report it.
+// Exits after an exception in the runtime itself, when no memory or stack is left for normal error reporting.
 _Noreturn void fatal(JSValue error);
 
 // Whether the script's top level is running for the snapshot. There is no invocation then.

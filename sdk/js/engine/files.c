@@ -98,7 +98,7 @@ static JSModuleDef *compile(JSContext *js, const char *name, void *opaque) {
     return JS_VALUE_GET_PTR(module);
 }
 
-// Copies either the modules that `node:` imports, or all other entries.
+// Copies the built-in `node:` modules if `of_node` is set, and all other entries otherwise.
 static void copy_files(const uint8_t *at, const uint8_t *end, bool of_node) {
     for (uint32_t name_length, length; at < end;) {
         const char *name = next_text(&at, &name_length), *text = next_text(&at, &length);

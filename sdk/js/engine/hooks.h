@@ -7,7 +7,7 @@
     char padding[bytes]; \
     __asm__ volatile("" : : "r"(padding))
 
-// Below the first address the stack has overflowed. Below the second, calls continue on another stack.
+// Below `stack_limit` the stack has overflowed. Below `stack_call_limit`, calls continue on a new stack.
 extern uintptr_t stack_limit, stack_call_limit;
 
 typedef JSValue CallFunction(JSContext *js, JSValueConst function, JSValueConst this, JSValueConst new_target,

@@ -27,7 +27,7 @@ static char *append(char *to, const char *value) {
 
 // requestLine(head): `{ method, url }` without parsing the headers, or undefined if the JSON must be parsed.
 //
-// A key cannot be mistaken for another text: a quote within a string is escaped, and the value of a header is an array.
+// A substring search for the keys is safe: quotes inside strings are escaped, and header values are arrays.
 FUNCTION(request_line) {
     Bytes head;
     head.start = JS_GetUint8Array(js, &head.length, arguments[0]);
@@ -36,7 +36,7 @@ FUNCTION(request_line) {
     const char *path = VALUE_OF(&head, "\"path\":\""), *query = VALUE_OF(&head, "\"query\":\"");
     bool is_secure = VALUE_OF(&head, "\"X-Forwarded-Proto\":[\"https\"");
     if (!host || !query) return JS_UNDEFINED;
-    // The keys are longer than the texts that are added.
+    // `head.length` is enough: the JSON keys that are dropped are longer than the scheme and separators added.
     char *text = js_malloc(js, head.length);
     if (!text) return JS_EXCEPTION;
     char *url = append(text, method), *end = append(url, is_secure ? "https://\"" : "http://\"");

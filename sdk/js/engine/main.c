@@ -6,7 +6,7 @@
 
 // The memory that an invocation can allocate before the engine has to grow it.
 #define HEADROOM_PAGES 8
-// A call collects cycles only when it has allocated this much, since that touches every page of the state.
+// Bytes allocated before the first garbage collection. It is delayed because it dirties every page of the snapshot.
 #define FIRST_COLLECTION (4 * 1024 * 1024)
 
 bool at_top_level = true;
@@ -43,7 +43,7 @@ static int32_t enter(JSValueConst function, JSValue argument) {
 
 static void track_rejection(JSContext *js, JSValueConst promise, JSValueConst reason, bool is_handled, void *opaque) {
     JSValueConst arguments[] = {promise, reason, JS_NewBool(js, is_handled)};
-    // The reason may be that no more calls fit on the stack.
+    // Lift the call limit, because the rejection may itself be a stack overflow.
     uintptr_t limit = stack_call_limit;
     stack_call_limit = 0;
     JS_FreeValue(js, checked(JS_Call(js, rejected, JS_UNDEFINED, COUNT(arguments), arguments)));
@@ -99,7 +99,7 @@ EXPORT("orama_compile") void orama_compile(uint8_t *files, size_t length) {
     exports = import_runtime("./environment.js");
     needs_top_level = JS_GetPropertyStr(js, exports, "needsTopLevel");
     report_reads = JS_GetPropertyStr(js, exports, "reportReads");
-    // Other scripts may take a global `process` for a sign that they run in Node.
+    // Install `process` only if it is needed, because scripts use its presence to detect Node.js.
     if (script_mentions("process.env")) enter(JS_GetPropertyStr(js, exports, "installProcess"), JS_UNDEFINED);
     compile_script(js);
     collect_garbage();
@@ -136,7 +136,7 @@ EXPORT("_start") void start(void) {
     int32_t exit_code;
     for (;;) {
         exit_code = enter(call, read_input(js));
-        // A job that is left would run for the next caller.
+        // Do not reuse an instance with a pending job, which would run during the next caller's invocation.
         if (JS_IsJobPending(JS_GetRuntime(js)) || !next_invocation(exit_code)) break;
         set_async_context(js, JS_UNDEFINED);
         forget_random_seed();

@@ -29,7 +29,8 @@ void *sbrk(intptr_t increment) {
 
 void set_checkpoint(void) { checkpoint = heap_end; }
 
-// The node provides the memory of the checkpoint as stdin. This allocates nothing in the heap that it compares.
+// Records the blocks that changed since the checkpoint, whose memory image the node provides on stdin. Avoids `malloc`,
+// which would change the heap being compared.
 bool write_undo_log(void) {
     uint8_t before[16 * 1024];
     Block *log = sbrk(0);
@@ -56,7 +57,7 @@ bool has_undo_log(void) { return undo_log; }
 void undo_top_level(void) {
     for (Block *block = undo_log, *end = undo_log_end; block < end; block++)
         memcpy(block->at, block->bytes, sizeof block->bytes);
-    // The log may lack these, which changed while it was written.
+    // Reset these explicitly: they changed while the log was being written, so it may not cover them.
     heap_end = checkpoint;
     undo_log = NULL;
 }

@@ -1,9 +1,9 @@
 // Lets calls nest deeply, and turns an overflow into a RangeError.
 //
 // The engine has two stacks: one in linear memory, which it can measure, and the node's native stack of 512 KiB, whose
-// overflow is a trap. A call takes up to 4 times as much of the second as of the first, and other recursion up to
-// 3 times (see ../build/patches.rs). So limits on the first also protect the second. A call beyond its limit continues
-// on a new pair of stacks.
+// overflow is a trap. A call uses up to 4 times as much native stack as linear stack, and other recursion up to 3 times
+// (see ../build/patches.rs). Limiting the linear stack therefore also protects the native stack. A call beyond the
+// limit continues on a new pair of stacks.
 #include "engine.h"
 
 // The parts of a stack that calls may use, and that any recursion may use. The rest is for unchecked C functions.

@@ -158,8 +158,8 @@ static uint64_t random_state;
 
 void forget_random_seed(void) { random_state = 0; }
 
-// `Math.random`. QuickJS seeds its own at the start, so that all calls would get the same numbers. This one is
-// SplitMix64, seeded when an instance first uses it. The top level has the seed 0.
+// `Math.random` as SplitMix64, seeded on first use. QuickJS's own generator is seeded before the snapshot, so every
+// invocation would get the same numbers. Top-level code uses the seed 0.
 FUNCTION(random_number) {
     if (random_state == 0 && !at_top_level && !fill_randomly(js, &random_state, sizeof random_state))
         return JS_EXCEPTION;

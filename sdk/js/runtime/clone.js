@@ -4,7 +4,7 @@ import { Blob, File } from "./blob.js";
 const ERRORS = { EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError };
 const WRAPPERS = [Boolean, Number, String, BigInt];
 
-/** The method of a transferable object. It returns the successor and a function that moves the state into it. */
+/** The method key of transferable objects. The method returns the new object and a function that moves the state. */
 export const TRANSFER = Symbol();
 
 const uncloneable = (what) => new DOMException(`${what} could not be cloned.`, "DataCloneError");
@@ -14,7 +14,7 @@ export function structuredClone(...args) {
   return cloneAndTransfer(args[0], [...(args[1]?.transfer ?? [])]).copy;
 }
 
-/** Returns the copy, and the successors of the objects in `transfer`. They move only if the value can be cloned. */
+/** Returns the copy, and the new objects that replace those in `transfer`. Nothing is moved if cloning fails. */
 export function cloneAndTransfer(value, transfer) {
   const copies = new Map();
   const moves = transfer.map((item) => {
@@ -42,7 +42,7 @@ function copyView(view, buffer) {
   } catch {
     throw uncloneable("A view beyond the end of its buffer");
   }
-  // Whether a view follows the length of its buffer cannot be read.
+  // No API tells whether a view is length-tracking, so assume it is if it ends where its resizable buffer ends.
   const follows = buffer.resizable && view.byteOffset + view.byteLength === buffer.byteLength;
   const View = globalThis[view[Symbol.toStringTag]];
   return new View(buffer, view.byteOffset, follows ? undefined : (view.length ?? view.byteLength));

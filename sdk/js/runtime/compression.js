@@ -8,9 +8,9 @@ import { WritableStream } from "./streams/writable.js";
 const FORMATS = ["gzip", "deflate", "deflate-raw"];
 /** How much output may wait for a reader. Programs often write everything before they begin to read. */
 const QUEUE = { highWaterMark: 1024 * 1024, size: (chunk) => chunk.length };
-/** More than the node consumes in one step, so that it does not take a slice for the end of the input. */
+/** Input bytes per step. It exceeds what the node consumes, so a slice's end is not mistaken for the input's end. */
 const SLICE = 64 * 1024;
-/** The length of the fields after a step's output. */
+/** The length of the trailer after a step's output: bytes consumed (4) and an end flag (1). */
 const FIELDS = 5;
 
 const release = (id) => webCall("compression.close", id);
@@ -87,7 +87,7 @@ function sides(format, level) {
   const sink = {
     start(controller) {
       input = controller;
-      // `abort` of a sink would wait for the current write, which may be waiting for a reader.
+      // Listen to the signal, because a sink's `abort` waits for the current write, which may be blocked on a reader.
       const { signal } = controller;
       signal.addEventListener("abort", () => queueMicrotask(() => fail(signal.reason)));
     },

@@ -15,7 +15,7 @@ export function openLog() {
 
 const info = (...values) => void (hasLog && host.log_info(withSourcePositions(format(values))));
 const error = (...values) => void (hasLog && host.log_error(withSourcePositions(format(values))));
-/** The byte 0xFF, which no text has, marks a warning. A node before 0.2.17 logs it as an error. */
+/** Marks a warning with a leading 0xFF, which is never valid UTF-8. A node before 0.2.17 logs it as an error. */
 function warn(...values) {
   if (hasLog) host.log_error(encode(` ${withSourcePositions(format(values))}`).fill(0xff, 0, 1));
 }

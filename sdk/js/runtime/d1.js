@@ -5,10 +5,10 @@ import { READ, READ_ALONE, STATEMENTS, WRITE, joined, sendSql } from "./sql-queu
 
 const { toObject } = system;
 
-/** Text that certainly does not write. The host decides about the rest. */
+/** SQL that is certainly read-only. Anything else is queued as a possible write. */
 const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
 const SCHEMA_CHANGE = /^\s*(create|alter|drop)\b/i;
-/** How many texts are remembered, and up to which length. */
+/** Limits of the SQL text cache: the number of entries, and the length of each. */
 const [TEXTS_MAX, TEXT_MAX_LENGTH] = [100, 2000];
 /** The names that D1 appends to a message. */
 const SQLITE_CODES = {
@@ -31,7 +31,7 @@ function messageOf({ error, code }) {
   return `${message}: ${SQLITE_CODES[code]}${extended}`;
 }
 
-/** @param {string} error A trigger chooses its own text. */
+/** @param {string} error An unrecognized message is assumed to come from a trigger's RAISE. */
 function constraintOf(error) {
   if (/^cannot store \w+ value in /.test(error)) return "DATATYPE";
   if (error === "constraint failed") return "PRIMARYKEY";
@@ -62,7 +62,7 @@ function decodeBlobs(rows) {
       if (typeof row[at] === "object" && row[at]) row[at] = Array.from(Uint8Array.fromBase64(row[at].blob));
 }
 
-/** @type {Map<string, { json: string, onlyReads: boolean }>} Examining a text costs as much as a point read. */
+/** @type {Map<string, { json: string, onlyReads: boolean }>} A cache: analyzing SQL costs as much as a point read. */
 const texts = new Map();
 
 /** @param {D1PreparedStatement} prepared */

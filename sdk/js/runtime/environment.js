@@ -30,7 +30,7 @@ function record(name) {
 /** @returns {Record<string, "variable" | "secret">} The names that are set, or all if `names` is empty. */
 const find = (names) => JSON.parse(textOf(host.find_env(names)) ?? "{}");
 
-/** Postpones an exception of the top level to the instances, if a missing value may have caused it. */
+/** Defers a top-level exception to instance startup, if a missing variable or secret may have caused it. */
 export function deferFailure(report) {
   if (!system.atTopLevel() || !hasRead()) return false;
   reads.error = report.toWellFormed();
@@ -58,7 +58,7 @@ export const needsTopLevel = () => (reads.error || host.find_env(wanted) ? 1 : 0
 function view(bindings, isComplete, convert = (value) => value) {
   /** A deleted name is undefined here. */
   const assigned = new Map();
-  /** The bindings that no variable or secret replaces. Finding that out takes three host calls. */
+  /** Caches the bindings that no variable or secret overrides, because that check takes three host calls. */
   const bound = { __proto__: null };
   function read(name) {
     if (assigned.has(name) || typeof name !== "string") return assigned.get(name);
@@ -104,7 +104,7 @@ function view(bindings, isComplete, convert = (value) => value) {
   return proxy;
 }
 
-/** The `env` argument. Without `compatibility: workers`, a script that serializes it does not expect secrets in it. */
+/** The `env` argument. Secrets are enumerable only with `compatibility: workers`; other scripts may serialize it. */
 export const environment = view({ DB: d1 }, isWorkers);
 /** `env` of `cloudflare:workers`. */
 export const importedEnvironment = view({ DB: d1 }, () => true);

@@ -42,7 +42,7 @@ function original(position, line, column) {
     if (isBefore) low = middle + 1;
     else high = middle;
   }
-  // A package's own map leaves gaps. They get the first position on their line, or else the previous position.
+  // For an unmapped position, use the first mapping on the same line, or else the previous mapping.
   const isBeforeFirst = mappings[(low - 1) * WIDTH] !== line - 1 && mappings[low * WIDTH] === line - 1;
   const at = (isBeforeFirst ? low : low - 1) * WIDTH;
   if (at < 0) return position;

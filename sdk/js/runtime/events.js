@@ -279,7 +279,7 @@ export let abort;
 export class AbortSignal extends EventTarget {
   /** Undefined until the signal is aborted. */
   #reason;
-  /** For a result of `any`: the signals that it follows, none of which is such a result. */
+  /** For a signal from `AbortSignal.any`: its source signals, with nested `any` signals flattened. */
   #sources;
   #followers;
 
@@ -304,7 +304,7 @@ export class AbortSignal extends EventTarget {
       throw new TypeError("the timeout must be a number of milliseconds that is not negative");
     const signal = new AbortSignal();
     const late = () => new DOMException("The operation was aborted due to timeout", "TimeoutError");
-    // A timer with a longer delay would fire at once.
+    // Clamp the delay, because a timer beyond 2^31 - 1 ms would fire at once.
     setQuietTimeout(() => abort(signal, late()), Math.min(milliseconds, 2 ** 31 - 1));
     return signal;
   }

@@ -9,7 +9,7 @@ import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse } from "./response.js";
 
-/** A proxied request still has these headers of the incoming connection. */
+/** Headers that are not forwarded, because a proxied request inherits them from the incoming connection. */
 const DROPPED_HEADERS = ["host", "content-length", "connection", "transfer-encoding", "accept-encoding"];
 const WITHOUT_BODY = [204, 205, 304];
 /** A body is read ahead by this much, so that a small body frees its descriptor even if it is never read. */
@@ -58,7 +58,7 @@ function buffered({ method, url, headers }, body) {
   return fetchedResponse(url, response.status, response.headers, method === "HEAD" ? null : content);
 }
 
-/** Like `buffered`, for an operation, because `http_fetch` follows all redirects. */
+/** Like `buffered`, but reads from an operation. Used when redirects must not be followed, as `http_fetch` does. */
 function collected(operation, method) {
   try {
     const head = JSON.parse(decode(operation.nextSync().data));

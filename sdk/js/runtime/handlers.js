@@ -25,8 +25,8 @@ export function forgetEntrypoint() {
 }
 
 /**
- * Returns the handlers by name, and a default export that is a function as `json`. Those of WebSockets take the
- * socket and the data, and the others take the arguments that precede `env` and `ctx`.
+ * Returns the handlers by name. If the default export is a plain function, it becomes the `json` handler. WebSocket
+ * handlers get their arguments unchanged; all others get `env` and `ctx` appended.
  * @returns {Record<string, ((...args: any[]) => any) | undefined>}
  */
 export function handlersOf(script) {

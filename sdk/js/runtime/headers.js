@@ -37,7 +37,7 @@ export let guarded;
 /** Returns the sorted pairs of names and values. */
 let pairsOf;
 
-/** Sees changes that are made while it iterates. */
+/** A live iterator: it reflects changes made during iteration. */
 class HeadersIterator {
   #headers;
   #pick;

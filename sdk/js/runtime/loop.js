@@ -135,7 +135,7 @@ function runJobs() {
 /** Whether there is no timer and no operation. */
 export const isIdle = () => !timers.first && !hasPending();
 
-/** Waits for operations and the next timer, and runs that if it is due. Returns false if there is neither. */
+/** Waits for an operation or the next timer, and runs the timer if it is due. Returns false if nothing is pending. */
 function turn() {
   if (isIdle()) return false;
   hooks?.beforeWait();
@@ -226,7 +226,7 @@ export function settleAll(value) {
   return value;
 }
 
-/** False for a timeout of the runtime, which usually never fires. */
+/** Whether script code may be waiting for this timer. False for internal timeouts, which rarely fire. */
 const isAwaitable = (timer) => timer.kind !== "quiet" || timer.delay === 0;
 
 function dropTimers() {
@@ -239,9 +239,9 @@ function dropTimers() {
     );
 }
 
-/** Whether the instance can be reused: the invocation left no unfinished work that the next could wait for. */
+/** Whether the instance can be reused: no unfinished work is left that the next invocation could hang on. */
 export function isReusable() {
-  // An expected failure ends the invocation without `settle`.
+  // Timers may remain, because an expected failure skips `settle`.
   if (timers.first) isDamaged ||= timers.takeAll().some(isAwaitable);
   return !isDamaged && awaited.size === 0;
 }

@@ -74,7 +74,7 @@ export function call(input) {
   let code = 0;
   try {
     const trigger = host.get_trigger();
-    // The background work of an event is part of it, so that a failure is retried.
+    // Use `settleAll` for events, so that failed background work fails the event and causes a retry.
     if (trigger === TOPIC || trigger === SCHEDULE) output(settleAll(handleEvent(trigger, input)));
     else if (trigger === WORKFLOW) system.write(STDOUT, runWorkflow(handlers.workflow));
     else if (trigger === WEBSOCKET && handlers.frame)

@@ -99,8 +99,8 @@ export const hasPending = () => waiting.size > (waiting.has(passive) ? 1 : 0);
 export const isWaiting = () => waiting.size > 0;
 
 /**
- * Waits until an operation has a frame or the time is up, and settles the promises of `next` in the order in which
- * they were made. Returns whether there was one.
+ * Waits until an operation has a frame or the timeout expires, and settles pending `next` calls in call order. Returns
+ * whether any operation was ready.
  * @param {number} [timeout] In milliseconds.
  */
 export function poll(timeout = Infinity) {

@@ -17,7 +17,7 @@ export class NonRetryableError extends Error {
     return "NonRetryableError";
   }
 
-  /** A failed step throws an `OramaError` with the name of the original error. @param {any} value */
+  /** Also matches the `OramaError` that a failed step throws under this class's name. @param {any} value */
   static [Symbol.hasInstance](value) {
     // biome-ignore-start lint/complexity/noThisInStatic: it may be a subclass.
     if (Object.prototype.isPrototypeOf.call(this.prototype, value)) return true;

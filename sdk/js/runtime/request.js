@@ -22,7 +22,7 @@ const CHOICES = {
 };
 const OPTIONS = [...Object.keys(CHOICES), "cf", "integrity", "keepalive", "referrer", "referrerPolicy"];
 
-/** A proxy passes redirects on to its client. */
+/** Incoming requests do not follow redirects, so that a proxying `fetch(request)` passes them on to the client. */
 const INCOMING_OPTIONS = { redirect: "manual" };
 
 /** Returns `options` with the changes in `init`. Copies of a request share the object, so it is never modified. */
@@ -49,8 +49,8 @@ export let incomingRequest;
 /** Returns the request's abort signal, if it has one. */
 export let signalOf;
 /**
- * Returns the `Location` that a client needs. Below `/v1/invoke/NAMESPACE/NAME`, the URL of an incoming request lacks
- * that prefix, and so do the URLs that a handler derives from it. Paths of the platform's API stay as they are.
+ * Adds the `/v1/invoke/NAMESPACE/NAME` prefix to a redirect's `Location`. Handlers see URLs without that prefix, but
+ * clients need it. Paths of the platform's API are left unchanged.
  * @type {(request: Request, location: string) => string}
  */
 export let withPrefix;

@@ -12,7 +12,7 @@ const DEFAULT_DETAILS = { statusText: "", url: "", type: "default", redirected: 
 const STATUS_TEXT = /^[\t -~\x80-\xff]*$/;
 
 const hasNoBody = (status) => status === 204 || status === 205 || status === 304;
-/** Without `compatibility: workers`, scripts have always been able to change the headers of any response. */
+/** Makes headers immutable, but only with `compatibility: workers`: other scripts may rely on changing them. */
 const immutable = (headers) => (isWorkers() ? guarded(headers) : headers);
 
 /** The response to a `fetch`. */
@@ -22,7 +22,7 @@ export let headersAsJson;
 
 export class Response extends Body {
   #status = 200;
-  /** Rarely set, and each field makes the constructor slower. Copies share the object, so it is never modified. */
+  /** Rarely set fields, grouped to keep the constructor fast. Clones share the object, so it is never modified. */
   #details = DEFAULT_DETAILS;
   /** Created on first use: most responses have only a content type, and never read it. */
   #headers;

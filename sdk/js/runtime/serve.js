@@ -30,7 +30,7 @@ export function stopWatching() {
 /** Whether the error only says that the client has disconnected. */
 export const isDisconnect = (error) => disconnect !== undefined && error === disconnect;
 
-/** Starts listening for a disconnect. It is called only before a wait, so that other invocations do not pay for it. */
+/** Starts listening for a client disconnect. Called lazily, so invocations that never wait skip the cost. */
 export function watchClient() {
   if (isWatching || !isWorkers()) return;
   watcher = host.http_disconnect_start();
@@ -44,12 +44,12 @@ function disconnected() {
     disconnect = new DOMException("The client has disconnected", "AbortError");
     interrupt(disconnect);
     if (request) abort(request.signal, disconnect);
-    // A stream that the signal has errored rejects this with the same reason.
+    // If the abort has already errored the stream, `cancel` rejects with the disconnect error. Ignore that.
     if (reader) waitUntil(reader.cancel(disconnect).catch((error) => isDisconnect(error) || Promise.reject(error)));
   });
 }
 
-/** Passes the result to `deliver` and ends the invocation. With `compatibility: workers`, the response goes first. */
+/** Delivers the result and ends the invocation. With `compatibility: workers`, background work finishes afterwards. */
 export function finish(value, deliver) {
   const result = runUntil(value);
   if (!outlivesResponse()) return deliver(settle(result));
@@ -63,7 +63,7 @@ function accepted(result) {
 }
 
 /**
- * Cloudflare compresses a body whose headers name an encoding. Here it is sent as it is, so the header must go.
+ * Drops `Content-Encoding` if the body is not actually compressed. Cloudflare would compress it, but Orama does not.
  * @param {string} headers
  * @param {string | Uint8Array} start The body, or its first chunk.
  */
@@ -91,7 +91,7 @@ function stream(response) {
 async function streamWithoutBlocking(response) {
   reader = takeContent(response).getReader();
   if (disconnect) return waitUntil(reader.cancel(disconnect));
-  // The first chunk sends the head. It is empty, unless it has to show whether the body is encoded.
+  // Flush the headers with an empty chunk. With `Content-Encoding`, wait for real data to see if it is compressed.
   let read = { done: false, value: new Uint8Array() };
   if (request.method !== "HEAD" && response.headers.has("content-encoding"))
     while (read.value?.length === 0) read = await reader.read();

@@ -1,5 +1,5 @@
 // Sends SQL to the host. With `compatibility: workers`, requests wait in a queue and run one at a time, so they keep
-// their order. Single reads that are next to each other in the queue travel together.
+// their order. Consecutive single reads are batched into one host call.
 import { host } from "orama:native";
 import { finished, isWorkers, keepRunning } from "./loop.js";
 import { close, onEnd } from "./operations.js";
@@ -31,8 +31,8 @@ let running;
 const resolved = Promise.resolve();
 
 /**
- * Like `items.map(toText).join()`, which costs the interpreter several times as much. So do `for…of` and array
- * destructuring, which the path of a single read avoids too.
+ * A faster `items.map(toText).join()`. `for…of` and array destructuring are also slow in the interpreter, so single
+ * reads avoid them.
  * @template T
  * @param {readonly T[]} items
  * @param {(item: T, index: number) => string} toText
@@ -59,7 +59,7 @@ export function sendSql(kind, ops, access) {
   queuedSize += ops.length;
   if (access === WRITE && queuedWrites++ === 0) keepRunning(queue);
   if (access !== READ) startNext();
-  // The other reads of a `Promise.all` are queued by then.
+  // Start in a microtask, so that the other reads of a `Promise.all` join the batch.
   else if (queue.length === 1) resolved.then(startNext);
   return envelope;
 }
@@ -84,7 +84,7 @@ function startNext() {
     for (let at = 1; at < count; at++) ops += `,${queue[at].ops}`;
     const descriptor = tryStart(kind, ops);
     if (!descriptor) {
-      // The blocking function explains what is wrong with a request.
+      // The request could not be started. Fall back to the blocking call, which returns a detailed error.
       settle(count, () => callBlocking(kind, ops));
       continue;
     }
@@ -110,7 +110,7 @@ function tryStart(kind, ops) {
   }
 }
 
-/** Blocks if the operation has not ended. */
+/** Settles the running requests, blocking until their operation has finished. */
 function finishRunning() {
   if (!running) return;
   const { count, descriptor } = running;
@@ -148,7 +148,7 @@ function settle(count, response) {
   queue.unshift(...again);
 }
 
-/** Combined reads share their limits and their validation. A read that may have failed for this reason runs again. */
+/** False for a read that may have failed only because it was batched. Such a read is retried alone. */
 const isFinal = (result, at) =>
   result && (!result.error || result.code === "INVALID_ARGUMENT" || (at === 0 && result.code === "DEADLINE_EXCEEDED"));
 
@@ -163,7 +163,7 @@ function blockUntil(isDone) {
   for (startNext(); !isDone(); startNext()) finishRunning();
 }
 
-/** Returns the host functions after the writes issued so far have ended, for an effect that others can observe. */
+/** Waits for queued SQL writes and returns `host`, so that a visible side effect cannot overtake those writes. */
 export function afterWrites() {
   if (queuedWrites > 0) blockUntil(() => queuedWrites === 0);
   return host;

@@ -17,7 +17,7 @@ function inputOf(value) {
   return Object.fromEntries(keys.map((key) => [key, wellFormed(value[key])]));
 }
 
-/** The standard uses the flag `v`, with which QuickJS rejects a literal `-` or `/`. Only set operations need it. */
+/** Prefers the flag `u` to the standard's `v`, where QuickJS rejects a literal `-` or `/`. Set operations need `v`. */
 function expressionOf(source, flags) {
   try {
     if (!/\[[^\]]*&&/.test(source)) return new RegExp(source, `u${flags}`);
@@ -40,7 +40,7 @@ function compile(input, base, ignoreCase, isSpecial) {
   return { hasRegExpGroups, components };
 }
 
-/** A router matches one URL against many patterns. */
+/** Caches the last parsed URL, because a router matches one URL against many patterns. */
 let last = {};
 
 /** Returns the components of the input, or null if it is invalid. */

@@ -166,7 +166,7 @@ export class URL {
   get href() {
     const { scheme, username, password, host, path, query, fragment } = this.#url;
     const user = username || password ? `${username}${password && `:${password}`}@` : "";
-    // Without a host, a path that begins with two slashes would be read as one.
+    // Without a host, prefix a path that starts with `//` with `/.`, so that it is not parsed as a host.
     const authority = host !== null ? `//${user}${this.host}` : path.startsWith("//") ? "/." : "";
     const search = query === null ? "" : `?${query}`;
     return `${scheme}:${authority}${path}${search}${fragment === null ? "" : `#${fragment}`}`;

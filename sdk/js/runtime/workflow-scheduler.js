@@ -53,7 +53,7 @@ export class Scheduler {
   #hasRunCode = false;
   /** Set while the event loop gets a turn. */
   #isPausing = false;
-  /** When the next waiting step is due, and when the run continues after the host has suspended it. In microseconds. */
+  /** When the next waiting step is due, in microseconds. `#resumeAt` is when a suspended run continues. */
   #dueAt = Infinity;
   #resumeAt = Infinity;
   #pollAt = 0;
@@ -75,7 +75,7 @@ export class Scheduler {
     const position = this.#order.get(name);
     task.request.failures = this.#failures;
     if (position === undefined) return this.#enqueue(task);
-    // The host rejects a second step of this name.
+    // Remove the name, so that a duplicate step goes to the host, which rejects it.
     this.#order.delete(name);
     this.#recorded[position] = task;
     this.#cursor = this.#recordedCount++ === 0 ? position : Math.min(this.#cursor, position);
@@ -86,7 +86,7 @@ export class Scheduler {
     this.#outcome ??= outcome;
   }
 
-  /** Fails the run in a way that it cannot catch. @param {string} error */
+  /** Fails the run with an error that workflow code cannot catch. @param {string} error */
   abort(error) {
     if (this.#hasFailed()) return;
     host.log_error(`the workflow is aborted: ${error}`);
@@ -103,27 +103,28 @@ export class Scheduler {
     if (this.#resumeAt < Infinity || this.#isPausing) return false;
     if (this.#queue.length === 0 || this.#running >= PARALLEL_MAX) return false;
     if (this.#running > 0) {
-      // Steps that block would otherwise keep the running ones from their timers and responses.
+      // Yield to the event loop between steps, so that blocking steps do not starve the running steps.
       this.#isPausing = true;
       queueTask(() => (this.#isPausing = false));
     }
     return this.#send(this.#queue.shift());
   }
 
-  /** Call it when `advance` has nothing to do. Returns the report if the invocation is to end. */
+  /** Returns the final report, or undefined if the invocation continues. Call it when `advance` returns false. */
   report() {
     clearTimeout(this.#alarm);
     const [outcome, now] = [this.#outcome, system.now()];
     const polls = this.#polls();
     let wakeAt = polls ? this.#pollAt : Infinity;
-    // Admitted steps finish first, so that their results are recorded.
+    // End the invocation only when no step is running, so that every result is recorded.
     if (this.#running === 0) {
       if (outcome && "error" in outcome) return json(outcome);
       if (this.#resumeAt < Infinity) return json({ suspend: this.#resumeAt });
       if (this.#queue.length > 0) return;
       if (outcome) return `{"output":${outcome.output}}`;
       if (polls && (isIdle() || now >= this.#yieldAt)) return json({ suspend: this.#dueAt });
-      // The workflow may await a timer outside a step, or a step has left one behind. A replay has only the former.
+      // The pending work may be a timer that the workflow awaits, or one that a step leaked. Suspend and replay at
+      // once, which drops leaked timers.
       if (polls && this.#hasRunCode) return json({ suspend: 0 });
       if (polls) wakeAt = Math.min(wakeAt, this.#yieldAt);
     }
@@ -134,7 +135,7 @@ export class Scheduler {
     return this.#outcome !== undefined && "error" in this.#outcome;
   }
 
-  /** In a suspended run, timers and signals still race against the running steps. A replay must not skip a step. */
+  /** True after a failure, or after a suspension unless steps are still running and none is left to replay. */
   #hasStopped() {
     return this.#hasFailed() || (this.#resumeAt < Infinity && (this.#running === 0 || this.#recordedCount > 0));
   }
@@ -193,7 +194,7 @@ export class Scheduler {
     return true;
   }
 
-  /** The step's promise never settles, so the workflow can catch neither. @param {any} response */
+  /** Aborts or suspends the run. This cannot be caught: the step's promise never settles. @param {any} response */
   #interrupt({ state, error, until }) {
     if (state === "aborted") this.abort(error);
     else this.#resumeAt = Math.min(this.#resumeAt, until);
@@ -239,7 +240,7 @@ export class Scheduler {
         return (controller ??= new AbortController()).signal;
       },
     };
-    // It is not part of the result of a step that returns its argument.
+    // Hide `signal` from JSON, in case the step returns its argument.
     Object.defineProperty(argument, "signal", { enumerable: false });
     this.#running++;
     this.#hasRunCode = true;

@@ -20,7 +20,7 @@ function detailsOf(error) {
   return { name: name === "Error" ? undefined : short(name), code: typeof code === "number" ? code : short(code) };
 }
 
-/** Like `json`, but no object silently becomes `{}`. @param {unknown} result */
+/** Like `json`, but keeps error details and throws for a Map or Set, which would be `{}`. @param {unknown} result */
 export function storedResult(result) {
   if (result instanceof Response) throw new TypeError("a step cannot store a Response: check it, and return its body");
   const text = JSON.stringify(result, (_, value) => {
@@ -47,7 +47,7 @@ export function logged(what, error) {
 }
 
 /**
- * What a failed step throws, in the first invocation as in every replay.
+ * Builds the error that a failed step throws. It is the same in the first invocation and in every replay.
  * @param {{ error: string, details?: { name?: string, code?: string | number } }} response
  */
 export function stepError({ error, details }) {

@@ -13,7 +13,7 @@ const SEPARATOR = "\x1e";
 /** How long a run waits when it has reached a node that is too old for it. */
 const OLD_NODE_PAUSE_MS = 5000;
 
-/** The host rejects unknown options, so a misspelled timeout is not ignored. @returns {Record<string, any>} */
+/** Checks only that the options are an object; the host rejects unknown keys. @returns {Record<string, any>} */
 function checked(name, options = {}) {
   if (typeof options === "object") return options;
   throw new TypeError(`the options of step ${json(name)} must be an object`);
@@ -35,7 +35,7 @@ function stepsOf(id, scheduler) {
     if (outer !== undefined) {
       const message = `step ${json(request.name)} was started inside step ${json(outer)}; steps cannot be nested`;
       scheduler.abort(message);
-      // The run waits for the outer step to end.
+      // Throw to end the outer step, because the aborted run still waits for it.
       throw new NonRetryableError(message);
     }
     scheduler.add({ request, context, resolve, reject, ...more });

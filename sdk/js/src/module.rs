@@ -44,7 +44,7 @@ impl Script {
         for (name, source) in RUNTIME {
             add(name, source);
         }
-        // The blob store keeps everything before this file once for all scripts.
+        // Everything before this entry is the same for all scripts, and the blob store deduplicates it.
         let map = json_module(source_map.unwrap_or("null"));
         add("orama:source-map.js", &map);
         add("orama:main.js\nscript", &self.entry);

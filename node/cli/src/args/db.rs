@@ -193,7 +193,8 @@ pub struct DbRestoreArgs {
     pub yes: bool,
 }
 
-/// Parses a time with a zone, or an age with a unit. Guessing either could restore the wrong moment.
+/// Parses a timestamp or an age. The time zone or unit is required, because a wrong guess would restore the database to
+/// the wrong time.
 fn past_time(text: &str) -> Result<Timestamp, String> {
     if let Some(at) = Timestamp::parse(text) {
         return Ok(at);

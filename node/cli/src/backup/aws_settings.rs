@@ -20,7 +20,7 @@ const UNSUPPORTED: [&str; 5] = [
     "services",
 ];
 
-/// Values by the name of their environment variable. They include secrets.
+/// AWS settings, keyed by environment variable name. They include secrets.
 pub struct AwsSettings(BTreeMap<String, String>);
 
 impl AwsSettings {
@@ -69,7 +69,7 @@ impl AwsSettings {
             || self.is_true("AWS_SKIP_SIGNATURE"))
     }
 
-    /// Fills in from the profile the settings that the environment does not have.
+    /// Fills in missing settings from the profile. Environment variables take precedence.
     fn with_profile(mut self) -> Result<Self, CliError> {
         let Some(name) = self.get("AWS_PROFILE") else {
             return Ok(self);
@@ -193,7 +193,7 @@ fn scheme(url: &str) -> Option<String> {
 /// The settings below `[NAME]` or `[profile NAME]` in an AWS config file, without nested settings.
 fn section(text: &str, name: &str) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
-    // A setting is nested if it is indented further than the last setting that was not.
+    // A setting is nested if it is indented further than the previous top-level setting.
     let (mut is_inside, mut outer_indent) = (false, usize::MAX);
     for line in text.lines() {
         let indent = line.len() - line.trim_start().len();

@@ -133,8 +133,8 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("."));
     if !dir.is_dir() {
         fs::create_dir_all(dir)?;
-        // The entries of new directories must be durable too, up to the one that existed before.
-        // The last ancestor of a relative path is empty, and cannot be opened.
+        // Sync the parents so that the new directories are durable too. The path is made absolute because the last
+        // ancestor of a relative path is empty and cannot be opened.
         for ancestor in std::path::absolute(dir)?.ancestors().skip(1).take(2) {
             File::open(ancestor)?.sync_all()?;
         }

@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 use super::aws_settings::AwsSettings;
 use crate::error::CliError;
 
-/// The client retries connection errors, 429 and 5xx for 30 s. The count is too high to end the retries earlier.
+/// Retries connection errors, 429 and 5xx for 30 s. `max_retries` is set so high that only the timeout applies.
 const RETRY: RetryConfig = RetryConfig {
     retry_timeout: Duration::from_secs(30),
     max_retries: 300,
@@ -25,8 +25,8 @@ const RETRY: RetryConfig = RetryConfig {
         base: 2.0,
     },
 };
-/// Attempts for a request that stalls. The client does not repeat it: one timeout uses up all its time for retries,
-/// and it never repeats a delete.
+/// Attempts for a stalled request. We retry these ourselves because the S3 client does not: one timeout exhausts its
+/// retry budget, and it never retries a timed-out delete.
 const STALL_ATTEMPTS: u32 = 3;
 
 /// A key prefix within a bucket.
@@ -98,7 +98,7 @@ impl Bucket {
         let settings = AwsSettings::from_env()?;
         let mut builder = settings.builder()?.with_bucket_name(bucket);
         if settings.needs_instance_role() {
-            // Outside EC2 there is no metadata service, and retries would only delay the error.
+            // Fetch credentials with few retries, to fail fast outside EC2, where there is no metadata service.
             let retry = RetryConfig {
                 max_retries: 2,
                 ..RETRY

@@ -73,7 +73,7 @@ impl std::fmt::Display for Content<'_> {
     }
 }
 
-/// The modules of a namespace and its static asset archives, which are stored like modules, without duplicates.
+/// The distinct modules and static asset archives of a namespace. Archives are stored like modules.
 pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'static>> {
     let versions = backup
         .record
@@ -135,7 +135,7 @@ impl<'a> ChunkWriter<'a> {
         Ok(())
     }
 
-    /// Stores the last chunk. Returns all chunks, and the bytes that were new.
+    /// Stores the last chunk. Returns all chunk ids and the number of newly written bytes.
     pub fn end(mut self) -> Result<(Vec<ChunkId>, u64), CliError> {
         if !self.chunk.is_empty() || self.ids.is_empty() {
             self.put()?;

@@ -29,7 +29,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         if contains(&manifest, &namespace) {
             let namespaces = &mut manifest.namespaces;
             namespaces.retain(|(known, _)| known.as_str() != namespace);
-            // A full backup still has the cluster's keys, usage and audit log.
+            // Keep a full backup even without namespaces: it still holds the cluster's keys, usage and audit log.
             if namespaces.is_empty() && manifest.cluster_keys.is_none() {
                 deleted.push(name);
                 continue;
@@ -49,7 +49,8 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         ),
     };
     prompt::confirm(app, force, &question).await?;
-    // A bucket has no lock. Rewriting the manifest of a pruned backup would bring it back without its chunks.
+    // Check for a concurrent prune, since a bucket has no lock. Rewriting the manifest of a pruned backup would bring
+    // it back without its chunks.
     if store.backups()? != known {
         return Err(CliError::Failed(
             "the backups have changed meanwhile, so nothing was removed; run the command again"

@@ -73,7 +73,7 @@ impl BackupKey {
     }
 
     /// The key with which nodes wrap other keys, in base64.
-    fn for_nodes(&self) -> Token {
+    fn wrapping_key_base64(&self) -> Token {
         Zeroizing::new(STANDARD.encode(self.wrap.as_slice()))
     }
 
@@ -82,7 +82,7 @@ impl BackupKey {
     /// # Errors
     /// Never fails in practice, because base64 is valid in a header.
     pub fn header(&self) -> Result<HeaderValue, CliError> {
-        let mut value = HeaderValue::from_str(&self.for_nodes())
+        let mut value = HeaderValue::from_str(&self.wrapping_key_base64())
             .map_err(|error| CliError::Failed(format!("the backup's key: {error}")))?;
         value.set_sensitive(true);
         Ok(value)
@@ -120,8 +120,8 @@ impl BackupKey {
         Ok(out)
     }
 
-    /// Decrypts bytes that [`Self::seal`] encrypted for this name. Returns `None` when they are damaged or have another
-    /// key.
+    /// Decrypts bytes that [`Self::seal`] encrypted for this name. Returns `None` if they are damaged or were encrypted
+    /// with a different key.
     pub fn open(&self, file_name: &str, sealed: &[u8]) -> Option<Vec<u8>> {
         let (&version, rest) = sealed.split_first()?;
         let (nonce, msg) = rest.split_first_chunk::<NONCE_BYTES>()?;
@@ -149,7 +149,7 @@ mod tests {
         assert_eq!(name.len(), 64);
         assert_ne!(name, key(7).name("module", &[b"ab", b""]).to_string());
         assert_ne!(name, key(8).name("module", &[b"a", b"b"]).to_string());
-        assert_ne!(*key(7).for_nodes(), STANDARD.encode([7; KEY_BYTES]));
+        assert_ne!(*key(7).wrapping_key_base64(), STANDARD.encode([7; KEY_BYTES]));
     }
 
     #[test]

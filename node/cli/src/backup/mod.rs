@@ -127,7 +127,7 @@ pub async fn restore(app: &mut App, args: RestoreArgs) -> Result<(), CliError> {
     restore::run(app, store, args.from, args.new_name).await
 }
 
-/// Sends a record, with the key that unwraps the keys in it.
+/// Sends a record. A header carries the wrapping key, so that the node can decrypt the keys in the record.
 async fn send<T: Serialize>(
     client: &Client,
     store: &Store,

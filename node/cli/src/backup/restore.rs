@@ -66,7 +66,7 @@ pub async fn run(
         platform_failed: false,
     };
     let mut interrupt = Interrupt::new()?;
-    // Dropping the future deletes the decrypted database.
+    // On an interrupt, dropping the future deletes the temporary decrypted database file.
     tokio::select! {
         result = restore.all(app, &manifest, new_name) => result?,
         () = interrupt.next() => {
@@ -106,13 +106,13 @@ impl Restore {
             let response = super::send(&self.client, &self.store, &path, keys).await?;
             response.parse::<RestoredKeys>()?;
         }
-        // This comes first, because a backup that runs during the restore of the namespaces must include it.
+        // Restore the platform database first, so that a backup taken during the rest of the restore includes it.
         if !self.is_single && !manifest.platform_database.is_empty() {
             app.out.progress("Usage and audit log");
             let chunks = &manifest.platform_database;
             match restore_platform_database(&self.client, &self.store, chunks).await {
                 Ok(()) => {}
-                // A retry cannot help, and the namespaces can still be restored.
+                // The cluster is too old for this step. Only warn, because the namespaces can still be restored.
                 Err(CliError::Api(failure)) if failure.status == 404 => app.out.warn(format_args!(
                     "{PLATFORM_DATABASE} was skipped: the cluster runs a release before 0.2.12"
                 )),
@@ -127,7 +127,7 @@ impl Restore {
         for (old_name, chunks) in &manifest.namespaces {
             let name = new_name.as_ref().unwrap_or(old_name);
             if !self
-                .free_name(app, name, existing.get(name.as_str()))
+                .ensure_name_available(app, name, existing.get(name.as_str()))
                 .await?
             {
                 continue;
@@ -135,7 +135,7 @@ impl Restore {
             app.out.progress(format_args!("{name}"));
             match self.namespace(app, old_name, chunks, name).await {
                 Ok(()) => self.restored.push(name.clone()),
-                // Nothing else can be restored either.
+                // Stop here: with the cluster unreachable, the remaining namespaces would fail too.
                 Err(error @ CliError::Unreachable { .. }) => {
                     return Err(error.at(name).and("run the command again to resume"));
                 }
@@ -159,7 +159,7 @@ impl Restore {
     }
 
     /// Deletes the leftovers of an interrupted restore. Returns whether the name is available.
-    async fn free_name(
+    async fn ensure_name_available(
         &self,
         app: &mut App,
         name: &Namespace,

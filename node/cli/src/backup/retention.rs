@@ -4,7 +4,7 @@ use super::store::ClusterId;
 
 /// The source of a backup.
 pub struct Origin {
-    /// `None` for an empty backup, which the backups of any cluster replace.
+    /// `None` for an empty backup, which is superseded by newer backups of any cluster.
     pub cluster: Option<ClusterId>,
     /// `None` for a full-cluster backup.
     pub namespace: Option<String>,

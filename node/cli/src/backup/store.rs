@@ -29,7 +29,7 @@ const BACKUPS: &str = "backups";
 /// Files that may be in a directory before its first backup.
 const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
 
-/// Identifies a cluster by the keys that hash its API keys. A restore into an empty cluster passes them on.
+/// Identifies a cluster by the keys that hash its API keys. An empty cluster inherits this id from a restored backup.
 pub type ClusterId = [u8; 32];
 
 /// The backups in one directory or bucket, open for one command.
@@ -42,7 +42,7 @@ impl Store {
     /// Opens a directory or bucket that has backups.
     ///
     /// # Errors
-    /// When it has none, or they have another key.
+    /// When there are no backups, or they were encrypted with a different key.
     pub fn open(location: &Path, key: BackupKey) -> Result<Self, CliError> {
         let backend = Backend::open(location, false)?;
         Self { backend, key }.verify_key(location)
@@ -51,7 +51,7 @@ impl Store {
     /// Opens a directory or bucket for a new backup, and prepares it when it is empty.
     ///
     /// # Errors
-    /// When it has other files, or backups with another key.
+    /// When it contains unrelated files, or backups encrypted with a different key.
     pub fn create(location: &Path, key: BackupKey) -> Result<Self, CliError> {
         let backend = Backend::open(location, true)?;
         if !backend.has(KEY_CHECK_FILE)? {
@@ -208,7 +208,7 @@ impl Store {
         }
     }
 
-    /// The cluster that a backup was taken from; `None` when the backup is empty or has lost all its namespaces.
+    /// The cluster that a backup was taken from; `None` if the backup has no complete namespace record.
     pub fn cluster_of(&self, manifest: &Manifest) -> Result<Option<ClusterId>, CliError> {
         'namespaces: for (name, chunks) in &manifest.namespaces {
             for id in chunks {

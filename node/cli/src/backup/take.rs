@@ -72,7 +72,7 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             Ok(None) => app.out.warn(format_args!(
                 "namespace {name} was deleted during the backup"
             )),
-            // The cluster or the backup storage has failed, which concerns all namespaces.
+            // Abort: a failure of the cluster or the backup storage affects all namespaces.
             Err(error @ (CliError::Unreachable { .. } | CliError::File { .. })) => {
                 return Err(error);
             }
@@ -235,7 +235,7 @@ fn is_temporary(error: &CliError) -> bool {
 }
 
 impl BackupRun<'_> {
-    /// Backs up a namespace, with further attempts after temporary errors. Returns `None` when the namespace was deleted.
+    /// Backs up a namespace, retrying after temporary errors. Returns `None` if the namespace was deleted.
     async fn with_retries(
         &mut self,
         app: &mut App,

@@ -72,7 +72,7 @@ pub(super) async fn run(
     }
 }
 
-/// The URLs that the flags name.
+/// Parses the `--through` URLs, expanding `{name}` once per cluster member.
 async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>, CliError> {
     let (_, status) = super::read_status(operator).await?;
     let texts = through

@@ -22,7 +22,7 @@ struct Timings {
     poll_interval: Duration,
     /// How long to wait without any response before giving up.
     unresponsive_timeout: Duration,
-    /// How long the command waits in total. The removal continues without it.
+    /// How long the command waits in total. The removal continues after a timeout.
     total_timeout: Duration,
 }
 
@@ -77,7 +77,7 @@ async fn leave(
     if let Ok(parsed) = response.parse::<LeaveResponse>() {
         watch.record_response(parsed);
     }
-    // 202: the node does not wait any longer, but the removal continues.
+    // 202 means that the removal is still in progress, so poll until it finishes.
     if response.accepted() {
         let began = Instant::now();
         loop {

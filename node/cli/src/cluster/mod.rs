@@ -33,7 +33,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
             ..
         } => {
             let (response, status) = read_status(&client).await?;
-            may_stop(app, &response, &status, &node)
+            check_safe_to_stop(app, &response, &status, &node)
         }
         ClusterCommand::Status { wait, .. } => {
             let (response, status) = match wait {
@@ -76,7 +76,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
 }
 
 /// Reports whether every group keeps its quorum without this node.
-fn may_stop(
+fn check_safe_to_stop(
     app: &mut App,
     response: &Response,
     status: &ClusterStatus,
@@ -112,7 +112,7 @@ async fn read_status(client: &Client) -> Result<(Response, ClusterStatus), CliEr
     Ok((response, status))
 }
 
-/// Prints the verdict first, because an operator with an urgent problem reads one line.
+/// Prints the cluster status. The health verdict comes first, so that it is seen at once during an incident.
 fn show(app: &mut App, response: &Response, status: &ClusterStatus) -> Result<(), CliError> {
     let verdict = Verdict::new(status);
     if app.out.json() {

@@ -48,7 +48,7 @@ pub(super) fn nodes(status: &ClusterStatus) -> Table {
     table
 }
 
-/// The table of zones and machines; `None` when no member names one.
+/// The table of zones and machines; `None` if no member has either configured.
 pub(super) fn locations(status: &ClusterStatus) -> Option<Table> {
     let mut table = Table::new(&["NAME", "ZONE", "MACHINE"]);
     let shown = |name: &Option<String>| or_dash(name.clone().unwrap_or_default());
@@ -106,7 +106,7 @@ fn marked(status: &ClusterStatus, id: &str) -> String {
     format!("{}{mark}", node_name(status, id))
 }
 
-/// The line below the tables, which names the node that they come from.
+/// The line below the tables, which names the reporting node.
 pub(super) fn footer(status: &ClusterStatus) -> String {
     if status.cluster_id.is_empty() {
         return format!("Reported by {}.", status.answered_by);

@@ -1,7 +1,7 @@
 //! Writes rows as CSV (RFC 4180): complete values, NULL as an empty field and an empty text as `""`.
 //!
 //! A row whose only field is NULL is therefore an empty line: by the grammar of RFC 4180 that is a record with
-//! one empty field, and PostgreSQL's COPY reads it as one. In quotes it would be a text.
+//! one empty field, and PostgreSQL's COPY reads it that way. Quoting the field would make it an empty string.
 
 use super::response::{Items, Text};
 use crate::csv_cell::{csv_cell, is_formula};

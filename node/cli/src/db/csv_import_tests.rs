@@ -106,7 +106,7 @@ fn malformed_csv_error_names_the_line() {
 }
 
 #[test]
-fn types_can_be_chosen() {
+fn types_flag_overrides_inferred_types() {
     let text = "id,zip,amount\n1,1010,NA\n2,2020,1.5\n";
     let types = |of: &[(&str, &str)]| -> Vec<ColumnType> {
         let chosen = |(name, declared): &(&str, &str)| ColumnType {
@@ -139,7 +139,7 @@ fn types_can_be_chosen() {
 }
 
 #[test]
-fn a_table_that_exists_keeps_its_columns() {
+fn csv_header_is_matched_to_existing_columns() {
     let table = table_columns(&[("name", "TEXT"), ("Age", "INTEGER"), ("born", "")]);
     let parse = |text| csv(text).unwrap();
     let people = parse("age,NAME\n7,007\n,\n");

@@ -99,8 +99,8 @@ impl From<io::Error> for WriteError {
     }
 }
 
-/// Writes an SQLite file as SQL, with the statements that `sqlite3` adds at the beginning and end, so that it
-/// can be read quickly and with the tables in any order.
+/// Writes an SQLite file as an SQL dump. Like `sqlite3 .dump`, it uses one transaction with foreign keys off, so that
+/// the dump loads quickly and table order does not matter.
 fn as_sql(from: &Path, to: File, name: &Path) -> Result<u64, CliError> {
     let mut out = BufWriter::new(to);
     let write = |out: &mut BufWriter<File>| -> Result<(), WriteError> {

@@ -19,7 +19,7 @@ fn parsed(at: &str) -> Result<Timestamp, String> {
 }
 
 #[test]
-fn restore_time_needs_a_zone_or_a_unit() {
+fn restore_at_requires_time_zone_or_duration_unit() {
     assert_eq!(
         exact_time(parsed("2026-01-31T19:00:00.12+01:00").unwrap()),
         AT
@@ -41,7 +41,7 @@ fn restore_time_needs_a_zone_or_a_unit() {
 
 proptest::proptest! {
     #[test]
-    fn a_printed_time_is_read_back_exactly(micros in 0..253_402_300_800_000_000_u64) {
+    fn printed_timestamp_round_trips(micros in 0..253_402_300_800_000_000_u64) {
         let at = Timestamp(micros);
         proptest::prop_assert_eq!(parsed(&exact_time(at)), Ok(at));
     }

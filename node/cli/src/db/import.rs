@@ -100,7 +100,7 @@ pub(super) async fn run(
     if args.dry_run {
         return report(app, summary, 0, 0, true);
     }
-    // Only a chunked import leaves something to resume.
+    // Replace atomically, unless the import is chunked or resumes a chunked import with `--from`.
     if args.replace && !args.chunked && args.from <= 1 {
         let transactions = replace::run(app, client, source, summary.statements, interrupt).await?;
         check_foreign_keys(app, client).await;

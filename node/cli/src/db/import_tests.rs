@@ -58,7 +58,7 @@ async fn import_is_batched_and_skips_begin_and_commit() {
 }
 
 #[tokio::test]
-async fn foreign_keys_are_enforced_where_the_file_says_so() {
+async fn import_honors_foreign_keys_pragmas() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.sql");
     let path = file.display().to_string();

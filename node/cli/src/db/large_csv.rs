@@ -18,7 +18,7 @@ use crate::interrupt::Interrupt;
 const READ_AHEAD: usize = 4;
 
 /// Whether a query was rejected because its result is too large.
-pub(super) fn is_too_long(error: &CliError) -> bool {
+pub(super) fn is_result_too_large(error: &CliError) -> bool {
     matches!(error, CliError::Api(failure) if failure.status == 413)
 }
 

@@ -1,7 +1,7 @@
 //! Converts CR line ends in SQL text to LF. SQLite ends a `--` comment only at LF, so in a file with CR line ends the
 //! first comment would hide everything after it.
 
-/// The beginning of a dump with LF line ends. A CR in it belongs to the schema's text, and must stay.
+/// The start of a dump with LF line ends. Such a dump is not converted, because any CR in it is content.
 const DUMP: &str = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n";
 
 /// Tracks strings and comments across the lines of a script.
@@ -62,7 +62,7 @@ impl LineEnds {
     }
 }
 
-/// A block comment without an end, which SQLite accepts, hides statements.
+/// An unclosed block comment. SQLite would accept it and silently skip the statements after it.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a comment that begins with /* is not closed, and hides the statements after it")]
 pub(super) struct UnclosedComment;

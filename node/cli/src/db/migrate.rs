@@ -57,7 +57,7 @@ impl Migration {
         }
         let bytes = std::fs::read(&self.path).map_err(CliError::file("cannot read", &self.path))?;
         let text = String::from_utf8_lossy(&bytes);
-        // git may have converted the line ends since.
+        // Try both LF and CRLF, because git may have converted the line ends since the hash was recorded.
         let lf = text.replace("\r\n", "\n");
         let hashes = [&text[..], &lf, &lf.replace('\n', "\r\n")].map(sha256);
         let names = [self.name.clone(), format!("{}/{IN_DIRECTORY}", self.name)];
@@ -144,7 +144,7 @@ pub(crate) async fn migrate(
 /// How a file compares with the digest that was recorded for it.
 enum DigestMatch {
     Same,
-    /// The file is the same, but a release before 0.2.11 took some of its statements for a comment.
+    /// The file is unchanged, but a release before 0.2.11 skipped some of its statements as part of a comment.
     Partly,
     Changed,
 }
@@ -158,7 +158,8 @@ fn compare(path: &Path, recorded: &str) -> Result<DigestMatch, CliError> {
     {
         return Ok(DigestMatch::Same);
     }
-    // Earlier releases did not convert CR, and git may have converted between LF and CRLF since.
+    // Also try the unconverted text, with LF and with CRLF: earlier releases did not convert CR, and git may have
+    // changed the line ends.
     let bytes = std::fs::read(path).map_err(CliError::file("cannot read", path))?;
     let Ok(text) = into_text(bytes, UTF_8) else {
         return current.map(|_| DigestMatch::Changed);
@@ -195,7 +196,7 @@ async fn apply(
         batch.push_op(&op(sql, &args));
     }
     if let Err(error) = batch.send(client).await {
-        // Another run may have been faster, or the response was lost.
+        // Check whether the migration was applied anyway, by a concurrent run or by this request with a lost response.
         let done = known(client).await;
         if done
             .as_ref()
@@ -265,7 +266,7 @@ struct Row {
     digest: String,
 }
 
-/// The records that came with an imported database.
+/// The migration names or hashes that [`OTHER_TOOLS`] recorded in this database, typically before it was imported.
 async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, CliError> {
     let names = async |sql: &str| {
         let response = query(client, &Statement::plain(sql), &ReadArgs::default()).await?;
@@ -409,7 +410,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn digests_stay_valid_whatever_the_line_ends_are() {
+    async fn digests_survive_line_ending_changes() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_str().unwrap();
         // The digests that release 0.2.10 recorded.

@@ -37,7 +37,7 @@ use super::output::{Output, seconds};
 use super::prompt::stdin_bytes;
 use crate::text;
 
-/// Longer than the gateway's own limit, so that the gateway ends a statement and not the client.
+/// Longer than the gateway's statement timeout, so that the gateway times out first.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(SQL_INDEX_MAX_SECS + 30);
 /// The gateway's path for statements that write.
 const EXEC: &str = "/v1/rqlite/exec";
@@ -68,7 +68,7 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
                 None => query(&client, &statement, &read).await,
             };
             let response = match response {
-                Err(error) if csv && large_csv::is_too_long(&error) => {
+                Err(error) if csv && large_csv::is_result_too_large(&error) => {
                     let interrupt = &mut Interrupt::new()?;
                     return large_csv::write(app, &client, statement, at, writer, interrupt).await;
                 }
@@ -190,7 +190,7 @@ async fn exec(client: &Client, statement: &Statement) -> Result<Response, CliErr
 }
 
 /// Sends a statement that writes, without checking foreign keys.
-async fn exec_unchecked(client: &Client, statement: &Statement) -> Result<Response, CliError> {
+async fn exec_without_foreign_keys(client: &Client, statement: &Statement) -> Result<Response, CliError> {
     #[derive(Serialize)]
     struct Op<'a> {
         kind: &'static str,

@@ -10,7 +10,7 @@ use orama_proto::limits::SQL_STATEMENT_MAX_BYTES;
 use orama_sql::{KeyPragma, SqlLines, SqlTooLong};
 
 use self::input::{Event, Input};
-use super::{Statement, exec, exec_unchecked, query, show_effect, show_rows, writes};
+use super::{Statement, exec, exec_without_foreign_keys, query, show_effect, show_rows, writes};
 use crate::App;
 use crate::args::ReadArgs;
 use crate::client::Client;
@@ -63,7 +63,7 @@ struct Shell {
     terminal: bool,
     timer: bool,
     /// Whether foreign keys are checked. As in `sqlite3`, `PRAGMA foreign_keys` sets this for the statements
-    /// after it. The shell has to remember it, because the gateway has no connection that could.
+    /// after it. The shell tracks the setting itself, because the gateway keeps no state between requests.
     foreign_keys: bool,
     lines: SqlLines,
 }
@@ -141,7 +141,7 @@ impl Shell {
     ) -> Result<ShellState, CliError> {
         if self.lines.is_blank() && line.trim_start().starts_with('.') {
             let at = self.lines.line_count() + 1;
-            // The line counts for line numbers, and ends an unfinished statement.
+            // Push an empty line in place of the dot command, to keep line numbers correct.
             self.lines.push("");
             return match self.command(app, client, input, line.trim()).await {
                 Ok(next) => Ok(next),
@@ -181,7 +181,7 @@ impl Shell {
         let mut words = line.trim_end_matches(';').split_whitespace();
         let command = words.next().unwrap_or_default().to_ascii_lowercase();
         let given = words.next();
-        // Single words are accepted in upper and lower case.
+        // Keyword arguments are case-insensitive.
         let word = given.map(str::to_ascii_lowercase);
         let unknown_command = || {
             Err(CliError::Usage(format!(
@@ -317,7 +317,7 @@ impl Shell {
         }
         let response = match self.foreign_keys {
             true => exec(client, statement).await?,
-            false => exec_unchecked(client, statement).await?,
+            false => exec_without_foreign_keys(client, statement).await?,
         };
         let took = self.timer.then(|| began.elapsed());
         app.out

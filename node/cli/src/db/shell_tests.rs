@@ -87,7 +87,7 @@ async fn reads_use_query_and_writes_use_exec() {
 const NO_TABLE: &str = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"no such table: t","retryable":false}}"#;
 
 #[tokio::test]
-async fn a_script_ends_with_its_first_failure() {
+async fn script_stops_at_first_error() {
     let script = ["-- first", "SELECT 1; SELECT *", "FROM t;", "SELECT 2;"];
     let one = r#"{"items":[{"1":1}]}"#;
     let failed = run_script(&script, vec![(200, one), (400, NO_TABLE)]).await;

@@ -59,8 +59,8 @@ pub(super) fn parsed(array: &RawValue) -> Result<Vec<SqlValue>, CliError> {
         .collect()
 }
 
-/// Converts a word to a JSON value. It is a number only if that is printed exactly like the word: `007`, `+49`
-/// or thirty digits stay text.
+/// Converts an argument to a JSON value. Only numbers in canonical form become numbers: `007`, `+49` and integers
+/// beyond 64 bits stay text.
 fn value(word: &str) -> Result<String, &'static str> {
     if matches!(word, "null" | "NULL") {
         return Ok("null".into());

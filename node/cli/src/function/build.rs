@@ -221,7 +221,7 @@ async fn run_build_command(
 ) -> Result<(), CliError> {
     out.progress(format_args!("  with build.command: {line}"));
     let wasm = project.wasm();
-    // After this, an existing file is the result of this run.
+    // Delete old outputs first, so that they are not mistaken for the command's result.
     for result in [WASM, script::BUNDLE, script::SOURCE_MAP] {
         let path = project.dir.join(result);
         match fs::remove_file(&path) {

@@ -161,7 +161,7 @@ fn module_that_exports_handle_is_built_as_a_reactor() {
 }
 
 #[test]
-fn a_build_command_must_leave_a_new_module() {
+fn build_command_must_produce_a_new_module() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join(WASM), "old").unwrap();
     let project = project(dir.path(), "");

@@ -14,8 +14,7 @@ use super::super::interrupt::Interrupt;
 use super::super::output::printable;
 use super::parse_versioned_name;
 
-/// How long to wait after the end of the input while there are fewer responses than lines. A function may run this
-/// long.
+/// How long to wait for outstanding responses after stdin ends.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait after the last response once there are as many responses as lines.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);

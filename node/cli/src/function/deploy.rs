@@ -280,7 +280,7 @@ async fn upload(
     Ok((response, interrupted))
 }
 
-/// Builds the module, unless the arguments say otherwise. Only the compiler knows all of the module's inputs.
+/// Returns the module to deploy, building it unless the flags say otherwise or a prebuilt module can be used.
 pub(super) async fn prepare_module(
     app: &mut App,
     client: &Client,
@@ -355,7 +355,7 @@ async fn is_newer_and_made_by_hand(
         Some(tool) => external_sources(project, tool).await,
         None => Vec::new(),
     };
-    Ok(project.compared_with(&elsewhere)? == Freshness::Fresh)
+    Ok(project.freshness_against(&elsewhere)? == Freshness::Fresh)
 }
 
 /// Accepts a module that was built on another machine when there is no compiler on this one.
@@ -387,7 +387,8 @@ fn accept_prebuilt(
     Ok(())
 }
 
-/// The form: the settings, `metadata`, the static assets, and last the module. Its last chunk sets `sent`.
+/// Builds the multipart form: settings, `metadata`, static assets, then the module. `sent` is set when the module's
+/// last chunk is read.
 fn form(manifest: &Manifest, files: Files, sent: Arc<AtomicBool>) -> Result<Form, CliError> {
     let spec = &manifest.spec;
     let failed =

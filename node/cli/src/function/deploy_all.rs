@@ -96,7 +96,8 @@ pub async fn run(
     Ok(())
 }
 
-/// A namespace has one database, so its migrations must be in one directory to have a defined order.
+/// Warns that per-project migrations are ignored. A namespace has one database, so its migrations must be in one
+/// directory to have a defined order.
 fn warn_of_other_migrations(app: &mut App, projects: &[Project], used: &Path) {
     for project in projects {
         let own = project.dir.join(MIGRATIONS);

@@ -18,15 +18,14 @@ use super::super::input::input;
 use super::super::output::short_time;
 use super::parse_versioned_name;
 
-/// Enough for every attempt with the longest timeout and the pauses between them, so that the gateway ends the
-/// call and not the client.
+/// Covers all attempts at the maximum function timeout plus backoff, so that the gateway times out first.
 const INVOKE_TIMEOUT: Duration = Duration::from_secs(
     (TIMEOUT_MAX_SECS * (RETRY_MAX + 1) + RETRY_BACKOFF_MAX_SECS * RETRY_MAX) as u64 + 60,
 );
 
 /// The pause between two requests for the status of a call.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The longest pause while a delayed call is not due. It may be cancelled meanwhile.
+/// The longest poll interval for a delayed invocation, so that a cancellation is noticed before it is due.
 const SCHEDULED_POLL_MAX: Duration = Duration::from_secs(5);
 
 /// # Errors
@@ -55,7 +54,7 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
         ("orama-key", args.key),
     ] {
         if let Some(value) = value {
-            // As bytes, because a string must be ASCII.
+            // Pass the value as bytes, because it may contain non-ASCII characters.
             request = request.header(header, value.as_bytes());
         }
     }
@@ -85,7 +84,8 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
     })
 }
 
-/// `orama function result`: shows the output of a call that has ended, or its status. `wait` waits for its end.
+/// `orama function result`: shows the output of a finished invocation, or else its status. With `wait`, polls until it
+/// finishes.
 ///
 /// # Errors
 /// Also fails if the function failed.

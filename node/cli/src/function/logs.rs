@@ -86,7 +86,7 @@ async fn follow(
     let mut cursor = Cursor::default();
     let mut limit = args.limit as usize;
     let mut is_disconnected = false;
-    // Reported only when it changes.
+    // The unresponsive nodes. The warning is repeated only when this list changes.
     let mut silent = Vec::new();
     loop {
         match fetch(client, name, args, limit, cursor.after(), false).await {

@@ -137,7 +137,7 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     }
 }
 
-/// Says how many unfinished runs would fail. An older node, or a key that cannot list runs, gets no warning.
+/// Warns about unfinished workflow runs that the deletion would fail. Does nothing if the runs cannot be listed.
 async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
     let (function, version) = name.split_once('@').unwrap_or((name, ""));
     let uses = |run: &&WorkflowRun| version.is_empty() || run.version.to_string() == version;
@@ -197,8 +197,8 @@ async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>, 
     Ok(versions)
 }
 
-/// The default target of a rollback. A copy that a rollback made counts as its original, so that a second rollback
-/// goes further back and not to the version that the first one replaced.
+/// The default rollback target. A version created by a rollback is treated as the version it copied, so that repeated
+/// rollbacks keep going back instead of undoing each other.
 fn previous(versions: &[FunctionInfo]) -> Option<u64> {
     let mut live = versions.last()?.version;
     for info in versions.iter().rev() {

@@ -120,11 +120,11 @@ impl Project {
 
     /// Compares the module's modification time with the project's source files.
     pub fn freshness(&self) -> Result<Freshness, CliError> {
-        self.compared_with(std::slice::from_ref(&self.dir))
+        self.freshness_against(std::slice::from_ref(&self.dir))
     }
 
     /// Compares the module's modification time with these files, and with the source files in these directories.
-    pub fn compared_with(&self, sources: &[PathBuf]) -> Result<Freshness, CliError> {
+    pub fn freshness_against(&self, sources: &[PathBuf]) -> Result<Freshness, CliError> {
         let wasm = self.wasm();
         let Ok(meta) = fs::metadata(&wasm) else {
             return Ok(Freshness::Missing);

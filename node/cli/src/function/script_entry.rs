@@ -37,7 +37,7 @@ pub fn find(project: &Project) -> Option<String> {
     if let Some(entry) = with_stem("function") {
         return Some(entry);
     }
-    // Other compilers, such as Javy, read the same files. Their module must not be replaced.
+    // A module without our mark came from another compiler, such as Javy. Do not guess an entry point and overwrite it.
     if fs::read(project.wasm()).is_ok_and(|module| !module.ends_with(MARK)) {
         return None;
     }

@@ -90,7 +90,7 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     }
     let archive = asset_archive::pack(&files).map_err(|error| archive_error(&dir, &error))?;
     if options.asset_rules {
-        // The node checks them too, but only after `orama deploy` has applied the migrations.
+        // Validate the rules now, because the node does so only after `orama deploy` has applied the migrations.
         asset_rules::check(&archive).map_err(|error| archive_error(&dir, &error))?;
     }
     Ok(Some(archive.into()))

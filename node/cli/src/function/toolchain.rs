@@ -83,7 +83,7 @@ impl Finder {
 
     fn go(&self) -> Result<Option<PathBuf>, CliError> {
         if let Some(go) = &self.go {
-            // It was named explicitly, so no other one is used.
+            // ORAMA_GO is set, so do not fall back to another toolchain.
             if !is_program(go) {
                 return Err(CliError::Toolchain {
                     message: format!(

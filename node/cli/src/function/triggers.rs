@@ -127,7 +127,7 @@ fn source(topic: Option<&str>, cron: Option<&str>) -> String {
 pub(crate) fn first_line(error: &str) -> String {
     const SHOWN: usize = 80;
     let line = error.lines().next().unwrap_or_default();
-    // The function's name is shown beside it.
+    // Drop the prefix that names the function, which is redundant in a list.
     let line = match line.split_once("): ") {
         Some((prefix, cause)) if prefix.starts_with("execution error for function") => cause,
         _ => line,

@@ -15,9 +15,9 @@ const REMEMBERED: usize = 20_000;
 /// The position in a function's records.
 #[derive(Debug, Default)]
 pub struct Cursor {
-    /// Ids that were shown and may come again.
+    /// Printed ids that the next response may repeat.
     shown: BTreeSet<String>,
-    /// All records up to this id are finished.
+    /// Records up to this id are no longer requested.
     after: Option<String>,
 }
 

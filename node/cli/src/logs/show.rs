@@ -50,7 +50,7 @@ pub fn lines(record: &InvocationRecord) -> Vec<String> {
     if !record.error_message.is_empty() {
         lines.push(format!("error: {}", indented(&record.error_message)));
     }
-    // The error message quotes the end of stderr, such as an uncaught exception, which also ends the log.
+    // Drop trailing log lines that the error message already quotes, such as an uncaught exception.
     let quoted = record
         .error_message
         .lines()

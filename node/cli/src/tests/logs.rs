@@ -92,7 +92,7 @@ async fn follow_reads_all_pages_between_polls() {
 }
 
 #[tokio::test]
-async fn a_trace_needs_an_id_or_a_search() {
+async fn trace_without_id_searches_logs() {
     let server = ScriptedGateway::start(vec![page(&[], None)]).await;
     let outcome = run(&server.url, &["trace", "--text", "4711"]).await;
     outcome.result.unwrap();

@@ -9,10 +9,10 @@ import (
 	"unsafe"
 )
 
-// The default transport keeps its type, because libraries assert that it is an *http.Transport.
+// Modify http.DefaultTransport instead of replacing it, because libraries assert that it is an *http.Transport.
 func init() {
 	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
-		// HTTP/2 would register itself for https too.
+		// Disable HTTP/2, which would also try to register itself for https.
 		standard.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
 		standard.RegisterProtocol("http", Transport{})
 		standard.RegisterProtocol("https", Transport{})

@@ -89,7 +89,7 @@ type body struct {
 	stop   func() bool
 	// left is the unread length of the current frame.
 	left int
-	// err ends every further read.
+	// err, once set, is returned by every later Read.
 	err error
 }
 

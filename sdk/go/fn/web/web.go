@@ -98,7 +98,7 @@ type response struct {
 func (r *response) Header() http.Header { return r.headers }
 
 func (r *response) WriteHeader(status int) {
-	// An informational status such as 103 precedes the response.
+	// Ignore informational statuses such as 103, which are not the final status.
 	if r.status == 0 && status >= 200 {
 		r.status, r.sent = status, r.headers.Clone()
 	}
@@ -162,7 +162,8 @@ func (r *response) finalHeaders() http.Header {
 	if isPlain(r.sent) {
 		return r.sent
 	}
-	// Write drops invalid names and headers without a value, and replaces line breaks. The platform rejects all three.
+	// Sanitize the headers with Header.Write, which drops invalid names and headers without a value, and replaces line
+	// breaks. The platform would reject all three.
 	var text strings.Builder
 	r.sent.Write(&text)
 	headers := http.Header{}

@@ -18,5 +18,5 @@ export const WorkflowEntrypoint = absent(
 );
 export const RpcStub = absent("RpcStub", "call other functions with invoke");
 
-/** Libraries extend it for objects that also work locally. */
+/** An empty class rather than a throwing stub, because libraries extend it for objects that also work locally. */
 export class RpcTarget {}

@@ -90,7 +90,7 @@ export function secretLength(name, given) {
   throw new DOMException(`A key for ${name} cannot have ${length} bits`, "OperationError");
 }
 
-/** Checks the usages of a new key, or with the type "pair" of two. Returns them without repetitions. */
+/** Validates and deduplicates the usages of a new key, or of a key pair if `type` is "pair". */
 export function checkedUsages(name, type, given) {
   const usages = [...new Set(given)];
   if (!given || usages.some((usage) => !USAGES.includes(usage))) throw new TypeError("invalid key usages");

@@ -63,10 +63,10 @@ class Cipher {
     this.#input = concat([this.#input, bytesFrom(data, inputEncoding)]);
     const isCbc = this.#options.name === "AES-CBC";
     let { length } = this.#input;
-    // The last block may be padding.
+    // Hold back the last block, which may be padding.
     if (isCbc && this.#isDecipher && !this.#options.unpadded) length = Math.max(length - 1, 0);
     if (isCbc) length -= length % BLOCK;
-    // In the other modes, encrypting is also decrypting. `final` checks the tag.
+    // In CTR and GCM, decryption is the same operation as encryption. `final` checks the GCM tag.
     const all = this.#run(isCbc && this.#isDecipher, this.#input.subarray(0, length), { unpadded: true });
     const fresh = all.subarray(this.#returned, length);
     const whole = fresh.subarray(0, wholeCharacters(fresh, outputEncoding));

@@ -37,7 +37,7 @@ function cipher(operation, usage, given, key, data) {
   return webCall(operation, options, materialOf(key).k, bytesOf(data));
 }
 
-/** Clears the bits after the first `length`, and drops the bytes that have none of those. */
+/** Truncates to `length` bits, and zeroes the unused bits of the last byte. */
 function firstBits(bytes, length) {
   const first = bytes.slice(0, Math.ceil(length / 8));
   if (length % 8) first[first.length - 1] &= 0xff00 >> (length % 8);
@@ -105,7 +105,7 @@ function parseJwk(bytes) {
   try {
     return JSON.parse(decode(bytes));
   } catch {
-    // The engine's message would quote the key.
+    // Replace the parser's error, whose message would quote the key.
     throw new DOMException("The unwrapped key is not JSON", "DataError");
   }
 }

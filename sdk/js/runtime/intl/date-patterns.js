@@ -21,7 +21,7 @@ export const ZONES = {
   longGeneric: "vvvv",
 };
 
-/** The widths of numeric months and days, where V8 pads them otherwise than the locale's short date style does. */
+/** Month and day widths for locales where V8's padding differs from the locale's short date style. */
 const NUMERIC_WIDTHS = [
   { locales: /^(?:cs|da|de|id|ja|ms|nb|nl|no|vi|en-I[EN]|es-(?:CO|MX))\b/, month: 1, day: 1 },
   { locales: /^pl\b/, month: 2, day: 1 },

@@ -14,7 +14,7 @@ const COMPONENTS = {
 };
 const HOUR_CYCLES = { K: "h11", h: "h12", H: "h23" };
 
-/** For each kind of caller: the options that suffice, the default ones, and the style that it rejects. */
+/** Per calling method: the options that suppress the defaults, the default options, and the style that is rejected. */
 const DATE = { enough: ["weekday", "year", "month", "day"], defaults: ["year", "month", "day"], rejects: "timeStyle" };
 const TIME = {
   enough: ["hour", "minute", "second", "fractionalSecondDigits"],
@@ -51,7 +51,7 @@ const build = memoized((json) => {
   const timeZone = webText("intl.timeZone", undefined, zone);
   const { fractionalSecondDigits, dateStyle, timeStyle } = options;
   if (fractionalSecondDigits && !options.second) throw unsupported("fractionalSecondDigits without second");
-  // Like V8, which does so because many parsers fail on CLDR's narrow space before AM and PM.
+  // Like V8, replace CLDR's narrow no-break space before AM and PM, which breaks many parsers.
   const pattern = patternFor(tag, options).replaceAll("\u202f", " ");
   const fields = Array.from(pattern.matchAll(FIELD), ([field]) => field.slice(1, -1));
   const hourCycle = HOUR_CYCLES[fields.find((field) => field[0] in HOUR_CYCLES)?.[0] ?? ""];

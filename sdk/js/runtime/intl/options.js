@@ -23,7 +23,7 @@ export function memoized(compute) {
  */
 export const describe = memoized((tag) => {
   if (!/^[a-z]{5,8}$/i.test(tag)) return webJson("intl.locale", undefined, tag);
-  // ICU4X rejects such a language, but it is valid, and "default" is an idiom for the default locale.
+  // ICU4X rejects valid language subtags of 5 to 8 letters, such as the common "default". Treat them like "und".
   const name = tag.toLowerCase();
   return { ...describe("und"), tag: name, baseName: name, maximal: name, minimal: name };
 });
@@ -108,7 +108,7 @@ export function resolveLocale(locales, options, overrides = {}) {
 export const toParts = (pairs) => pairs.map(([type, value]) => ({ type, value }));
 export const toText = (pairs) => pairs.reduce((text, [, value]) => text + value, "");
 
-/** Adds what every formatter has. Returns its constructor, which works without `new` if `isCallable`. */
+/** Adds the members that all Intl classes share. Returns the constructor, which works without `new` if `isCallable`. */
 export function service(Class, isCallable = false) {
   Object.defineProperty(Class.prototype, Symbol.toStringTag, { value: `Intl.${Class.name}`, configurable: true });
   Class.supportedLocalesOf = (locales) => getCanonicalLocales(locales).filter((tag) => describe(tag).supported);

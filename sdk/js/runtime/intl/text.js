@@ -99,7 +99,7 @@ export class RelativeTimeFormat {
     if (!Number.isFinite(+value)) throw new RangeError("Intl: a relative time must be finite");
     const unit = `${units}`.replace(/s$/, "");
     const { style, numeric } = this.#resolved;
-    // "Today" is also right for -0, which ICU4X formats as "0 days ago".
+    // Normalize -0 to 0, because ICU4X would format it as "0 days ago" instead of "today".
     const text = decimal(numeric === "auto" ? +value || 0 : +value);
     const parts = toParts(webJson("intl.formatRelativeTime", { locale: this.#tag, style, numeric, unit }, text));
     return parts.map((part) => (part.type === "literal" ? part : { ...part, unit }));

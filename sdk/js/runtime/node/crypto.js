@@ -139,7 +139,7 @@ export const randomInt = withCallback((first, second) => {
   const range = checked("max", max, min + 1, min + 2 ** 48 - 1) - min;
   for (;;) {
     const random = primitives.randomBytes(6).reduce((sum, byte) => sum * 256 + byte, 0);
-    // The values of the last, incomplete range would favour small results.
+    // Rejection sampling, to avoid modulo bias.
     if (random < 2 ** 48 - (2 ** 48 % range)) return min + (random % range);
   }
 });
@@ -166,7 +166,7 @@ export const pbkdf2 = withCallback(pbkdf2Sync);
 export const scrypt = withCallback(scryptSync);
 export const hkdf = withCallback(hkdfSync);
 
-// Packages import these without calling them. They are plain functions, so that `new` gives the same error.
+// Stubs that throw when called, because packages import these names without using them.
 const throwing = (_, name) => () => {
   throw absent(name);
 };

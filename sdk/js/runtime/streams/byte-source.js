@@ -56,7 +56,7 @@ export class ByteSource extends Source {
   }
 
   unlock() {
-    // The underlying source may be writing to the first buffer.
+    // Keep the first buffer, because the underlying source may still be writing to it.
     this.targets.splice(1);
     if (this.targets.length > 0) this.targets[0].isAbandoned = true;
     super.unlock();
@@ -104,7 +104,7 @@ export class ByteSource extends Source {
     target.filled = start;
   }
 
-  /** Copies queued bytes to a target. Returns whether it has enough, and then only whole elements. */
+  /** Copies queued bytes to a target. Returns whether it reached its minimum; if so, it holds only whole elements. */
   #fill(target) {
     const { queue } = this;
     const available = Math.min(target.length, target.filled + queue.total);

@@ -34,7 +34,7 @@ export function run(callback, argument, onDone, onError) {
   else upon(resolved(result), onDone, onError);
 }
 
-/** Like `upon(resolved(result), …)`, but takes as many microtasks as the standard says, which orders some events. */
+/** Like `upon(resolved(result), …)`, but with the standard's exact microtask timing, on which event order depends. */
 export function after(result, onDone, onError) {
   upon(new Promise((resolve) => resolve(result)), onDone, onError);
 }

@@ -46,7 +46,7 @@ export function tee(source, copies = false) {
 
     function close(empty) {
       isReading = false;
-      // Closing throws if a branch's reader has received part of an element. That has failed the branch.
+      // `close` throws if a reader holds a partial element. Ignore that: the branch is already errored.
       for (const branch of branches) {
         try {
           branch.close();

@@ -53,7 +53,7 @@ class Transformer {
   }
 
   #transform(chunk) {
-    // After `cancel` was called, the write fails when that has finished.
+    // If `cancel` is in progress, wait for it and then fail the write.
     if (this.#ending) return upon(this.#ending, () => rejected(this.sink.error));
     let result;
     try {

@@ -11,7 +11,7 @@ use oxc_span::SourceType;
 
 /// The nesting limit of brackets. Those in strings count too, so it is far above what the engine can parse.
 const DEPTH_MAX: usize = 20_000;
-/// The parser is recursive and has no depth limit. Only the part of the stack that it uses takes memory.
+/// The parser's stack is large because it recurses without a depth limit. Unused stack takes no memory.
 const STACK_BYTES: usize = 512 * 1024 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +87,7 @@ fn parse(text: &str, dialect: Dialect) -> Result<(String, Vec<Import>), SyntaxEr
     let allocator = Allocator::default();
     let parser = Parser::new(&allocator, text, source_type.with_module(true));
     let parsed = parser.with_config(TokensParserConfig).parse();
-    // Code that only `tsc` would complain about runs, like code with a type error.
+    // Ignore errors that only `tsc` would report, just as type errors are ignored.
     let tolerates_types = dialect == Dialect::TypeScript && !parsed.panicked;
     let mut errors = parsed.diagnostics.errors();
     let error =

@@ -229,7 +229,7 @@ impl<'s> Stripper<'s> {
             .for_each(|byte| *byte = b' ');
     }
 
-    /// Leaves a `;`, so that the code before the span does not continue with the code after it.
+    /// Blanks the span but leaves a `;`, so that the surrounding code does not merge into one statement.
     fn erase(&mut self, span: Span) {
         self.blank(span);
         self.output[span.start as usize] = b';';

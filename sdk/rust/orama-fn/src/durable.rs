@@ -6,14 +6,14 @@ use crate::db::envelope;
 use crate::host::{call, take_result};
 use crate::{object, Json, Result};
 
-/// The options of [`invoke_async_with`]. Empty ones are not set.
+/// The options of [`invoke_async_with`]. An empty string leaves an option unset.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InvokeOptions<'a> {
     /// Postpones the invocation, by up to a year.
     pub delay: Option<Duration>,
     /// When to run, in RFC 3339, instead of `delay`.
     pub at: &'a str,
-    /// It is accepted once per function, until a day after the invocation is due.
+    /// Deduplicates invocations of the same function, until a day after the invocation is due.
     pub id: &'a str,
     /// The function's invocations with the same key run one at a time, in order.
     pub key: &'a str,
@@ -22,9 +22,9 @@ pub struct InvokeOptions<'a> {
 /// An invocation or a workflow run that has been queued.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Accepted {
-    /// Identifies it, for example to cancel it.
+    /// Identifies the invocation or run, for example to cancel it.
     pub id: String,
-    /// True if it had been accepted before, so that nothing was queued.
+    /// True if the id was already used, in which case nothing was queued.
     pub duplicate: bool,
 }
 

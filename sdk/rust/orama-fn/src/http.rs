@@ -95,7 +95,7 @@ fn lists(headers: &[(&str, &str)]) -> String {
     Json::Object(fields).to_string()
 }
 
-/// Like [`lists`]. A redirect to a path of the function gets the prefix that the request's path does not show.
+/// Like [`lists`], but adds the function's URL prefix to a `Location` that points at one of its own paths.
 fn response_lists(headers: &[(&str, &str)]) -> String {
     let redirect = headers.iter().position(|(name, value)| {
         name.eq_ignore_ascii_case("location")

@@ -98,7 +98,7 @@ fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<V
     let result = std::io::stdin()
         .read_to_end(&mut input)
         .map_err(|e| format!("reading the input: {e}"))
-        // The alternate form has the causes too, for errors of anyhow.
+        // `{:#}` includes the cause chain of an anyhow error.
         .and_then(|_| handler(input).map_err(|e| format!("{e:#}")))
         .and_then(|output| {
             let mut stdout = std::io::stdout().lock();

@@ -73,7 +73,8 @@ impl HostResult for u64 {
     }
 }
 
-/// Calls a host function. It panics when the node does not respond, which a test would mistake for an empty cache.
+/// Calls a host function. Panics if the node does not respond, because a test would mistake an empty result for a cache
+/// miss.
 ///
 /// # Safety
 /// Each pointer is followed by the number of bytes that may be read there.

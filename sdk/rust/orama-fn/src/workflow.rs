@@ -49,9 +49,9 @@ pub struct Step {
 /// One attempt of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
-    /// It starts at 1.
+    /// The attempt number, starting at 1.
     pub number: i64,
-    /// It is the same in all attempts of the step. Use it as an idempotency key.
+    /// An idempotency key, which is the same in all attempts of the step.
     pub key: String,
 }
 
@@ -65,7 +65,7 @@ pub struct Wait<'a> {
 }
 
 impl Step {
-    /// Returns a `Step` whose [`run`](Self::run) retries that often. The pause starts at `backoff` and doubles. The
+    /// Returns a copy with this retry policy for [`run`](Self::run). The delay starts at `backoff` and doubles. The
     /// default is 3 retries and one second.
     pub fn retry(&self, retries: u32, backoff: Duration) -> Self {
         let mut step = self.clone();
@@ -73,8 +73,8 @@ impl Step {
         step
     }
 
-    /// Returns a `Step` with which an attempt of [`run`](Self::run) fails after that time. The default and the maximum
-    /// is the function's timeout.
+    /// Returns a copy with this timeout for each attempt of [`run`](Self::run). The function's timeout is both the
+    /// default and the maximum.
     pub fn timeout(&self, timeout: Duration) -> Self {
         let mut step = self.clone();
         step.timeout = Some(timeout);
@@ -89,7 +89,7 @@ impl Step {
     ) -> Result<Json> {
         let (retries, backoff) = self.retry.unzip();
         let backoff = backoff.map(milliseconds);
-        // Nodes before 0.2.16 reject the member, even if it is null.
+        // Omit `timeout` when unset, because nodes before 0.2.16 reject the field even if it is null.
         let begin = match self.timeout.map(milliseconds) {
             Some(timeout) => object! {
                 "op": "begin", "name": name, "retries": retries, "backoff": &backoff, "timeout": timeout
@@ -155,7 +155,7 @@ impl Step {
     }
 }
 
-/// Returns an error with which [`Step::run`] fails without another attempt.
+/// Wraps an error so that [`Step::run`] fails without retrying.
 pub fn non_retryable(error: impl Display) -> AnyError {
     Box::new(NonRetryable(format!("{error:#}")))
 }
@@ -171,7 +171,8 @@ impl Display for NonRetryable {
 
 impl std::error::Error for NonRetryable {}
 
-/// Exits if the run is suspended or aborted, so that the workflow cannot ignore that.
+/// Sends a step request to the host. If the run is suspended or aborted, exits the process, because workflow code could
+/// ignore a returned error.
 fn send(request: Json, payload: &str) -> Result<Json> {
     let call = format!("step {}", text(&request["name"]));
     let request = request.to_string();

@@ -106,7 +106,7 @@ impl<T> Batches<T> {
 
 /// An upper bound on the size of these values in a log entry.
 pub(super) fn size(values: &[SqlValue]) -> usize {
-    /// The size of a value without its text.
+    /// The encoding overhead per value.
     const FRAME_BYTES: usize = 16;
     let texts = values.iter().map(|value| match value {
         SqlValue::Text(text) => text.len(),

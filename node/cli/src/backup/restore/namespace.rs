@@ -94,7 +94,7 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    /// Decrypts the database into a temporary file, and sends the tenant's tables and the platform's own.
+    /// Decrypts the database into a temporary file, then sends the tenant's tables and the platform's internal tables.
     async fn database(&self, app: &mut App, backup: &NamespaceBackup) -> Result<(), CliError> {
         let owner = format!("the database of {}", self.owner);
         let database = DatabaseFile::decrypt(self.store, &backup.database, &owner)?;
@@ -111,7 +111,7 @@ impl<'a> Target<'a> {
     async fn file(&self, file: &StoredFile) -> Result<(), CliError> {
         let ids = Content::file(file).chunks(self.store.key()).into_iter();
         let owner = format!("file {} ({:?}) of {}", file.cid, file.name, self.owner);
-        // The error of an interrupted request would not name the missing chunk.
+        // Check for missing chunks first, because an error during the upload would not name the chunk.
         for id in ids.clone() {
             if !self.store.has(id)? {
                 self.store.get(id, &owner)?;

@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_proto::sql::{SqlValue, quote_identifier};
 
-use super::numbers::{ParsedNumber, is_integer, is_number, with_point};
+use super::numbers::{ParsedNumber, is_integer, is_number, with_decimal_point};
 use super::records::Cell;
 use super::thousands::{self, Thousands};
 
@@ -117,7 +117,7 @@ impl Column {
         let ungrouped = self
             .grouped_with
             .and_then(|mark| thousands::plain(text.trim(), mark));
-        let number = ungrouped.map_or_else(|| with_point(text.trim(), self.commas), Cow::Owned);
+        let number = ungrouped.map_or_else(|| with_decimal_point(text.trim(), self.commas), Cow::Owned);
         let number = number.as_ref();
         let as_text = || Ok(SqlValue::Text(text.to_owned()));
         // Numbers are sent as text, which SQLite converts as exactly as the column allows.

@@ -108,7 +108,7 @@ pub(super) struct CsvFile {
     names: Vec<String>,
     /// The cell statistics of each column.
     stats: Vec<CellSummary>,
-    /// Whether `""` is an empty text. It is if the file uses quotes only where they are needed.
+    /// Whether `""` means an empty string rather than NULL. True if the file quotes cells only where necessary.
     empty_texts: bool,
     /// Whether the header has a space after every separator. Spaces around unquoted cells are then not data.
     padded: bool,
@@ -127,7 +127,7 @@ impl CsvFile {
     /// # Errors
     /// Returns the first problem in the file.
     pub(super) fn parse(bytes: Vec<u8>, options: CsvOptions) -> Result<Self, CsvError> {
-        // Excel's and OpenDocument's files are ZIP archives, Excel's older ones OLE.
+        // Detect workbooks by their magic bytes: ZIP for .xlsx and .ods, OLE for .xls.
         if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"\xd0\xcf\x11\xe0") {
             return Err(CsvError::Workbook);
         }
@@ -288,7 +288,7 @@ impl CsvFile {
     /// The first cell of each column that is read as a decimal number, although it may have a thousands separator.
     pub(super) fn ambiguous_decimals(&self) -> impl Iterator<Item = (&str, Outlier)> {
         let columns = self.names.iter().zip(&self.stats);
-        // In other files, a point is the decimal mark.
+        // Only semicolon-separated files are ambiguous. In other files, a point is the decimal mark.
         let columns = columns
             .filter(|(_, stats)| self.separator == DECIMAL_COMMA_SEPARATOR && !stats.is_grouped());
         let cells = columns.filter_map(|(name, stats)| Some((name.as_str(), stats.outlier()?)));

@@ -1,7 +1,7 @@
 //! Infers the type of a CSV column from all its cells.
 
 use super::columns::Column;
-use super::numbers::{ParsedNumber, with_point};
+use super::numbers::{ParsedNumber, with_decimal_point};
 use super::records::Cell;
 use super::thousands::Thousands;
 
@@ -29,7 +29,7 @@ pub(super) struct CellSummary {
     texts: usize,
     integers: usize,
     reals: usize,
-    /// Whether decimals were written with a comma, and with a point.
+    /// Whether any cell has a decimal comma. `points` is the same for a decimal point.
     commas: bool,
     points: bool,
     /// Whether an integer is too large to be exact as a REAL.
@@ -50,7 +50,7 @@ impl CellSummary {
         let shown = || cell.text.chars().take(OUTLIER_CHARS).collect();
         self.thousands.cell(line, text, shown);
         let comma = commas && text.contains(',');
-        match ParsedNumber::parse(&with_point(text, comma)) {
+        match ParsedNumber::parse(&with_decimal_point(text, comma)) {
             ParsedNumber::Integer(integer) => {
                 self.integers += 1;
                 self.has_large_integer |= integer.unsigned_abs() > REAL_EXACT;
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_separators_give_a_number_or_a_warning() {
+    fn thousands_separators_are_parsed_unless_ambiguous() {
         for (cells, expected) in [
             (&["1,200", "1,200.25"][..], Ok("1200")),
             (&["-1.200,25", "7,5", "3"], Ok("-1200.25")),

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 /// A cell as a number.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum ParsedNumber {
-    /// An integer that is printed exactly like the cell.
+    /// An integer in canonical form, without leading zeros or a plus sign.
     Integer(i64),
     /// A decimal in any common notation: 1.5, 1.50, 123.0, 1e+05.
     Real(f64),
@@ -29,7 +29,7 @@ impl ParsedNumber {
 }
 
 /// Replaces a decimal comma with a point.
-pub(super) fn with_point(text: &str, comma: bool) -> Cow<'_, str> {
+pub(super) fn with_decimal_point(text: &str, comma: bool) -> Cow<'_, str> {
     match comma && !text.contains('.') {
         true => Cow::Owned(text.replacen(',', ".", 1)),
         false => Cow::Borrowed(text),
@@ -45,8 +45,8 @@ pub(super) fn is_number(text: &str) -> bool {
     ends == [true, true] && !padded && text.parse::<f64>().is_ok_and(f64::is_finite)
 }
 
-/// Whether a text is an integer. This includes 5.0, since some programs write integers like that in columns
-/// with gaps.
+/// Whether a string is an integer. This includes 5.0, which some programs write in integer columns that have missing
+/// values.
 pub(super) fn is_integer(text: &str) -> bool {
     let integer = match text.split_once('.') {
         Some((integer, zeros)) if zeros.bytes().all(|digit| digit == b'0') => integer,

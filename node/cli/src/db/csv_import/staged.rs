@@ -1,6 +1,6 @@
 //! Inserts the rows of a CSV file atomically, through a staging table (see [`staging`]).
 //!
-//! Rows that are too many for that transaction go straight to the target table, in separately committed chunks.
+//! If the rows do not fit in one transaction, they go straight to the target table in separately committed chunks.
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -223,7 +223,7 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// An INSERT with the next rows, and their number.
+    /// Builds an INSERT for the next rows. Returns it with the row count.
     fn insert(
         &self,
         rows: &mut impl Iterator<Item = Result<(usize, Vec<SqlValue>), super::file::CsvError>>,
@@ -257,7 +257,7 @@ impl<'a> Transfer<'a> {
     async fn copy_to_table(&self) -> Result<(), CliError> {
         let mut parts = vec![1..=self.csv_file.last_line];
         loop {
-            let failure = match self.try_parts(&parts).await {
+            let failure = match self.copy_line_ranges(&parts).await {
                 Err(CliError::Api(failure)) if failure.code == CONSTRAINT_VIOLATION => failure,
                 done => return done,
             };
@@ -265,8 +265,9 @@ impl<'a> Transfer<'a> {
             let Some(part) = part else {
                 return Err(CliError::Api(failure));
             };
-            // A valid row that refers to a later row would fail when it is inserted alone.
-            if failure.message.contains(FOREIGN_KEY_FAILED) && self.refers_to_itself().await? {
+            // Do not search for the line in a self-referencing table: a valid row that refers to a later row would fail
+            // when inserted alone.
+            if failure.message.contains(FOREIGN_KEY_FAILED) && self.is_self_referencing().await? {
                 return Err(CliError::Api(failure));
             }
             if part.start() == part.end() {
@@ -278,7 +279,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Copies the rows of these lines in one transaction, part by part.
-    async fn try_parts(&self, parts: &[RangeInclusive<usize>]) -> Result<(), CliError> {
+    async fn copy_line_ranges(&self, parts: &[RangeInclusive<usize>]) -> Result<(), CliError> {
         let stage = self.stage();
         let names = self.column_names();
         let staged: Vec<String> = (0..names.len()).map(staging_column).collect();
@@ -299,7 +300,7 @@ impl<'a> Transfer<'a> {
         batch.send(self.client).await
     }
 
-    async fn refers_to_itself(&self) -> Result<bool, CliError> {
+    async fn is_self_referencing(&self) -> Result<bool, CliError> {
         let sql = "SELECT 1 FROM pragma_foreign_key_list(?) WHERE \"table\" = ? COLLATE NOCASE";
         let found: Vec<serde::de::IgnoredAny> =
             query_rows(self.client, sql, &[self.table, self.table]).await?;

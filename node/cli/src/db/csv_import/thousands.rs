@@ -1,4 +1,4 @@
-//! Recognizes numbers with thousands separators. `1,200` can be read in two ways, so a whole column decides.
+//! Recognizes numbers with thousands separators. `1,200` is ambiguous, so the format is inferred from the whole column.
 
 const MARKS: [char; 2] = ['.', ','];
 const SEPARATORS: [char; 7] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}'];
@@ -65,7 +65,8 @@ impl Thousands {
         }
     }
 
-    /// The decimal mark, if the column certainly has numbers with separators. `is_numeric` says that its type is known.
+    /// The decimal mark, if the column clearly uses thousands separators. `is_numeric` means that the column is
+    /// declared with a numeric type.
     pub(super) fn mark(&self, is_numeric: bool) -> Option<char> {
         let fits = |candidate: &Interpretation| {
             candidate.failures == 0 && (candidate.is_certain || is_numeric && candidate.has_several)

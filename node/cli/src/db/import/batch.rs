@@ -37,8 +37,7 @@ impl std::fmt::Display for StatementPosition {
     }
 }
 
-/// The state of the foreign key pragmas in a file. They apply to the statements after them, in whatever
-/// transaction these are.
+/// The state of a file's foreign key pragmas. A pragma applies to all later statements, across transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::db) struct ForeignKeys {
     /// Whether references are not checked.
@@ -110,15 +109,14 @@ impl Batch {
         self.keys.ops().count()
     }
 
-    /// Applies a pragma of the file after the last statement. Returns whether the next statement may be in the
-    /// same transaction, because a migration should happen as a whole.
+    /// Appends a foreign key pragma. Returns `false` if the pragma requires a new transaction.
     pub(super) fn apply_pragma(&mut self, pragma: KeyPragma) -> bool {
         let op = match pragma {
-            // This pragma has an effect only before all statements.
+            // Foreign keys can only be turned off at the start of a transaction.
             KeyPragma::Enforce(false) => return false,
             KeyPragma::Enforce(true) => KEYS_ON,
             KeyPragma::Defer(true) => KEYS_DEFERRED,
-            // Deferred references are checked at the end of the transaction.
+            // Nothing to send: deferred foreign keys are checked at commit anyway.
             KeyPragma::Defer(false) => return true,
         };
         let Some(last) = self.positions.last().copied() else {

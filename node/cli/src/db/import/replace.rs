@@ -74,7 +74,8 @@ pub(super) async fn run(
     }))
 }
 
-/// Fills the staging table. Returns the transaction that replaces the live table, and how many were sent.
+/// Fills the staging table. Returns the unsent transaction that replaces the live table, and the number of transactions
+/// sent so far.
 async fn load(
     app: &mut App,
     client: &Client,
@@ -110,7 +111,7 @@ async fn load(
 /// the staged rows where the dump inserted them.
 fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<Batch, ReadError> {
     let mut keys = ForeignKeys::default();
-    // Otherwise dropping the live table would cascade to other tables.
+    // Turn foreign keys off, so that dropping the live table does not cascade to other tables.
     keys.apply_pragma(KeyPragma::Enforce(false));
     let mut swap = Batch::with_max_size(keys);
     let mut batch = Batch::new(ForeignKeys::default());
@@ -125,7 +126,7 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
         let FilePart::Statement(position, mut op) = part else {
             return Ok(());
         };
-        // The first two statements drop and create the table itself, whatever its name is.
+        // Skip the first two statements, which drop and create the user's table: it may be named like the chunk table.
         if let Some(name) = chunk_table(&op.sql).filter(|_| position.number > 2) {
             let name = chunks.insert(name.to_owned());
             op.sql = op.sql.replacen(name.as_str(), &staged_chunks, 1);
@@ -143,7 +144,7 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
                 "INSERT INTO {table}{columns} SELECT * FROM {stage}"
             )));
         }
-        // The values are bound as arguments, so this part holds no user text.
+        // Text replacement is safe here: user values are bound as arguments and are not part of the SQL.
         let values = match &chunks {
             Some(name) => values.replace(name.as_str(), &staged_chunks),
             None => values.to_owned(),
@@ -181,7 +182,7 @@ fn chunk_table(sql: &str) -> Option<&str> {
 /// Splits a row of a dump, `INSERT INTO "table"("columns") VALUES(…)`, before and after its column list.
 fn row_parts(sql: &str) -> Option<(&str, &str, &str)> {
     let rest = sql.strip_prefix("INSERT INTO ")?;
-    // The dump's own tables have no quotes.
+    // User tables are always quoted. An unquoted name is one of the dump's helper tables.
     if !rest.starts_with('"') {
         return None;
     }

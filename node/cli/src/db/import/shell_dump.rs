@@ -24,7 +24,7 @@ pub(super) fn reset_dumped_counters(text: &str) -> String {
     )
 }
 
-/// The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
+/// Whether a statement inserts into the schema table, which is how the sqlite3 shell dumps a virtual table.
 pub(super) fn writes_schema(parsed: &SqlSpan<'_>) -> bool {
     let writes = |table| starts_with_words(parsed, &["insert", "into", table], 3);
     writes("sqlite_schema") || writes("sqlite_master")

@@ -80,7 +80,7 @@ pub(super) enum ReadError {
     /// A statement cannot be imported.
     #[error("{0}: {1}")]
     Rejected(StatementPosition, String),
-    /// The receiver of the transactions has ended, and reports why.
+    /// The channel's receiver was dropped. The receiving side reports the actual error.
     #[error("the import has ended")]
     Closed,
 }
@@ -130,7 +130,7 @@ impl Source {
             return rejected("it is a directory".into());
         }
         let mut head = Vec::new();
-        // Reading the header of a pipe would consume it.
+        // Read the header of regular files only, because reading from a pipe would consume it.
         if meta.is_file() {
             std::fs::File::open(file)
                 .and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head))
@@ -224,7 +224,8 @@ impl Source {
                 }
             };
             let (json, bytes) = encode_checked(position, &op)?;
-            // An index build gets a higher step limit in its own transaction. Hand-written scripts are not split.
+            // In a dump, each index build gets its own transaction, where the step limit is higher. Hand-written
+            // scripts are not split this way.
             let alone = self.is_dump() && builds_index(&op.sql);
             if !batch.has_room_for(&json, bytes) || (alone && !batch.positions.is_empty()) {
                 next(&mut batch, keys)?;

@@ -11,12 +11,11 @@ use tokio::process::Command;
 
 use super::super::super::error::CliError;
 
-/// The directories for fetched packages: the variable that moves each, and its path in the home directory. They may be
-/// read-only if they exist.
+/// Package download directories: the variable that overrides each, and its default path under the home directory. An
+/// existing directory is used even if it is read-only.
 const PACKAGES: [(&str, &str); 2] = [("GOPATH", "go"), ("CARGO_HOME", ".cargo")];
 
-/// Sets these cache directories for a compiler, and those for fetched packages, unless the home directory can
-/// be used.
+/// Redirects the compiler's `caches` and package downloads to a temporary directory if the home directory is unusable.
 pub fn set_cache_dirs(command: &mut Command, caches: &[&str]) -> Result<(), CliError> {
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
     let home = variable("HOME").map(PathBuf::from);

@@ -145,9 +145,8 @@ fn split_target_dir(flags: &[String]) -> (Option<&str>, Vec<&str>) {
     (dir, others)
 }
 
-/// The target directory of a project. Cargo distinguishes packages by their names, versions and paths within
-/// the workspace, which are the same in all functions. So if the target directory is outside of the workspace
-/// and possibly shared, each workspace gets a directory of its own there.
+/// The target directory of a project. A directory outside the workspace may be shared, so each workspace gets its own
+/// subdirectory there. Otherwise cargo would confuse packages with the same name, version and relative path.
 fn own_target_dir(dir: &Path, workspace: &Path) -> PathBuf {
     let (dir, workspace) = (resolved(dir), resolved(workspace));
     if dir.starts_with(&workspace) {
@@ -199,7 +198,7 @@ fn touch_backdated_changes(last: &Inputs, ended: SystemTime) -> Result<(), CliEr
     Ok(())
 }
 
-/// Reads the files from a rule for make, which cargo writes beside each module.
+/// Parses the source paths in the Makefile-style `.d` file that cargo writes next to each module.
 fn prerequisites(rule: &str) -> Vec<PathBuf> {
     let Some((_, files)) = rule.split_once(": ") else {
         return Vec::new();

@@ -47,7 +47,8 @@ pub fn has_own_node_env(project: &Project) -> bool {
     node_env.is_some_and(|value| value != "production")
 }
 
-/// Bundles the script that begins with `entry`. `reason` says why it needs that, for errors about missing tools.
+/// Bundles the script with the entry point `entry`. `reason` explains why bundling is needed, and is shown if a tool is
+/// missing.
 pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle, CliError> {
     let options = json!({
         "entry": entry,
@@ -97,7 +98,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
             output.status
         )));
     }
-    // NODE_OPTIONS can load code that prints, too.
+    // Parse only the last line, because code loaded through NODE_OPTIONS may also print to stdout.
     let stdout = String::from_utf8_lossy(&output.stdout);
     match serde_json::from_str(stdout.lines().last().unwrap_or_default()) {
         Ok(Outcome::Bundled(bundle)) => Ok(bundle),

@@ -78,7 +78,7 @@ impl<'a> Compiler<'a> {
         };
         command.args(&project.manifest.build.flags);
         if project.manifest.spec.options.ws_persistent {
-            self.expect_reactors(project, "ws_persistent: true").await?;
+            self.require_reactor_support(project, "ws_persistent: true").await?;
             // A module that is called several times must not exit after `main`.
             command.arg("-buildmode=c-shared");
             return run_compiler(project, &mut command, name).await;
@@ -89,7 +89,7 @@ impl<'a> Compiler<'a> {
         let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
         if exports(&bytes, "_start") && exports(&bytes, "handle") {
             out.progress("  it exports `handle`: a reactor");
-            self.expect_reactors(project, "an exported `handle`")
+            self.require_reactor_support(project, "an exported `handle`")
                 .await?;
             run_compiler(project, command.arg("-buildmode=c-shared"), name).await?;
             let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
@@ -101,7 +101,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
-    async fn expect_reactors(self, project: &Project, required_by: &str) -> Result<(), CliError> {
+    async fn require_reactor_support(self, project: &Project, required_by: &str) -> Result<(), CliError> {
         if !self.tiny {
             return Ok(());
         }
@@ -133,7 +133,7 @@ impl<'a> Compiler<'a> {
         let mut given = given.chain(known("GOFLAGS").split_whitespace());
         let packages = self.packages(project).await?;
         // C files may include any others.
-        if given.any(|flag| names_a_file(project, flag)) || packages.iter().any(Package::has_c) {
+        if given.any(|flag| flag_refers_to_file(project, flag)) || packages.iter().any(Package::has_c) {
             return None;
         }
         let files = own_files(project, &packages, known("GOMODCACHE"));
@@ -230,8 +230,8 @@ impl<'a> Compiler<'a> {
             // constraints.
             command.env("GO111MODULE", "off");
         }
-        // Without go.sum there are no dependencies, so nothing is to be fetched: a missing
-        // package is an error at once instead of a wait for the network.
+        // Without go.sum there are no dependencies. Disable downloads, so that a missing package fails at once instead
+        // of waiting for the network.
         if !module.is_some_and(|dir| dir.join("go.sum").is_file()) {
             command.env("GOPROXY", "off").env("GOTOOLCHAIN", "local");
         }
@@ -291,19 +291,18 @@ impl Package {
     }
 }
 
-/// The files of these packages, without those in the directory `module_cache`. Their path contains the version, so
-/// they never change there.
+/// The source files of these packages. Packages in `module_cache` are skipped, because they are immutable.
 fn own_files(project: &Project, packages: &[Package], module_cache: &str) -> Vec<PathBuf> {
     let own =
         |package: &&Package| module_cache.is_empty() || !package.dir.starts_with(module_cache);
     let files = packages.iter().filter(own).flat_map(Package::files);
-    // Go optimises by this profile, if there is one.
+    // Go uses default.pgo for profile-guided optimization, so it is an input too.
     let profile = Some(project.dir.join("default.pgo")).filter(|file| file.is_file());
     files.chain(profile).collect()
 }
 
 /// Whether a flag makes the compiler read a file, which may refer to others.
-fn names_a_file(project: &Project, flag: &str) -> bool {
+fn flag_refers_to_file(project: &Project, flag: &str) -> bool {
     let value = flag.split_once('=').map_or(flag, |(_, value)| value);
     project.dir.join(value).is_file()
 }

@@ -44,8 +44,8 @@ pub struct LastBuild {
     pub module: ContentId,
 }
 
-/// The file that records a project's last build. It is in the user's directory, because a module that contained
-/// local paths would differ from machine to machine.
+/// The file that records a project's last build. It is kept in the CLI's home directory rather than embedded in the
+/// module, because local paths would make the module differ between machines.
 pub struct BuildRecord(PathBuf);
 
 impl BuildRecord {
@@ -75,7 +75,7 @@ impl BuildRecord {
             return self.forget();
         };
         if let Some(dir) = self.0.parent() {
-            // The directory above has credentials, so it is private.
+            // Use mode 0700: this may also create the CLI's home directory, which holds credentials.
             let _ = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         }
         if fs::write(&self.0, text).is_err() {

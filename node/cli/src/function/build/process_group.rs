@@ -10,13 +10,13 @@ pub(super) struct ProcessGroup(Option<Pid>);
 
 impl ProcessGroup {
     pub(super) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
-        // SIGKILL would not let the compiler stop its child processes.
+        // Disable `kill_on_drop`, whose SIGKILL would not let the compiler stop its child processes.
         let child = command.process_group(0).kill_on_drop(false).spawn()?;
         let id = child.id().and_then(|id| i32::try_from(id).ok());
         Ok((child, Self(id.and_then(Pid::from_raw))))
     }
 
-    /// The compiler has exited by itself. Processes that it left running on purpose continue.
+    /// Disarms the guard after the compiler has exited, so that any daemons it started keep running.
     pub(super) fn ended(mut self) {
         self.0 = None;
     }
@@ -25,7 +25,7 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // It may have ended meanwhile.
+            // Ignore errors: the group may have exited already.
             let _ = kill_process_group(group, Signal::TERM);
         }
     }

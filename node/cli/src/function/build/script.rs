@@ -35,7 +35,7 @@ impl Files for Project {
     }
 }
 
-/// Writes the module of the script that begins with the file `entry`. Bundles it first if it needs that.
+/// Writes the module for the script with the entry point `entry`, bundling it first if necessary.
 pub async fn build(
     project: &Project,
     entry: &str,
@@ -103,7 +103,8 @@ fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
         let has_it = |dir: &Path| dir.join("node_modules").join(name).is_dir();
         dir.ancestors().any(has_it)
     };
-    // `import()` and the word `Buffer` may be feature tests, so they never make a project without packages need Node.
+    // `import()` and `Buffer` may be mere feature detection, so they trigger bundling only if the matching packages are
+    // installed.
     let mut packages = script.dynamic_packages().iter();
     if let Some(package) = packages.find(|name| is_installed(name)) {
         return Some(format!("the script imports {package:?}"));

@@ -14,7 +14,7 @@ const project = process.cwd();
 /** The packages that bundling uses: the oldest major version that works, and how to install it. */
 const TOOLS = {
   esbuild: [0, "esbuild"],
-  // Its `latest` tag is still version 1.
+  // Pinned, because unenv's `latest` tag is still version 1.
   unenv: [2, "unenv@2.0.0-rc.24"],
   "readable-stream": [4, "readable-stream@4"],
 };
@@ -80,7 +80,7 @@ function nodeModules(unenv, aliases) {
     const name = aliases[`node:${path}`] ? `node:${path}` : path === "process/" ? "node:process" : path;
     const isInShim = namespace === "shim";
     if (isInShim && name.startsWith("unenv/")) return { path: unenvFile(name) };
-    // Within unenv, these shims would make a cycle, or require readable-stream without using it.
+    // Imports from inside unenv bypass these shims, which would form a cycle or needlessly require readable-stream.
     if (
       importer.startsWith(unenv) &&
       (UNAVAILABLE.test(name) || name === "node:stream" || name === "node:util/types")
@@ -108,7 +108,7 @@ function nodeModules(unenv, aliases) {
     if (!isBuiltin && !aliases[name] && kind === "import-statement" && /^(node|cloudflare):/.test(name)) {
       return { errors: [{ text: `${ownerOf(importer)} imports ${name}, which Orama does not provide` }] };
     }
-    // Wrangler keeps the real `debug` too.
+    // Like Wrangler, use the real `debug` package instead of unenv's replacement.
     if (!isBuiltin && (!aliases[name] || name === "debug")) return undefined;
     if (kind === "require-call") {
       // An ES module cannot call `require`, and CommonJS expects the default export.
@@ -152,7 +152,7 @@ function numbers(segment) {
   });
 }
 
-/** Moves a source into its package. The source maps of some packages, such as drizzle-orm, point outside. */
+/** Rewrites a source path to lie inside its package. Some source maps, such as drizzle-orm's, point outside. */
 const within = (dir, source) => join(dir, relative(dir, source).replace(/^(\.\.\/)+/, ""));
 
 /** Keeps one position per line for the code of packages, because a function holds its source map in memory. */

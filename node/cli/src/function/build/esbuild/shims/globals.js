@@ -2,8 +2,9 @@
 import "node:buffer";
 import process from "node:process";
 
-// The bundler replaces only the literal `process.env.NODE_ENV`. Packages such as better-auth read the name indirectly,
-// and accept insecure defaults outside production. A read at the top level can cost the snapshot, so it is avoided.
+// Set NODE_ENV at run time too: the bundler replaces only the literal `process.env.NODE_ENV`, but packages such as
+// better-auth read it indirectly and use insecure defaults outside production. Read the old value only if the project
+// sets one, because a top-level read can prevent the startup snapshot.
 const { env } = process;
 env.NODE_ENV = (ORAMA_OWN_NODE_ENV && env.NODE_ENV) || "production";
 

@@ -9,7 +9,7 @@ export const types = { ...original.types, ...own.types };
 
 const keysOf = (object) => Reflect.ownKeys(object).filter(Object.prototype.propertyIsEnumerable, object);
 
-/** `pending` has the pairs that are being compared, which ends cycles. */
+/** Deep equality. `pending` holds the pairs currently being compared, to detect cycles. */
 function equal(a, b, pending) {
   if (Object.is(a, b) || pending.some((pair) => pair[0] === a && pair[1] === b)) return true;
   if (typeof a !== "object" || typeof b !== "object" || !a || !b) return false;
@@ -32,7 +32,7 @@ function equal(a, b, pending) {
   return keys.length === keysOf(b).length && keys.every((key) => Object.hasOwn(b, key) && same(a[key], b[key]));
 }
 
-/** unenv's compares JSON, which depends on the order of keys and ignores the content of sets. */
+/** Replaces unenv's version, which compares JSON and so depends on key order and ignores the contents of sets. */
 export const isDeepStrictEqual = (a, b) => equal(a, b, []);
 
 export default { ...original, ...own, types, isDeepStrictEqual };
