@@ -64,7 +64,7 @@ async function page(route, view) {
   if (!route)
     return [header("Page not found"), empty("There is no page at this address", "Choose a page in the sidebar.")];
   if (can(...route.needs)) {
-    // A browser never repeats a failed import, so wait here while the node is down.
+    // Waits until the node responds before importing the page, because a browser never retries a failed import.
     if (!imported.has(route)) await view.api.send("GET", "/v1/version", { anyStatus: true });
     const module = await route.load();
     imported.add(route);
@@ -95,7 +95,7 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   navigate(anchor.href, anchor.href === location.href);
 });
-// Leaving a view rejects its pending requests.
+// Ignores the `AbortError` of requests that were cancelled by leaving a view.
 addEventListener("unhandledrejection", (event) => event.reason?.name === "AbortError" && event.preventDefault());
 addEventListener("popstate", open);
 events.addEventListener("session", (event) => render(/** @type {CustomEvent} */ (event).detail));

@@ -15,8 +15,8 @@ use crate::config::{Config, LogFormat};
 /// fails in the middle of its response, which the function's log already records.
 const QUIET: &str = "openraft=off,actix_http::h1::dispatcher=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
 
-/// Drops the error that actix-server logs when a client connects just as its workers stop. A worker that dies at any
-/// other time is reported by an error of its own.
+/// Drops the error that actix-server logs when a client connects just as its workers stop. This hides no crash, because
+/// a worker that dies logs a different error.
 struct WithoutShutdownRace;
 
 impl<S: Subscriber> Layer<S> for WithoutShutdownRace {

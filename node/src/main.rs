@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use orama_actors::runtime::{COMPILE_ARGUMENT, compile_stdin};
 use orama_cli::NodeStarter;
 
-/// With the C library's allocator, malloc and free took 13 % of an invocation's time.
+/// Uses mimalloc, because the C library's malloc and free took 13 % of an invocation's time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

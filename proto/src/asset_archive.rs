@@ -48,7 +48,7 @@ impl From<AssetArchiveError> for ApiError {
             | AssetArchiveError::Entry { .. }
             | AssetArchiveError::Rule { .. } => ErrorCode::ValidationFailed,
         };
-        // The tar library quotes the bytes that it could not parse.
+        // Strips control characters, because the tar library's errors quote raw bytes from the archive.
         Self::new(code, error.to_string().replace(char::is_control, ""))
     }
 }

@@ -1,6 +1,6 @@
 //! The `_headers` and `_redirects` files of static assets, in the syntax that Netlify and Cloudflare share.
 //!
-//! Rules match the decoded path, as the lookup of a file does. So no spelling of a URL gets a file without its headers.
+//! Rules and file lookups both use the decoded path, so percent-encoding a URL cannot bypass a file's header rules.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~')
     .remove(b'@')
     .remove(b'/');
-/// Headers that describe the connection or the bytes on it, and the platform's request id.
+/// Headers that rules may not change: they describe the connection or the body's bytes, or carry the request id.
 const RESERVED: &[&str] = &[
     "connection",
     "content-encoding",
@@ -91,7 +91,7 @@ struct RedirectRule {
 struct Pattern {
     /// The whole segments before a `*`, each after a slash. A placeholder starts with a colon.
     segments: String,
-    /// The texts between the last of them and the `*`, and after the `*`.
+    /// If the pattern has a `*`: the literal text before it in its segment, and all text after it.
     splat: Option<(String, String)>,
 }
 
@@ -183,7 +183,8 @@ impl AssetRules {
         if RESERVED.contains(&name.as_str()) {
             return Err("this header is set by the platform");
         }
-        // Netlify asks for these passwords. As a header, they would be sent to every visitor.
+        // On Netlify, `Basic-Auth` sets up password protection. It is rejected here, because sending it as a header
+        // would reveal the passwords to every visitor.
         if name == "basic-auth" {
             return Err("password protection with Basic-Auth is not supported");
         }
@@ -241,7 +242,7 @@ impl RedirectRule {
     fn action(&self, path: &str, query: &str) -> Option<Action> {
         let target = fill(&self.target, &self.pattern.captures(path)?);
         let (origin, status) = (&self.origin, self.status);
-        // Browsers would take `//name` for another host.
+        // Collapses leading slashes, because browsers treat `//name` as another host.
         let target = format!("/{}", target.trim_start_matches('/'));
         let (target, fragment) = target.split_at(target.find('#').unwrap_or(target.len()));
         let new_path = decoded(target.split('?').next().unwrap_or_default());
@@ -249,7 +250,7 @@ impl RedirectRule {
             let path = new_path.into_owned();
             return Some(Action::Rewrite { status, path });
         }
-        // A rule such as `/help /help/` also matches its own target.
+        // Avoids a redirect loop: a rule such as `/help /help/` also matches its own target.
         if origin.is_empty() && new_path == path {
             return None;
         }

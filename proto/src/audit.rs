@@ -33,7 +33,7 @@ const DETAIL_MAX_BYTES: usize = 1024;
 
 /// Who did what. It never holds a credential, the value of a secret or SQL arguments.
 ///
-/// It is stored with bincode, so new facts go into `details`.
+/// It is stored with bincode and cannot gain fields, so put new information in `details`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
     /// Unique across clusters, so that storing a record twice is harmless.
@@ -77,8 +77,8 @@ impl AuditRecord {
         self
     }
 
-    /// The records of a command with this response: none if nothing changed, and one for each new version of a
-    /// function. Replicas compute this, so it must never change.
+    /// The records to store for a command's response: none if nothing changed, one per new function version, or else
+    /// just this record. Every replica computes this, so the logic must never change.
     pub fn for_response(self, response: &MetaResponse) -> Vec<Self> {
         let for_version = |(index, version): (usize, &FunctionVersion)| {
             let mut record = Self {

@@ -22,8 +22,8 @@ pub const BACKUP_VERSION: u8 = 1;
 /// read it, which also keeps them from pruning these chunks.
 const MANIFEST_WITH_PLATFORM_VERSION: u8 = 2;
 
-/// The group and key of the register in which `orama backup` records when the last complete backup of the whole cluster
-/// began, in microseconds since 1970. Every cluster has this group.
+/// The group and key of the register in which `orama backup` stores the start time of the last complete cluster backup,
+/// in Unix microseconds. Group 1 is used because every cluster has it.
 pub const LAST_BACKUP: (GroupId, &str) = (GroupId(1), "last-backup");
 
 /// A consistent snapshot of a namespace's metadata.
@@ -158,7 +158,8 @@ pub struct NamespaceBackup {
     pub database: Vec<ChunkId>,
     /// The length of that file.
     pub database_bytes: u64,
-    /// The chunks of a list of [`StoredFile`]. Each chunk is a list by itself, since there may be millions of files.
+    /// The chunks that list the namespace's files. There may be millions of files, so each chunk decodes separately as
+    /// a list of [`StoredFile`].
     pub files: Vec<ChunkId>,
 }
 

@@ -14,7 +14,7 @@ pub const BLOB_CHUNK_BYTES: usize = 1 << 20;
 pub enum BlobRequest {
     /// Asks whether the node has a blob.
     Has { cid: ContentId },
-    /// Asks for a chunk. One at offset 0 is returned only from a complete blob.
+    /// Requests a chunk. A read at offset 0 succeeds only if the node has the complete blob.
     Read {
         cid: ContentId,
         /// The position of the first byte.

@@ -14,15 +14,15 @@ pub const CLIENT_VERSION: u8 = 1;
 /// The prefix of every client id.
 const PREFIX: &str = "ws-";
 
-/// The id of a WebSocket client. It names the node with the connection, so that all others can reach the
-/// client, and the time when that node started, so that ids from before a restart are not used again.
+/// The id of a WebSocket client. It includes the node that holds the connection, so that other nodes can reach the
+/// client. It also includes that node's start time, so that ids are not reused after a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClientId {
     /// The node with the connection.
     pub node: NodeId,
     /// When that node started, in microseconds since 1970.
     pub start: u64,
-    /// The number of the client since then.
+    /// The client's sequence number since the node started.
     pub number: u64,
 }
 
@@ -75,7 +75,7 @@ pub struct ClientRequest {
 /// What a function wants to do with a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientCommand {
-    /// Send a frame to the client, of the kind that the client sends.
+    /// Send a frame to the client. It is text or binary, matching the client's own frames.
     Send(ByteBuf),
     /// Subscribe the client to a topic.
     Bridge(Topic),

@@ -36,12 +36,12 @@ pub struct MetaEnvelope {
 /// A change to the metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaCommand {
-    /// Creates the cluster's own keys. Returns `Unchanged` when it has them.
+    /// Creates the cluster's own keys. Returns `Unchanged` if they already exist.
     InitPlatformKeys {
         /// The wrapped keys.
         sealed: WrappedKey,
     },
-    /// Creates a namespace. Fails with `Exists` when there is one.
+    /// Creates a namespace. Fails with `Exists` if the name is taken.
     CreateNamespace {
         namespace: Namespace,
         /// The namespace's wrapped data key.
@@ -128,9 +128,8 @@ pub enum MetaCommand {
     /// do not change.
     PutMember {
         member: Member,
-        /// A lost member of the same name. It is removed, and the new member replaces it in every placement. If this is
-        /// the member itself, the command only updates an existing member, and does not add back a member that was
-        /// removed in the meantime.
+        /// A lost member of the same name. It is removed, and the new member replaces it in every placement. Passing
+        /// the member's own id makes the command update-only, so it cannot add back a member that was just removed.
         replaces: Option<NodeId>,
     },
     /// Sets a member's desired state. Leaving is final, and at least one member must remain.
@@ -144,7 +143,7 @@ pub enum MetaCommand {
         /// The epoch of the topology on which the decision was based.
         epoch: u64,
     },
-    /// Deploys a function with settings that later releases have added.
+    /// Deploys a function with options and triggers, which `DeployFunction` has no fields for.
     DeployFunctionWith {
         /// A `DeployFunction`, or since release 0.2.7 a `RollbackFunction`.
         deploy: Box<MetaCommand>,
@@ -195,8 +194,8 @@ pub enum MetaCommand {
     /// Publishes versions of several functions of one namespace atomically.
     PublishTogether {
         namespace: Namespace,
-        /// The newest version that a function must have; 0 when it must not exist. Fails with `Conflict` when
-        /// another one was published meanwhile.
+        /// The expected latest version of each function; 0 means that the function must not exist. The command fails
+        /// with `Conflict` on a mismatch.
         expected: Vec<(FunctionName, u64)>,
         /// `DeployFunction`, `RollbackFunction` and `DeployFunctionWith`.
         versions: Vec<MetaCommand>,
@@ -262,7 +261,8 @@ impl MetaCommand {
         }
     }
 
-    /// An older release would store the setting, and prune the version nevertheless.
+    /// Whether the command pins a version. It needs a release check, because an older release would store the pin but
+    /// still prune the version.
     fn pins_version(&self) -> bool {
         matches!(self, Self::PutSetting { name, .. } if name.as_str().starts_with(PIN_PREFIX))
     }
@@ -333,7 +333,7 @@ impl MetaCommand {
 /// An API key as it is stored, with a hash of the key instead of the key itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKeyRecord {
-    /// The public id, which lists and logs show. It states the limits of the key.
+    /// The public id, which lists and logs show. It encodes the key's scopes and expiry.
     pub id: String,
     /// The namespace that the key belongs to.
     pub namespace: Namespace,

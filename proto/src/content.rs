@@ -43,7 +43,7 @@ impl ContentId {
         }
         let digest = <[u8; 32]>::try_from(cid.hash().digest()).map_err(|_| invalid())?;
         let id = Self(digest);
-        // One spelling only, so that a file name and a key cannot differ from the id.
+        // Accepts only the canonical spelling, because ids are used as file names and keys.
         if id.to_string() != text {
             Err(invalid())
         } else {

@@ -83,7 +83,7 @@ impl FileId {
         let hash = cid.hash();
         let digest = <[u8; 32]>::try_from(hash.digest()).map_err(|_| invalid())?;
         let id = Self { list, digest };
-        // One spelling only: it is also the name of the file on disk.
+        // Accepts only the canonical spelling, because the id is also the file's name on disk.
         match hash.code() == SHA2_256 && id.to_string() == text {
             true => Ok(id),
             false => Err(invalid()),

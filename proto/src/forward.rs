@@ -28,7 +28,7 @@ const FORWARD_VERSION_CLIENT: u8 = 3;
 const FORWARD_VERSION_REQUEST: u8 = 4;
 /// The version of a [`ForwardedInvoke`] that is followed by its lineage and its fencing token. Since release 0.2.14.
 const FORWARD_VERSION_FENCE: u8 = 5;
-/// The version of a head that is a `traceparent` alone, and is followed by an invocation of any other version. Since
+/// The version of an extra head that holds only a `traceparent`. The invocation follows it, in any other version. Since
 /// release 0.2.9; older nodes decline it.
 const FORWARD_VERSION_TRACE: u8 = 128;
 /// The version of a [`ForwardResponse`] that is followed by the node's [`CpuLoad`]. Since release 0.2.10; older nodes
@@ -39,7 +39,7 @@ pub const FORWARD_HOPS_MAX: u8 = 1;
 /// Longest input that is forwarded: 16 MiB with the head.
 pub const FORWARD_INPUT_MAX: usize = (16 << 20) - (64 << 10);
 
-/// The size of the head's length.
+/// The size of the length prefix in bytes.
 const LENGTH: usize = 4;
 
 /// Everything that the other node needs to run the invocation.
@@ -52,7 +52,7 @@ pub struct ForwardedInvoke {
     /// See [`crate::function::FunctionVersion::function_id`]. It distinguishes the function from one of the
     /// same name in an earlier namespace of the same name.
     pub function_id: String,
-    /// The version that the first node chose. The other one runs this version or none.
+    /// The version that the forwarding node resolved. The receiver never runs a different version.
     pub version: u64,
     pub wasm_cid: ContentId,
     /// The caller that the guest sees. The first node has authorized it.
@@ -61,8 +61,8 @@ pub struct ForwardedInvoke {
     pub trigger: Trigger,
     /// How often it was forwarded, including this time.
     pub hops: u8,
-    /// The chain of messages and calls that led to it. It is sent only when it is not empty, so that older
-    /// nodes accept all other invocations.
+    /// The chain of messages and calls that led to the invocation. An empty lineage is not encoded, so that older nodes
+    /// can still decode such invocations.
     #[serde(skip)]
     pub lineage: Lineage,
     /// The HTTP request that started it, if the function may read that (see [`crate::http::RequestHead`]).
@@ -187,8 +187,8 @@ pub enum ForwardResponse {
 }
 
 impl ForwardResponse {
-    /// Encodes the body of the response. Only a successful function has output. A node of a release before 0.2.10
-    /// must get it without `load`.
+    /// Encodes the body of the response. Only a successful function has output. Pass no `load` if the receiver runs a
+    /// release before 0.2.10.
     pub fn encode(&self, load: Option<CpuLoad>, output: &[u8]) -> Result<Vec<u8>, RecordError> {
         match load {
             Some(load) => encode(RESPONSE_VERSION_LOAD, &(self, load), output),

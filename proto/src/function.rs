@@ -44,7 +44,7 @@ pub struct FunctionSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FunctionOptions {
     text: String,
-    /// Boxed, so that commands with a version in them do not grow with every setting.
+    /// Boxed, so that adding a setting does not enlarge every command that contains a version.
     known: Box<KnownOptions>,
 }
 

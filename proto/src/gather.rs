@@ -12,8 +12,8 @@ pub const GATHER_VERSION: u8 = 1;
 /// The wire version of a [`Program`], which distinguishes it from a [`PrepareRequest`] to the same service. Since
 /// release 0.2.9.
 pub const SNAPSHOT_VERSION: u8 = 2;
-/// The maximum bytes of records in one response. This is less than the journal returns, so that a truncated response
-/// can be detected.
+/// The maximum bytes of records in one response. It is below the journal's own result limit, so that truncation can be
+/// detected.
 pub const GATHER_MAX_BYTES: usize = 12 << 20;
 
 /// Asks a node for its records of a function.
@@ -33,7 +33,7 @@ pub struct GatherRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GatherResponse {
     /// The records, newest first. Each is encoded as it is stored (`invocation::RECORD_VERSION`), so that the
-    /// receiver can skip single ones of another version.
+    /// receiver can skip individual records whose version it cannot read.
     pub records: Vec<ByteBuf>,
     /// Whether older records within the limit were left out because of [`GATHER_MAX_BYTES`].
     pub truncated: bool,

@@ -34,7 +34,7 @@ impl fmt::Display for GroupId {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct NodeId(pub u64);
 
-// In the form that tables and flags use, so that one log can be searched for it.
+// Uses the same hex form as the CLI, so that logs can be searched for an id from its output.
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -89,7 +89,7 @@ impl RequestId {
 
     /// A new id for a request that belongs to this trace.
     pub fn in_trace(parent: TraceParent) -> Self {
-        // No local record has this mark except by chance, so the request is the root of its own tree.
+        // Cause mark 0 almost certainly matches no other request, so this request appears as the root of its tree.
         Self::derived(parent.trace(), 0).with_parent(Some(parent))
     }
 
@@ -122,7 +122,7 @@ impl RequestId {
         Self { context, ..self }
     }
 
-    /// A new id for something that this request causes, or a function that ran for it.
+    /// Derives the id of a request or event that this request causes. `by` is the function that caused it, if any.
     pub fn cause(&self, by: Option<&FunctionName>) -> Self {
         match self.trace() {
             Some(trace) => Self::derived(trace, self.mark(by)).with_parent(self.parent()),
@@ -153,8 +153,8 @@ impl RequestId {
         is_caused.then(|| (id.as_u128() >> RANDOM_BITS) as u32 & CAUSE_MASK)
     }
 
-    /// The value that identifies this request, or a function that ran for it, in derived ids. It is an FNV-1a hash of
-    /// the id and the function, since one message can invoke several functions.
+    /// The 22-bit hash (FNV-1a) by which derived ids refer to this request as their cause. It includes the function
+    /// `by`, since one message can invoke several functions.
     pub fn mark(&self, by: Option<&FunctionName>) -> u32 {
         let function = by.map_or("", FunctionName::as_str).bytes();
         let bytes = self.text.bytes().chain([0]).chain(function);

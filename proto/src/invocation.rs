@@ -10,8 +10,7 @@ use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Time
 /// The version of [`InvocationRecord`] in the journal.
 pub const RECORD_VERSION: u8 = 1;
 
-/// The smallest id that a record of this time can have, in milliseconds since the epoch (see
-/// [`InvocationRecord::id`]).
+/// The smallest record id for a time in Unix milliseconds (see [`InvocationRecord::id`]).
 pub fn first_id_at(millis: u64) -> String {
     let text = format!("{:012x}", millis.min((1 << 48) - 1));
     let (high, low) = text.split_at(8);
@@ -60,11 +59,11 @@ pub struct Lineage {
     /// For an event, the number of this attempt, starting at 1; the event queue schedules retries. 0 means that the
     /// node retries failed attempts itself.
     pub attempt: u32,
-    /// The WebSocket client whose frame led here, if there is one. It is left out of what is stored or sent to
-    /// nodes of earlier releases.
+    /// The WebSocket client whose frame started the chain, if any. It is not stored, and not sent to nodes of earlier
+    /// releases.
     #[serde(skip)]
     pub client: Option<ClientId>,
-    /// The fencing token of the ordered event that led here, if there is one. It is not stored.
+    /// The fencing token of the ordered event that started the chain, if any. It is not stored.
     #[serde(skip)]
     pub fence: Option<Fence>,
 }

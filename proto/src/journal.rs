@@ -1,5 +1,5 @@
-//! Requests about the records of invocations, which every node keeps for itself. Each message is a record of
-//! [`JOURNAL_VERSION`] (see [`crate::record`]). Nodes before [`Release::LOGS`] know only
+//! Requests between nodes about invocation records, which each node stores in its local journal. Each message is a
+//! record of [`JOURNAL_VERSION`] (see [`crate::record`]). Nodes before [`Release::LOGS`] know only
 //! [`crate::gather::GatherRequest`].
 //!
 //! [`Release::LOGS`]: crate::topology::Release::LOGS
@@ -155,7 +155,7 @@ pub struct JournalRange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalPage {
     /// The records, newest first. Each is encoded as it is stored (`invocation::RECORD_VERSION`), so that the
-    /// receiver can skip single ones of another version.
+    /// receiver can skip individual records whose version it cannot read.
     pub records: Vec<ByteBuf>,
     /// The cursor of the next page: all records from this id on were searched. `None` if there are no older records.
     pub next: Option<String>,

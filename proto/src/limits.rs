@@ -115,7 +115,8 @@ pub const LOGS_TEXT_MAX_BYTES: usize = KIB;
 pub const MEMBERS_MAX: usize = 64;
 /// Most workers of a cluster: each has a link to every other node.
 pub const WORKERS_MAX: usize = 64;
-/// A larger clock skew is not explained by network delay, and starts to affect token validation.
+/// The clock skew above which a problem is reported. More than this cannot be network delay, and affects token
+/// validation.
 pub const CLOCK_SKEW_MAX_MS: u64 = 5_000;
 /// Most data groups of a cluster.
 pub const DATA_GROUPS_MAX: usize = 256;
@@ -139,9 +140,9 @@ pub const SQL_REQUEST_MAX_BYTES: usize = 960 * KIB;
 pub const SQL_PARAMETERS_MAX: usize = 32_766;
 /// Largest value in a database: text, BLOB or row.
 pub const SQL_VALUE_MAX_BYTES: usize = MIB;
-/// Most rows that a statement of a transaction returns, or one query of several.
+/// Most rows that one statement of a transaction or of a query batch returns.
 pub const SQL_ROWS_MAX: usize = 10_000;
-/// Most rows that a single query returns.
+/// Most rows that a query returns when it is not part of a batch.
 pub const SQL_ROWS_ALONE_MAX: usize = 100_000;
 /// Most bytes of rows that a read returns, over all its queries.
 pub const SQL_RESULT_MAX_BYTES: usize = 32 * MIB;
@@ -180,7 +181,7 @@ pub const CALL_DEPTH_MAX: u8 = 8;
 pub const INVOCABLE_BY_MAX: usize = 16;
 /// Most queued events of a function.
 pub const EVENTS_WAITING_MAX: u64 = 200_000;
-/// Most queued events of a namespace, while any member's release does not count events per function.
+/// Most queued events of a namespace. Applies only while a member's release is too old to count events per function.
 pub const EVENTS_UNCOUNTED_MAX: u64 = 100_000;
 /// A function's queued events may use an eighth of the database's size limit, and its dead letters another eighth.
 pub const EVENTS_SHARE: u64 = 8;
@@ -198,7 +199,7 @@ pub const ASYNC_CALL_MAX_BYTES: usize = 900 * KIB;
 pub const ASYNC_CALL_KEPT_HOURS: u64 = 24;
 /// The longest delay of an invocation, and the longest sleep or wait of a workflow.
 pub const DELAY_MAX_DAYS: u64 = 366;
-/// Hours after an invocation is due during which its id is not accepted again.
+/// The deduplication window: hours after an invocation is due during which its id cannot be reused.
 pub const INVOCATION_ID_KEPT_HOURS: u64 = 24;
 /// The longest id or key of an invocation, and the longest name of a step or signal.
 pub const DURABLE_NAME_MAX_BYTES: usize = 256;
@@ -208,7 +209,7 @@ pub const DURABLE_SHARE: u64 = 4;
 pub const WORKFLOW_VALUE_MAX_BYTES: usize = 256 * KIB;
 /// The largest result of a step. It must fit into one transaction.
 pub const STEP_RESULT_MAX_BYTES: usize = 768 * KIB;
-/// The results of all steps of a run, beyond which no step is admitted.
+/// The total size of a run's step results above which no new step starts.
 pub const RUN_RESULTS_MAX_BYTES: usize = 32 * MIB;
 pub const RUN_STEPS_MAX: usize = 20_000;
 /// Steps of a run whose code runs at the same time.
@@ -279,7 +280,7 @@ pub const FILES_LISTED: usize = 1_000;
 pub const SOCKET_FRAME_MAX_BYTES: usize = MIB;
 /// How many frames of a client may wait while its function handles one, by default.
 pub const SOCKET_QUEUE: usize = 64;
-/// The largest value for this setting.
+/// The largest value of `ws_max_inflight_per_conn`.
 pub const SOCKET_QUEUE_MAX: u32 = 1_024;
 /// The longest idle timeout that a function can set for its sockets, in seconds.
 pub const SOCKET_IDLE_MAX_SECS: u32 = 86_400;

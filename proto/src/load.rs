@@ -50,21 +50,21 @@ impl LoadReport {
 /// The work that waits for a node's CPU, and how much CPU the node has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CpuLoad {
-    /// The CPU time in microseconds that is ahead of a new invocation.
+    /// The pending CPU work that a new invocation would wait behind, in microseconds.
     pub work_us: u64,
-    /// The CPU that the node can get, in thousandths of a core.
+    /// The CPU capacity available to the node, in thousandths of a core.
     pub millicores: u32,
-    /// The share of it that the node used recently.
+    /// The share of that capacity that the node used recently.
     pub utilization_percent: u8,
 }
 
 impl CpuLoad {
-    /// The CPU that the node can get; never 0.
+    /// The CPU capacity in cores; never 0.
     pub fn cores(&self) -> f64 {
         f64::from(self.millicores.max(1)) / 1e3
     }
 
-    /// The time that the node needs for its work.
+    /// The estimated time to finish the pending work.
     pub fn delay(&self) -> Duration {
         // A cast from a float saturates.
         Duration::from_micros((self.work_us as f64 / self.cores()) as u64)

@@ -1,5 +1,5 @@
-//! Limits how often a message is logged. This is for faults that every request or connection runs into: the log shows
-//! that there are some, and metrics count them.
+//! Rate-limits log messages. Use it for faults that can hit every request or connection: the log shows a sample, and
+//! metrics count every occurrence.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -58,7 +58,7 @@ pub struct Manifest {
     /// The function's triggers. `None` keeps the existing ones.
     pub triggers: Option<Vec<TriggerSource>>,
     pub build: BuildSettings,
-    /// The stage whose settings these are, if the file has it.
+    /// The stage whose overrides were applied, if any.
     pub stage: Option<String>,
 }
 
@@ -134,7 +134,8 @@ impl Manifest {
         let keys = map.keys();
         let keys = keys.filter(|key| NOT_OFFERED.iter().all(|(other, _)| other != key));
         check_keys(keys, &[KEYS, KnownOptions::KEYS].concat(), "")?;
-        // Orama Network's key has no effect, because a reactor is recognised by its exports.
+        // `reactor` is accepted for compatibility with Orama Network, but ignored: reactors are detected by their
+        // exports.
         setting::<bool>(map, "reactor", Range::ANY)?;
         let name = text_of(map, "name", "")?.ok_or(ManifestError::NameMissing)?;
         let name = FunctionName::parse(name)
@@ -397,7 +398,8 @@ impl FromYaml for RateLimit {
     }
 }
 
-/// Also accepts `window_seconds`, which the API and `orama function download` write.
+/// Parses one rate limit rule. Instead of `window` it may have `window_seconds`, which the API and `orama function
+/// download` write.
 fn rate_limit_rule(key: &str, value: &Yaml) -> Result<RateLimitRule, ManifestError> {
     const FIELDS: [&str; 3] = ["requests", "window", "window_seconds"];
     let (rule, at) = (mapping(key, value)?, |field: &str| format!("{key}.{field}"));
@@ -465,7 +467,7 @@ fn check_keys<'a>(
     Ok(())
 }
 
-/// The allowed word with the smallest edit distance, if it is similar enough to be meant.
+/// Suggests a correction for a typo: the allowed word with the smallest edit distance, if it is close enough.
 pub fn nearest<'a>(word: &str, allowed: &[&'a str]) -> Option<&'a str> {
     let word: String = word.chars().take(64).flat_map(char::to_lowercase).collect();
     allowed

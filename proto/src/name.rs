@@ -162,7 +162,7 @@ fn check_function(text: &str) -> Result<(), String> {
                 .into(),
         );
     }
-    // `/v1/functions/secrets` is a route of its own.
+    // This name would collide with the route `/v1/functions/secrets`.
     if text == "secrets" {
         return Err("it is reserved".into());
     }

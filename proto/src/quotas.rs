@@ -26,7 +26,7 @@ const BYTES: Units = &[
     ("TiB", 1 << 40),
 ];
 const PERIODS: Units = &[("s", 1), ("min", 60), ("h", 3600)];
-/// The largest amount. Up to here, `f64` counts exactly.
+/// The largest amount. `f64` represents all integers up to this value exactly.
 const AMOUNT_MAX: u64 = 1 << 53;
 
 /// What is limited.
@@ -147,7 +147,7 @@ impl Limit {
         })
     }
 
-    /// A quota as [`Self::parse`] reads it. Time is rounded up to milliseconds.
+    /// Formats a quota in the syntax of [`Self::parse`]. Time is rounded up to milliseconds.
     pub fn show(self, quota: Quota) -> String {
         let (units, amount) = (self.units(), quota.amount);
         let exact = units

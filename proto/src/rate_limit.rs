@@ -54,7 +54,8 @@ pub struct Charge {
     /// A hash of the function, the rule and the caller.
     pub key: u128,
     pub rule: RateLimitRule,
-    /// The time until the sender's copy of the bucket is full. An owner without the counter continues from there.
+    /// The time until the sender's copy of the bucket is full. If the owner has no bucket yet, it starts from this
+    /// state.
     pub full_in: Duration,
 }
 
@@ -91,7 +92,7 @@ pub(crate) fn unless_off<'de, D: Deserializer<'de>>(
     from.deserialize_any(UnlessOff)
 }
 
-/// An untagged enum would lose the name of a wrong field.
+/// A hand-written visitor, because the errors of an untagged enum would not name the invalid field.
 struct UnlessOff;
 
 impl<'de> Visitor<'de> for UnlessOff {
@@ -124,7 +125,7 @@ impl<'de> Visitor<'de> for UnlessOff {
     }
 }
 
-/// Orama Network writes an absent rule as zeros.
+/// Reads a rule of all zeros as `None`, which is how Orama Network writes an absent rule.
 fn unless_zero<'de, D: Deserializer<'de>>(from: D) -> Result<Option<RateLimitRule>, D::Error> {
     let rule = Option::<RateLimitRule>::deserialize(from)?;
     Ok(rule.filter(|rule| (rule.requests, rule.window_seconds) != (0, 0)))

@@ -1,8 +1,8 @@
 //! Encodes stored records and messages: one version byte, then bincode.
 //!
 //! bincode cannot skip unknown fields or fill missing ones, so a changed type gets a new version and a
-//! conversion from the old one. Nothing is ever read with another version than it was written with. Decoding is
-//! limited, so that a false length cannot make it allocate more than [`DECODE_LIMIT`].
+//! conversion from the old one. A record is decoded only as the version that it was written with. A corrupt length
+//! cannot make decoding allocate more than [`DECODE_LIMIT`].
 
 use serde::{Serialize, de::DeserializeOwned};
 

@@ -12,7 +12,7 @@ use crate::limits::{SQL_INDEX_MAX_SECS, SQL_STEPS_MAX, SQL_WRITE_MAX_SECS};
 use crate::topology::Release;
 use crate::{Namespace, RequestId, Timestamp};
 
-/// The database of a namespace. A namespace that is deleted and created again has another one.
+/// Identifies a namespace's database. A namespace that is deleted and recreated gets a new id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DatabaseId {
     pub namespace: Namespace,
@@ -21,8 +21,8 @@ pub struct DatabaseId {
 }
 
 impl DatabaseId {
-    /// The platform's own database, which holds usage and the audit log. A namespace of the same name has another
-    /// database, because none was created at time 0.
+    /// The platform's own database, which holds usage and the audit log. Its creation time is 0, so it cannot collide
+    /// with a tenant's namespace of the same name.
     pub fn platform() -> Self {
         Self {
             namespace: Namespace::of_platform_database(),
@@ -53,7 +53,7 @@ pub enum SqlValue {
     Blob(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
-// Logs must not have a tenant's data.
+// Prints only the type, to keep tenants' data out of logs.
 impl fmt::Debug for SqlValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -95,7 +95,7 @@ impl fmt::Debug for SqlOp {
     }
 }
 
-/// The limits of one transaction. They are sent with it, so that every replica ends it at the same step.
+/// The limits of one transaction. They are replicated with it, so that every replica aborts at the same step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SqlLimits {
     /// The maximum size of the database in pages of 4096 bytes.
@@ -136,10 +136,10 @@ pub struct Stamp {
     pub rules: SqlRules,
 }
 
-/// The rules for transactions: which statements are accepted, what they do and cost, and what goes into the
-/// hash by which replicas are compared. Nodes of two releases may have replicas of one database, so a change to
-/// any of this adds a value here, and the older ones keep their meaning. A database's history stores a value
-/// by its position.
+/// The version of transaction semantics: which statements are accepted, their effects and cost, and the input of the
+/// hash that compares replicas. Replicas of one database may run different releases, so any change needs a new variant,
+/// and existing variants must keep their meaning. Add variants at the end, because database history stores them by
+/// index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum SqlRules {
     /// The rules of release 0.1.
@@ -300,7 +300,7 @@ pub enum RowFormat {
 }
 
 impl RowFormat {
-    /// The prefix of a statement that asks for arrays. The format travels in the text, because stored entries cannot
+    /// The prefix of a statement that asks for arrays. It is part of the SQL text, because stored log entries cannot
     /// gain a field. Releases before 0.2.13 reject every statement with a NUL, so they cannot misread it.
     pub const ARRAYS_PREFIX: char = '\0';
 
@@ -319,7 +319,7 @@ impl RowFormat {
 pub struct SessionState {
     /// The value of `last_insert_rowid()` until the transaction inserts a row.
     pub rowid: i64,
-    /// `None` if an earlier statement of the transaction has set it.
+    /// The value of `changes()`; `None` if an earlier statement of the same transaction determines it.
     pub changes: Option<u64>,
 }
 
@@ -432,7 +432,7 @@ pub enum ReadLevel {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReadOptions {
     pub level: ReadLevel,
-    /// With `None`: reject the read if the replica has not heard from its leader for longer than this.
+    /// With [`ReadLevel::None`]: reject the read if the replica has not heard from its leader for longer than this.
     pub freshness: Option<Duration>,
     /// With `freshness`: also reject it while the replica has not applied every entry that it has received.
     pub strict: bool,

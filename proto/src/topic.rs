@@ -40,7 +40,7 @@ enum Part {
     Character(char),
     /// `?`
     One,
-    /// `*`, and `**` when it may cross a `:`.
+    /// `*`, or `**` if `crosses` is set. Only `**` matches `:`.
     Run {
         crosses: bool,
     },
@@ -120,7 +120,7 @@ impl TopicPattern {
         at[self.parts.len()]
     }
 
-    /// Skips runs, since they may match nothing.
+    /// Also marks the position after each reachable `*` or `**`, since these may match the empty string.
     fn skip_runs(&self, at: &mut [bool]) {
         for (n, part) in self.parts.iter().enumerate() {
             if at[n] && matches!(part, Part::Run { .. }) {

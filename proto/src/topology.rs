@@ -175,7 +175,7 @@ pub struct Member {
 pub struct Location {
     /// A data centre, a room or a rack. Members that name none count as being in one zone.
     pub zone: Option<String>,
-    /// The same for the machine.
+    /// The host machine. Members that name none count as being on one machine.
     pub machine: Option<String>,
 }
 
@@ -190,12 +190,12 @@ pub struct Placement {
     pub formed: bool,
 }
 
-/// The data groups of a cluster that has gained some.
+/// Tracks data groups that were added after the cluster was formed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddedGroups {
     /// The number of groups that the cluster was formed with.
     pub original: u32,
-    /// The groups up to this one get new namespaces. Later ones do not have all their voters yet.
+    /// The highest group that accepts new namespaces. Higher groups do not have all their voters yet.
     pub open: u32,
 }
 
@@ -245,7 +245,8 @@ impl Topology {
             .all(|node| Release::from_version(&node.version) >= release)
     }
 
-    /// The number of groups over which hashes spread cache keys and the first namespaces. It never changes.
+    /// The cluster's original number of data groups, which never changes. Cache keys are hashed over these groups, as
+    /// are namespaces that were created before groups were added.
     pub fn hashed_groups(&self) -> u32 {
         self.added_groups.map_or(self.data_groups, |it| it.original)
     }
@@ -255,7 +256,7 @@ impl Topology {
         self.added_groups.map_or(self.data_groups, |it| it.open)
     }
 
-    /// The rules for transactions that every member knows, which are those of the oldest one.
+    /// The newest SQL rules that all members support.
     pub fn sql_rules(&self) -> SqlRules {
         let known = self.nodes.values().map(|m| SqlRules::known_by(&m.version));
         known.min().unwrap_or_default()

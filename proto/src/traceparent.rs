@@ -1,6 +1,6 @@
 //! The `traceparent` header of W3C Trace Context, which names the trace that a request belongs to.
 //!
-//! A node that records a span passes that on as the parent. Any other node passes the header on unchanged.
+//! A node that records a span forwards that span as the new parent. Other nodes forward the header unchanged.
 
 use std::fmt;
 
@@ -74,7 +74,7 @@ impl fmt::Display for TraceParent {
     }
 }
 
-/// The trace of a trace id alone, which has 32 hexadecimal digits.
+/// Like [`TraceParent::trace`], for a bare trace id of 32 hexadecimal digits.
 pub(crate) fn trace_of_id(text: &str) -> Option<u64> {
     hexadecimal(text, 32).map(low_60_bits)
 }

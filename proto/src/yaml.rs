@@ -55,7 +55,7 @@ pub fn read_mapping(text: &str) -> Result<Mapping, String> {
     // The file is read twice: first to learn which values are scalars, then to read those as strings. A single pass
     // would convert them to their inferred types.
     let options = serde_saphyr::options! {
-        // Short hashes such as 12e4567 are numbers, too large for any type.
+        // Keeps values such as the commit hash 12e4567 as strings. YAML would read them as floats that overflow.
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
     };
     let kinds: Value = from_str_with_options(text, options).map_err(|e| user_message(&e))?;

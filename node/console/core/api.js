@@ -59,7 +59,7 @@ function recovery() {
 }
 
 /**
- * Notices a revoked credential or a stopped node on an idle page, and a node that hangs.
+ * Pings the node, so that even an idle page detects a revoked credential, or a node that is down or hangs.
  * @param {AbortSignal} signal
  */
 export async function heartbeat(signal) {
@@ -70,8 +70,8 @@ export async function heartbeat(signal) {
 }
 
 /**
- * Reads are cancelled with the signal, and repeated after an outage. Writes are neither, so that they run once and
- * their outcome is known.
+ * Creates an API client. Reads are cancelled by the signal, and retried after an outage. Writes are never cancelled or
+ * retried, so that they run at most once and their result is reported.
  * @param {AbortSignal} signal @param {import("./session.js").Kind} [only] @returns {Api}
  */
 export function client(signal, only) {

@@ -26,7 +26,7 @@ function build(element, first, children) {
     if (value === false || value == null) continue;
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
     else if (name !== "style") element.setAttribute(name, value === true ? "" : value);
-    // The Content Security Policy forbids the style attribute.
+    // Styles use `setProperty`, because the Content Security Policy forbids the style attribute.
     else for (const [property, setting] of Object.entries(value)) element.style.setProperty(property, setting);
   }
   element.append(...nodes(hasAttributes ? children : [/** @type {Child} */ (first), children]));

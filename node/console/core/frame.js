@@ -14,7 +14,7 @@ const prefer = (name, value) => localStorage.setItem(name, (root.dataset[name] =
 
 function switchTheme() {
   const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
-  // Switching back follows the system again.
+  // Switching back to the system's theme clears the preference, so the console follows the system again.
   prefer("theme", (root.dataset.theme || system) !== system ? "" : system === "dark" ? "light" : "dark");
 }
 

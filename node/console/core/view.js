@@ -1,4 +1,4 @@
-// The object that a page gets: its URL, its requests and its timers, which all end when the user leaves it.
+// Creates the `View` of a page: its URL state, API client and timers. Leaving the page cancels its reads and timers.
 import { client, sleep, url } from "./api.js";
 
 /** The URL of a page, as in `link("logs", { status: "failed" })`. @param {string} page @param {Query} [query] */

@@ -7,7 +7,7 @@ import { messageOf, notice, toast } from "./page.js";
 const report = (error) => error.name === "AbortError" || toast(messageOf(error), "bad");
 
 /**
- * Runs an action once at a time. `aria-disabled` keeps the focus, unlike `disabled`.
+ * Runs an action unless it is already running. It sets `aria-disabled`, because `disabled` would drop the focus.
  * @param {Element} control @param {() => unknown} action
  */
 async function busy(control, action) {
@@ -85,12 +85,12 @@ export function form(fields, label, action, { danger, buttons } = {}) {
     event.preventDefault();
     fill(problem);
     busy(submit, () => action(valuesOf(element))).catch((error) =>
-      // The user may have closed the dialog or left the page meanwhile.
+      // Falls back to a toast if the user has closed the dialog or left the page.
       element.isConnected ? fill(problem, notice("bad", messageOf(error))) : report(error),
     );
   });
   element.addEventListener("keydown", (event) => {
-    // A key that is held down must not also submit the confirmation that the form opens.
+    // Ignores key repeats, so that holding the keys does not also submit a confirmation dialog that the form opens.
     if (event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey)) element.requestSubmit();
   });
   return element;

@@ -145,7 +145,8 @@ export function region(view, load, refreshMillis) {
   }
   const reload = () => update(false);
   const first = reload();
-  // A dialog returns the focus to the button that opened it, which must still exist.
+  // Refreshes pause while text is selected or a dialog is open. A dialog returns the focus to the button that opened
+  // it, which a refresh would replace.
   const isInUse = () => hasSelection(element) || document.querySelector("dialog");
   if (refreshMillis) first.then(() => view.every(refreshMillis, () => isInUse() || update(true)));
   return Object.assign(element, { reload });

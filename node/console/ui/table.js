@@ -41,8 +41,9 @@ export function pager(summary, previous, next, labels = ["Previous", "Next"]) {
 }
 
 /**
- * A table with loading, empty and error states. If `load` returns all rows, they are searched, sorted and paged here,
- * and the URL keeps `q`, `sort` and `page`. If it returns `{ rows, next }`, it gets `next` for the following page.
+ * A table with loading, empty and error states. If `load` returns an array, the rows are searched, sorted and paged in
+ * the browser, with `q`, `sort` and `page` in the URL. If it returns `{ rows, next }`, `next` is the cursor that is
+ * passed to `load` for the following page.
  * @template Row
  * @param {View} view
  * @param {object} options

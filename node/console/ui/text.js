@@ -5,7 +5,7 @@ import { dialog } from "./dialog.js";
 import { button } from "./form.js";
 import { toast } from "./page.js";
 
-/** Splits a long block, at line ends if it can. A megabyte takes seconds to lay out, so only visible parts are. */
+/** Splits a long block, at line ends if possible, so that only visible parts are laid out. A megabyte takes seconds. */
 const BLOCK_PARTS = /.{1,20000}(\n|$)|.{1,20000}/gsu;
 
 /** Spells out the control characters that would reorder the surrounding text. @param {string} value */
@@ -13,7 +13,7 @@ const visible = (value) =>
   value.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => `\\u${one.charCodeAt(0).toString(16)}`);
 
 /**
- * Text with its own direction. Beyond `max` characters it is cut, and a button shows the rest.
+ * Shows user text with bidirectional isolation. Beyond `max` characters it is truncated, and a button shows the rest.
  * @param {string} value
  */
 export function text(value, max = 200) {

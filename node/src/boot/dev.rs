@@ -25,7 +25,7 @@ use crate::gateway::{Gateway, Reload, SignIn};
 
 /// The namespace for development.
 const NAMESPACE: &str = "default";
-/// The file in the data directory that has the operator's token, if none is given.
+/// The file in the data directory that stores the generated admin token.
 const ADMIN_TOKEN_FILE: &str = "dev-admin-token";
 
 /// Keeps the data directory apart from the CLI's files, and gives namespaces a host name.
@@ -37,9 +37,9 @@ pub(super) fn adjust_settings(settings: &mut Settings) {
         .get_or_insert_with(|| "localhost".to_owned());
 }
 
-/// Generates the secrets that were not given, once.
+/// Fills in the secrets that are not configured. They are generated on the first run and reused afterwards.
 pub(super) fn fill_secrets(config: &mut Config, dir: &DataDir) -> anyhow::Result<()> {
-    // The directory may be in a project, where `git add` would include the keys.
+    // Makes git ignore the directory. It may be inside a project, where `git add` would include the keys.
     let ignored = dir.path().join(".gitignore");
     if !ignored.exists() {
         std::fs::write(&ignored, "*\n").with_context(|| ignored.display().to_string())?;

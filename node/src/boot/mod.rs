@@ -60,8 +60,8 @@ fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
         tracing::warn!(variable, similar, "ignoring an unknown setting");
     }
     let runtime = runtime()?;
-    // Control actors run on this thread, and consensus, mesh and other tasks on the runtime's own. Functions
-    // run on neither, but on the threads of the gateway and of forwarded invocations.
+    // Control actors run on this thread. Consensus, the mesh and other tasks run on the runtime's worker threads.
+    // Functions run on separate threads, which belong to the gateway or serve forwarded invocations.
     let system = actix::System::with_tokio_rt(move || runtime);
     let ended = system.block_on(node::serve(config, watched));
     if let Err(error) = &ended
@@ -73,15 +73,15 @@ fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     ended
 }
 
-/// The threads for everything but functions.
+/// Builds the tokio runtime, which runs everything except functions.
 pub fn runtime() -> anyhow::Result<Runtime> {
     raise_open_files();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Builder::new_multi_thread()
         .worker_threads(cores.max(CORE_THREADS_MIN))
         .thread_name("orama-core")
-        // Log entries are applied to databases on the blocking threads, which need this stack. Unused parts of
-        // it take no memory.
+        // The blocking threads apply log entries to databases, which needs a large stack. Unused stack pages take no
+        // memory.
         .thread_stack_size(orama_cluster::SQL_STACK_BYTES)
         .enable_all()
         .build()

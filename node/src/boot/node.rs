@@ -130,7 +130,8 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
         }
         false => reason,
     };
-    // A node that an operator removed must not rejoin automatically, so only a scale-down counts.
+    // Only a scale-down marks the data directory as left. A node that an operator removed must not rejoin
+    // automatically.
     let has_handed_over = is_scaled_down && platform.cluster().has_left();
     let parts = Parts {
         platform,
@@ -141,7 +142,7 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
     };
     stop::stop(parts, reason, times, &mut signals).await;
     if has_handed_over {
-        // A later scale-up may recreate the pod with this volume.
+        // The mark lets the pod start as a new node if a later scale-up reuses this volume.
         DataDir::mark_left(&data_dir).map_err(without_source)?;
     }
     if is_worker && reason == Reason::Removed {
@@ -164,7 +165,8 @@ async fn hand_over(
     );
     let node = cluster.node_id().to_string();
     let leaving = async {
-        // Clients keep arriving during the drain delay. A node with little data would leave too early to serve them.
+        // Waits before leaving, because clients keep arriving during the drain delay. A node with little data would
+        // otherwise leave too early to serve them.
         tokio::time::sleep(drain_delay).await;
         loop {
             let deadline = Instant::now() + LEAVE_TIMEOUT;
@@ -189,7 +191,7 @@ async fn until_true(flag: &mut watch::Receiver<bool>) {
     }
 }
 
-/// The settings for the node's part in a cluster.
+/// Builds the cluster options from the node's configuration.
 fn cluster_options(config: &mut Config) -> ClusterOptions {
     // The pods with the lowest ordinals bootstrap the cluster. The others only join, even if they find no peer at
     // first.

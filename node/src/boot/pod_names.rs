@@ -9,9 +9,9 @@ use super::statefulset;
 use crate::config::Config;
 use crate::metrics::MetricsServer;
 
-/// How long the first probe is waited for. A pod may have none.
+/// How long to wait for the kubelet's first probe. A pod may have no probes configured.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an address takes from the kubelet to DNS.
+/// How long it takes until an address that the kubelet has reported appears in DNS.
 const PUBLISH_DELAY: Duration = Duration::from_secs(1);
 
 /// Waits until peer discovery may start. The only pod of a StatefulSet skips discovery, because later pods find it.
@@ -28,7 +28,7 @@ pub(super) async fn prepare(config: &mut Config, metrics: &MetricsServer) {
         links.join.clear();
         return;
     }
-    // The kubelet probes the address that it has reported.
+    // The first probe shows that the kubelet has reported this pod's address.
     let _ = tokio::time::timeout(PROBE_TIMEOUT, metrics.probed.notified()).await;
     tokio::time::sleep(PUBLISH_DELAY).await;
 }

@@ -2,9 +2,9 @@
 //!
 //! With `RUST_BACKTRACE` set, every error of the WebAssembly engine captures a native backtrace, and every
 //! guest that ends through `proc_exit` is such an error: this would add 20 to 50 µs to each invocation. The
-//! switch is an environment variable that is read once, and changing the environment of a running process is
-//! unsafe, so the process replaces itself with itself. `exec` keeps the process id, so supervisors do not
-//! notice. Panics keep their backtraces.
+//! switch is an environment variable that is read once, and changing the environment of a running process is unsafe, so
+//! the process re-executes itself with the variable set. `exec` keeps the process id, so supervisors do not notice.
+//! Panics keep their backtraces.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -26,7 +26,7 @@ pub fn without_library_backtraces() {
     if let Some(name) = arguments.first() {
         command.arg0(name);
     }
-    // Returns only when it fails; then this run continues, slower.
+    // `exec` returns only on failure. The process then continues with backtraces enabled.
     let error = command
         .args(arguments.iter().skip(1))
         .env(SWITCH, "0")

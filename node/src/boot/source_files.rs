@@ -13,7 +13,7 @@ const SKIPPED: [&str; 3] = ["target", "node_modules", "__pycache__"];
 const SKIPPED_SUFFIXES: [&str; 2] = [".log", "~"];
 /// The maximum number of files that are watched.
 pub(super) const FILES_MAX: usize = 20_000;
-/// The content of a larger file is not read: it counts as changed when it is written.
+/// Larger files are not hashed, so every write to them counts as a change.
 const HASHED_MAX_BYTES: u64 = 32 << 20;
 
 /// The files of a directory at one moment.
@@ -46,7 +46,7 @@ impl SourceFiles {
                 }
                 // Symbolic links to directories are not followed, since they may form a cycle.
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                    // The data directory of a node changes all the time.
+                    // Skips a node's data directory, which has a `FORMAT` file and changes all the time.
                     if !path.join("FORMAT").exists() {
                         dirs.push(path);
                     }

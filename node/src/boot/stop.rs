@@ -75,7 +75,7 @@ pub(super) async fn stop(
             parts.health.set_removed();
         }
     }
-    // The operator who removed a node may also send it a signal, which must not end it at once.
+    // After a removal, the first signal does not force an exit, because the operator may also stop the removed node.
     let mut is_signalled = reason != Reason::Removed;
     // Leadership is not transferred yet, because the cluster would assign it back to a node that still serves.
     if !delay.is_zero() {

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_made_once_and_only_its_owner_reads_it() {
+    fn secret_is_generated_once_with_owner_only_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("dev-api-key");
         let make = |text: &'static str| move || Ok(Zeroizing::new(text.to_owned()));

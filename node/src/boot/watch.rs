@@ -34,14 +34,14 @@ pub(super) struct Watch {
     pub(super) reload: Arc<Reload>,
 }
 
-/// A deploy that is running. If it is dropped, it is interrupted as by Ctrl-C, and so ends its compiler too.
+/// A running deploy process. Dropping it sends SIGINT, which makes the deploy stop its compiler too.
 struct Deploy(Child);
 
 impl Drop for Deploy {
     fn drop(&mut self) {
         let id = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         if let Some(id) = id {
-            // It may have ended just now.
+            // An error is ignored, since the process may have just exited.
             let _ = kill_process(id, Signal::INT);
         }
     }
@@ -111,7 +111,7 @@ impl Watch {
         now.map_or_else(|_| Arc::clone(before), Arc::new)
     }
 
-    /// Returns the output of a deploy, if it failed.
+    /// Runs `orama deploy`. Returns its output if it failed.
     async fn deploy(&self) -> std::io::Result<Option<String>> {
         let mut command = Command::new("/proc/self/exe");
         command
@@ -120,7 +120,7 @@ impl Watch {
             .args(&self.gateway)
             .arg("--")
             .arg(&self.dir);
-        // The terminal may have been set up for another cluster.
+        // Removes inherited variables that may point the CLI at another cluster.
         for name in ["ORAMA_API_URL", "ORAMA_GATEWAY_URL", "ORAMA_TOKEN_FILE"] {
             command.env_remove(name);
         }

@@ -11,13 +11,13 @@ use super::layers::{FoundValue, Layers};
 use super::settings::has_ipv6;
 use super::{CLUSTER_SECRET, ConfigError, Environment, secrets};
 
-/// The maximum number of values of a repeatable setting. A member cannot have more addresses either.
+/// The maximum number of values of a repeatable setting. It equals the limit on a member's addresses.
 const LIST_MAX: usize = 16;
 
 /// The mesh's settings; `None` without a cluster secret.
 ///
 /// # Errors
-/// See [`ConfigError`]; every setting here but the secret itself needs the secret.
+/// See [`ConfigError`]. Mesh settings are rejected if no cluster secret is set.
 pub(super) fn links(
     layers: &Layers<'_>,
     environment: Environment<'_>,
@@ -35,7 +35,7 @@ pub(super) fn links(
     }
     let default_listen = || Vec::from_iter(layers.value("mesh_listen"));
     let mut listen = addresses(layers, "mesh_listen", false)?.unwrap_or_else(default_listen);
-    // The Helm chart lists both address families, even on machines without IPv6.
+    // Drops the IPv6 wildcard on machines without IPv6, because the Helm chart always lists both address families.
     if listen.len() > 1 && !has_ipv6() {
         listen.retain(|address| !address.starts_with("/ip6/::/"));
     }
@@ -82,7 +82,7 @@ pub(super) fn check_worker(
     Ok(())
 }
 
-/// The values of a repeatable setting. Commas separate them wherever it comes from.
+/// Splits a repeatable setting into its values. All sources provide them as comma-separated text.
 pub(super) fn list(
     layers: &Layers<'_>,
     name: &str,

@@ -9,7 +9,7 @@ use orama_proto::yaml::{self, Yaml};
 
 use super::ConfigError;
 
-/// The largest configuration file, bytes.
+/// The size limit of the configuration file.
 const FILE_MAX_BYTES: u64 = 1024 * 1024;
 
 /// Looks up an environment variable. It is a closure so that tests need not change the process.

@@ -10,9 +10,9 @@ use super::resources;
 
 /// The memory of an idle node, and a reserve for the kernel.
 const NODE_BYTES: u64 = 160 * MIB as u64;
-/// The node also gets this fraction of the total, for database connections, machine code and buffers.
+/// The node also gets `total / NODE_PART`, for database connections, machine code and buffers.
 const NODE_PART: u64 = 16;
-/// The budget is at least this fraction of the total, regardless of the settings.
+/// The budget is at least `total / BUDGET_PART`, regardless of the settings.
 const BUDGET_PART: u64 = 8;
 /// The assumed total if the machine does not report its memory.
 const USABLE_IF_UNKNOWN: u64 = 4 << 30;

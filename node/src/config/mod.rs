@@ -43,7 +43,7 @@ pub enum ConfigError {
         /// The known key that is most similar.
         suggestion: Option<String>,
     },
-    /// A secret is missing without which a node does not start.
+    /// A required secret is missing.
     #[error("{variable} is not set: give it, or {variable}_FILE; `{recipe}` generates one")]
     SecretMissing {
         variable: &'static str,

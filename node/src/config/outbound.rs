@@ -7,8 +7,8 @@ use orama_actors::push::{Credential, PushDefaults};
 use super::layers::Layers;
 use super::{ConfigError, Environment, Mode, cluster, secrets};
 
-/// The networks and hosts that are allowed. In development this includes the machine itself, since a function
-/// is often tried with services there.
+/// The networks and hosts that are allowed. In development this includes loopback, since functions are often tested
+/// against local services.
 pub(super) fn egress_allow(layers: &Layers<'_>, mode: Mode) -> Result<Vec<AllowRule>, ConfigError> {
     let mut rules = match mode {
         Mode::Dev => AllowRule::loopback().into(),

@@ -26,7 +26,7 @@ pub(super) fn memory() -> Option<u64> {
 /// Cores that may be used, which may be a fraction.
 pub(super) fn cpu_cores() -> f64 {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    // This is already within the quota, but rounded down, and at least 1.
+    // `available_parallelism` respects the quota but rounds it to whole cores, so the exact quota is read too.
     let whole = std::thread::available_parallelism().map_or(1, usize::from) as f64;
     let quota = cpu_quota(&cgroups, &read);
     quota.filter(|quota| *quota < whole + 1.0).unwrap_or(whole)
@@ -58,9 +58,9 @@ fn cpu_quota(cgroups: &str, read: Read<'_>) -> Option<f64> {
     quotas.min_by(f64::total_cmp)
 }
 
-/// The directories of the process's group and those above it, in version 2 (`0::/path`) or version 1
-/// (`7:memory:/path`). In a container the group is often the root, whatever its path says, so the root is
-/// always included.
+/// The directories of the process's cgroup and its ancestors, in version 2 (`0::/path`) or version 1
+/// (`7:memory:/path`). The root is always included, because a container often has its cgroup mounted there regardless
+/// of the path.
 fn groups(cgroups: &str, controller: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for line in cgroups.lines() {

@@ -45,7 +45,7 @@ impl fmt::Debug for Secret {
 /// When it cannot be read, is too large, not text or empty.
 pub fn read_secret_file(file: &Path) -> Result<Secret, String> {
     let open = std::fs::File::open(file).map_err(|e| e.to_string())?;
-    // Allocated once: a buffer that grows would leave copies behind.
+    // Allocated at full size, because reallocating would leave copies of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_MAX_BYTES as usize + 1));
     open.take(FILE_MAX_BYTES + 1)
         .read_to_end(&mut bytes)

@@ -130,7 +130,7 @@ fn parse_settings(layers: &Layers<'_>) -> Result<Settings, ConfigError> {
     if !layers.is_set("drain_delay") {
         settings.drain_delay = settings.drain_delay.min(settings.drain_timeout);
     }
-    // On a small node, one namespace may not use all slots.
+    // By default, one namespace gets at most three quarters of the concurrency slots, even on a small node.
     if !layers.is_set("max_running_per_namespace") {
         let share = settings.max_running - settings.max_running / 4;
         settings.max_running_per_namespace = settings.max_running_per_namespace.min(share);

@@ -12,19 +12,19 @@ pub(crate) const MIGRATION: &str = "database.migrate";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Audit {
-    /// Each change of the metadata has a record, atomically. A request that changes nothing has none.
+    /// Records each metadata change, atomically with the change. A request that changes nothing is not recorded.
     Change(&'static str),
-    /// The first change of the metadata has a record, which stands for the many that follow.
+    /// Records only the first metadata change of a request that makes many.
     FirstChange(&'static str),
-    /// Each request has a record.
+    /// Records every request.
     Request(&'static str),
-    /// Each request has a record, up to a rate.
+    /// Records requests up to a rate limit.
     Sampled(&'static str),
-    /// A request has a record if its SQL changes the schema.
+    /// Records a request if its SQL changes the schema.
     Schema,
-    /// It changes nothing.
+    /// Not recorded, because the route is read-only.
     Read,
-    /// It changes something, and has no record for this reason.
+    /// Not recorded although the route changes state. The string gives the reason.
     Exempt(&'static str),
 }
 
@@ -93,7 +93,7 @@ mod tests {
             assert!(reads || audit.description().is_some(), "{name}");
             let exports = pattern.starts_with("/v1/admin/backup") || pattern.ends_with("/export");
             assert!(!exports || audit.action().is_some(), "{name}");
-            // Otherwise anonymous callers or end users could fill the log.
+            // Audited routes must require a key, or anonymous callers and end users could fill the log.
             let needs_key = matches!(route.policy, Policy::Owner | Policy::Key(_) | Policy::Admin);
             assert!(needs_key || audit.action().is_none(), "{name}");
         }

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use tokio::sync::watch;
 
 thread_local! {
-    /// Each task holds a receiver.
+    /// Counts the running tasks: each task holds a receiver of this channel.
     static TASKS: watch::Sender<()> = watch::Sender::new(());
     static IS_KEPT_ALIVE: Cell<bool> = const { Cell::new(false) };
 }
@@ -22,7 +22,8 @@ pub(super) fn spawn(task: impl Future<Output = ()> + 'static) {
     });
 }
 
-/// Called when a connection has closed. Waits for this thread's tasks, unless another connection does.
+/// Called when a connection has closed. Waits for this thread's tasks, unless another connection is already waiting for
+/// them.
 pub(super) async fn keep_thread() {
     if TASKS.with(watch::Sender::is_closed) || IS_KEPT_ALIVE.replace(true) {
         return;

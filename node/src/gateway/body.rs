@@ -52,7 +52,7 @@ pub(crate) fn content_length(headers: &HeaderMap) -> Option<usize> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-/// The largest size that a body may have.
+/// An upper bound for the body's size according to the headers, capped at `limit`.
 pub(crate) fn expected(headers: &HeaderMap, limit: usize) -> usize {
     match content_length(headers) {
         Some(bytes) => bytes.min(limit),
@@ -79,7 +79,8 @@ where
     Ok(reader.read(body, body_name).await?.0)
 }
 
-/// Reads a body that may be large. Hold the returned share of `memory` as long as the body.
+/// Reads a body that may be large, and reserves memory for it from `bodies`. Keep the returned reservation until the
+/// body is dropped.
 ///
 /// # Errors
 /// As [`read`], and 503 when other bodies take all the memory.
@@ -153,7 +154,7 @@ impl<'a> Reader<'a> {
                 )));
             }
         };
-        // Draining the rest needs no memory.
+        // Releases the reservation first, because draining needs no memory.
         self.share = None;
         drain(body).await;
         Err(rejection)
@@ -203,7 +204,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Takes a share of the memory for this many bytes, if bodies are counted.
+    /// Grows the reservation to `bytes`, if this reader has a memory budget.
     async fn reserve_memory(&mut self, bytes: usize) -> Result<(), ReadError> {
         match &self.memory {
             Some(memory) => {
@@ -282,7 +283,7 @@ pub(crate) fn parse_json<'de, T: Deserialize<'de>>(
     if body.iter().all(u8::is_ascii_whitespace) {
         return Err(invalid("the body is empty".into()));
     }
-    // serde would accept an array, and assign its elements to the fields in declaration order.
+    // Rejects arrays, because serde would assign their elements to the fields in declaration order.
     if body.iter().find(|b| !b.is_ascii_whitespace()) == Some(&b'[') {
         return Err(invalid("an object is expected, not a list".into()));
     }

@@ -6,7 +6,7 @@ use actix_web::HttpRequest;
 use actix_web::http::header::{HeaderValue, X_FORWARDED_FOR, X_FORWARDED_PROTO};
 use ipnet::IpNet;
 
-/// The list is searched for each hop of each request.
+/// The maximum number of trusted networks. The list is searched linearly for each hop of each request.
 const NETWORKS_MAX: usize = 256;
 
 /// The networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
@@ -41,7 +41,8 @@ impl TrustedProxies {
 pub(crate) struct ClientAddress {
     pub(crate) ip: Option<IpAddr>,
     pub(crate) https: bool,
-    /// Whether no proxy is trusted, and yet a private or loopback peer sent `X-Forwarded-For`.
+    /// Whether the peer looks like a proxy although `--trusted-proxies` is unset: it has a private or loopback address
+    /// and sent `X-Forwarded-For`.
     pub(crate) is_unlisted_proxy: bool,
 }
 
@@ -50,7 +51,7 @@ impl ClientAddress {
         let ip = request.peer_addr().map(|peer| peer.ip());
         let scheme = request.headers().get(X_FORWARDED_PROTO);
         let Some(mut client) = ip.filter(|peer| proxies.contains(*peer)) else {
-            // Without the setting, any peer may set the scheme, because setups behind a TLS proxy rely on that.
+            // Without `--trusted-proxies`, any peer may set the scheme, because setups behind a TLS proxy rely on that.
             let https =
                 proxies.0.is_empty() && scheme.is_some_and(|it| it == "https" || it == "wss");
             let is_unlisted_proxy = proxies.0.is_empty()
@@ -85,7 +86,7 @@ impl ClientAddress {
         }
     }
 
-    /// The `X-Forwarded-Proto` that a function must get instead of the request's, if that would mislead it.
+    /// The `X-Forwarded-Proto` to pass to a function, if the request's header disagrees with the resolved scheme.
     pub(crate) fn corrected_scheme(self, request: &HttpRequest) -> Option<&'static str> {
         let scheme = if self.https { "https" } else { "http" };
         (self.https != claims_https(request)).then_some(scheme)

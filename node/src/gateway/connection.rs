@@ -17,7 +17,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::traffic::Traffic;
 
-/// A client that reads nothing of its response is disconnected after this time, or up to twice as long.
+/// A client that stops reading its response is disconnected after one to two times this duration.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A socket and the state of its requests.
@@ -33,7 +33,7 @@ pub(super) struct Connection<S = TcpStream> {
 #[derive(Default)]
 struct Requests {
     in_flight: Cell<u64>,
-    /// Set when a WebSocket on this connection gets its last frame.
+    /// Set when a WebSocket on this connection starts its close handshake.
     handshake: Cell<Option<CloseHandshake>>,
     traffic: Traffic,
 }
@@ -43,7 +43,7 @@ pub(super) fn traffic(request: &HttpRequest) -> Option<&Traffic> {
     Some(&request.conn_data::<Rc<Requests>>()?.traffic)
 }
 
-/// Which of the two close frames of a WebSocket have passed.
+/// The progress of a WebSocket's close handshake.
 #[derive(Debug, Clone, Copy)]
 struct CloseHandshake {
     sent: bool,
@@ -78,7 +78,7 @@ impl ActiveRequest {
         // Tests make requests that have no connection.
         let requests = request.conn_data::<Rc<Requests>>().cloned();
         if let Some(requests) = &requests {
-            // A WebSocket begins within its request.
+            // A WebSocket calls this again while its upgrade request is in flight. That is not a new request.
             if requests.in_flight.get() == 0 {
                 requests.traffic.request_begins();
             }
@@ -190,8 +190,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
 /// Detects that a counter does not change.
 struct StallTimer {
     limit: Duration,
-    /// Created when it is first needed, and moved only when it fires, so that it costs little on a busy
-    /// connection.
+    /// Created on first use and reset only when it fires, so that it costs little on a busy connection.
     timer: Option<Pin<Box<Sleep>>>,
     /// The counter when the timer was set.
     last_value: u64,
@@ -206,8 +205,8 @@ impl StallTimer {
         }
     }
 
-    /// Whether the counter has been `now` for at least the timeout. If not, the task is woken for the next
-    /// check.
+    /// Whether the counter, whose current value is `now`, has not changed for at least the timeout. Otherwise this
+    /// schedules a wake-up for the next check.
     fn is_stalled(&mut self, cx: &mut Context<'_>, now: u64) -> bool {
         let limit = self.limit;
         let timer = match &mut self.timer {

@@ -20,7 +20,8 @@ pub(super) fn isolate(headers: &mut HeaderMap, is_own: impl Fn(&str) -> bool) {
         let kept = first.chain(parts.filter(|attribute| !is_foreign(attribute)));
         kept.collect::<Vec<_>>().join(";")
     });
-    // Browsers clear the cookies of the whole registered domain, including all its subdomains.
+    // Removes `cookies` from `Clear-Site-Data`, because browsers would clear them for the whole registered domain,
+    // including all its subdomains.
     rewrite(headers, CLEAR_SITE_DATA, |kinds| {
         let kinds = kinds.replace("\"*\"", "\"cache\", \"storage\"");
         let kinds = kinds.split(',').map(str::trim);

@@ -14,7 +14,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace};
 use super::headers::{AUTHORIZATION, X_API_KEY};
 use super::path;
 
-/// The unchecked credentials of a request. It has no `Debug`.
+/// The unchecked credentials of a request. It omits `Debug` to keep them out of logs.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Credentials<'a> {
     /// Identifies the caller.
@@ -53,7 +53,7 @@ impl<'a> Credentials<'a> {
         })
     }
 
-    /// Like [`Self::find`], but skips a header that has another form than the platform's.
+    /// Like [`Self::find`], but skips malformed headers and unknown schemes instead of failing.
     pub(crate) fn each(headers: &'a HeaderMap) -> impl Iterator<Item = &'a str> {
         let value = |name| single(headers, name).ok().flatten();
         let authorization = value(AUTHORIZATION).and_then(|value| strip_scheme(value).ok());
@@ -176,7 +176,7 @@ fn strip_scheme(value: &str) -> Result<&str, ApiError> {
         Some(word) if !known(word) => Err(unauthorized(
             "the Authorization header must be `Bearer <key or token>` or `ApiKey <key>`",
         )),
-        // An unset shell variable leaves only the scheme in the header.
+        // A scheme without a credential gets its own message. The usual cause is an unset shell variable.
         None if known(rest) => Err(unauthorized(
             "the Authorization header holds no credential after its scheme",
         )),

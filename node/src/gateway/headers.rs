@@ -40,7 +40,7 @@ headers! {
     ORAMA_AT = "orama-at",
     ORAMA_INVOCATION_ID = "orama-invocation-id",
     ORAMA_KEY = "orama-key",
-    /// In responses the request's id; in requests the client's own, for the log.
+    /// In a response, the platform's request id. In a request, the client's own id, which is only logged.
     X_REQUEST_ID = "x-request-id",
     /// The trace that the request belongs to (W3C Trace Context).
     TRACEPARENT = "traceparent",

@@ -81,7 +81,7 @@ impl Call {
         body::read(self.request.headers(), &mut self.body, limit, what).await
     }
 
-    /// Reads a body that may be large. Hold the share as long as the bytes.
+    /// Reads a body that may be large. Keep the returned memory reservation until the bytes are dropped.
     pub(crate) async fn read_counted(
         &mut self,
         limit: usize,
@@ -105,11 +105,11 @@ pub(crate) trait Backend: 'static {
     ) -> Result<Principal, ApiError> {
         self.authenticate(credential)
     }
-    /// The namespace that a domain was added for.
+    /// The namespace that a custom domain points at.
     fn domain(&self, _name: &str) -> Option<Namespace> {
         None
     }
-    /// A function, if it is public; without a name, the namespace's site.
+    /// Looks up a function, or the namespace's site function if no name is given. `None` unless it is public.
     fn public_function(
         &self,
         _: &Namespace,
@@ -117,7 +117,7 @@ pub(crate) trait Backend: 'static {
     ) -> Option<Arc<FunctionVersion>> {
         None
     }
-    /// Notes a request that its route's policy did not admit.
+    /// Records that the route's policy rejected a request.
     fn rejected(&self, _: &HttpRequest, _: &Route, _: ClientAddress, _: &RequestId, _: ErrorCode) {}
     /// Where requests and their bytes are counted.
     fn metering(&self) -> Option<&Metering> {
@@ -340,7 +340,8 @@ impl<B: Backend> Pipeline<B> {
         Ok(own.or_else(|| self.backend.domain(name.trim_end_matches('.'))))
     }
 
-    /// Whether a domain is a custom domain of the request's namespace that does not include the namespace subdomains.
+    /// Whether `domain` is a custom domain of the request's namespace. The base domain and its parents never count,
+    /// because all namespaces share them.
     fn is_own_domain(&self, request: &HttpRequest, domain: &str) -> bool {
         let base = self.options.base_domain.as_deref();
         let below = base.and_then(|base| base.strip_suffix(domain));
@@ -418,8 +419,8 @@ impl Drop for InFlight<'_> {
     }
 }
 
-/// Writes the access log. It has no query and no headers except a client's own request id, which is shortened
-/// and escaped.
+/// Writes the access log. It omits the query and all headers except the client's own request id, which is shortened and
+/// escaped.
 fn log(
     head: &HttpRequest,
     client: ClientAddress,

@@ -32,7 +32,7 @@ struct Build {
 }
 
 impl Reload {
-    /// Notes the end of a deploy.
+    /// Records the result of a deploy.
     pub fn report(&self, error: Option<String>) {
         let mut build = self.0.lock();
         if error.is_none() {
@@ -66,7 +66,8 @@ impl Reload {
                 respond::json_bytes(StatusCode::OK, build.into())
             }
             _ => {
-                // Read first, so that a page which is made during a deploy reloads after it.
+                // Reads the deploy time before calling the handler, so that a page rendered during a deploy reloads
+                // afterwards.
                 let deployed = self.0.lock().deployed;
                 let response = inner.await;
                 let is_page = has_html(request.headers(), ACCEPT)
@@ -99,7 +100,7 @@ async fn with_script(page: HttpResponse, deployed: u64) -> HttpResponse {
     for name in [CONTENT_LENGTH, ETAG] {
         head.headers_mut().remove(name);
     }
-    // Browsers append content after the end of a document to its body.
+    // The script can go after `</html>`, because browsers move trailing content into the body.
     let script = format!("<script src=\"{SCRIPT_PATH}\" data-deployed=\"{deployed}\"></script>\n");
     head.set_body(BoxBody::new([&html[..], script.as_bytes()].concat()))
 }

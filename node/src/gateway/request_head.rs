@@ -1,4 +1,4 @@
-//! The head of an HTTP request, for the function that it starts.
+//! Serializes the head of an HTTP request for the function that it invokes.
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ const PREFIX_SLASHES: usize = 4;
 /// The initial buffer size, which fits the JSON of most request heads.
 const INITIAL_BYTES: usize = 1024;
 
-/// The head as JSON. `Authorization` and `X-API-Key` are left out unless `is_shown` accepts their values, because a
-/// caller from another namespace gives its key to the platform and not to the function.
+/// The head as JSON. `Authorization` and `X-API-Key` are left out unless `is_shown` accepts their values, so that a
+/// function cannot read the API key of a caller from another namespace.
 pub(super) fn to_json(
     request: &HttpRequest,
     kind: RouteKind,
@@ -98,7 +98,7 @@ pub(super) fn own_path(path: &str, kind: RouteKind) -> &str {
     }
 }
 
-/// The part of a path that comes before the function's own, if the function has paths below it.
+/// The `/v1/invoke/{namespace}/{function}` part of a path. Empty for other kinds of route.
 pub(super) fn prefix(path: &str, kind: RouteKind) -> &str {
     match kind {
         RouteKind::InvokeIn => path.strip_suffix(own_path(path, kind)).unwrap_or(path),
@@ -106,7 +106,7 @@ pub(super) fn prefix(path: &str, kind: RouteKind) -> &str {
     }
 }
 
-/// `content-type` as `Content-Type`.
+/// Capitalizes a header name: `content-type` becomes `Content-Type`.
 fn canonical(name: &str) -> impl Iterator<Item = char> {
     let mut is_first = true;
     name.chars().map(move |letter| {

@@ -43,7 +43,7 @@ pub(crate) fn ok(value: &impl Serialize) -> Result<HttpResponse, ApiError> {
     json(StatusCode::OK, value)
 }
 
-/// Marks JSON that the platform has written. Only that keeps its content type on the console's port.
+/// Marks a JSON response from the platform itself. On the console's port, only these responses keep their content type.
 pub(crate) struct PlatformJson;
 
 fn marked(mut response: HttpResponse) -> HttpResponse {
@@ -52,7 +52,7 @@ fn marked(mut response: HttpResponse) -> HttpResponse {
     response
 }
 
-/// A response of bytes that the platform has written as JSON already. They are not copied.
+/// A response with JSON that the platform has already serialized. The bytes are not copied.
 pub(crate) fn json_bytes(status: StatusCode, body: Bytes) -> HttpResponse {
     marked(HttpResponse::with_body(status, body).map_into_boxed_body())
 }
@@ -104,7 +104,7 @@ pub(crate) fn error(mut error: ApiError, request_id: &RequestId) -> HttpResponse
     response
 }
 
-/// The response to a preflight request. It allows every header, since it never allows cookies.
+/// The response to a CORS preflight request. Allowing every header is safe, because cookies are never allowed.
 pub(crate) fn preflight(request: &HeaderMap) -> HttpResponse {
     let mut response = HttpResponse::new(StatusCode::NO_CONTENT);
     let headers = response.headers_mut();

@@ -54,16 +54,17 @@ pub(crate) struct Route {
 /// Which limits of a namespace apply to a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LimitClass {
-    /// None, because the route is about the node, even on a namespace's host.
+    /// No limits apply. For routes about the node itself, even when requested on a namespace's host.
     Exempt,
     /// Like `Management`, but also open to a suspended namespace. For routes that show limits, usage or logs.
     Report,
-    /// Over the request limit, API keys may use a reserve, so that a tenant can find and fix the cause of a flood.
+    /// Like `Standard`, but API keys get extra requests above the limit, so that a tenant can find and fix the cause of
+    /// a flood.
     Management,
     /// Like `Standard`, plus the limit on SQL time. For routes that use the tenant's database, unless they cancel
     /// or delete work, which must stay available.
     Sql,
-    /// Suspension and the request limit.
+    /// Rejected if the namespace is suspended or over its request limit.
     Standard,
 }
 

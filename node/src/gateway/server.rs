@@ -69,7 +69,7 @@ where
                 Reload::prepare(request.headers_mut());
             }
             if is_console {
-                // Its responses lose their `Content-Encoding`.
+                // Disables compression, because the console's port strips `Content-Encoding` from responses.
                 request.headers_mut().remove(ACCEPT_ENCODING);
             }
             service.call(request)

@@ -179,7 +179,7 @@ async fn an_upgrade_header_does_not_change_where_a_body_ends() {
     let node = node();
     let mut stream = connect(&node.gateway).await;
     actix_web::rt::spawn(node.gateway.server);
-    // A proxy that honours the length has never seen this as a request.
+    // The body looks like a request. Parsing it as one would allow request smuggling past a proxy.
     let body = "GET /v1/functions HTTP/1.1\r\nHost: x\r\n\r\n";
     let request = format!(
         "POST /v1/functions/f/invoke HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nContent-Length: {}\r\n\r\n{body}",

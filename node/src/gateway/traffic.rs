@@ -1,7 +1,7 @@
 //! Counts requests and their bytes for their namespaces.
 //!
-//! Bytes are counted at the socket, so headers, streams, files and WebSocket frames need no code of their own. They
-//! belong to the connection's latest request.
+//! Bytes are counted at the socket, which covers headers, streams, files and WebSocket frames alike. They are
+//! attributed to the connection's latest request.
 
 use std::cell::{Cell, RefCell};
 
@@ -34,7 +34,7 @@ impl Traffic {
         self.unassigned.set(0);
     }
 
-    /// Bytes that arrive between requests belong to the next one.
+    /// Counts received bytes. Bytes that arrive between requests are attributed to the next request.
     pub(super) fn received(&self, bytes: usize, in_request: bool) {
         match in_request && self.is_assigned.get() {
             true => self.add(Quantity::BytesIn, bytes as u64),

@@ -79,7 +79,7 @@ pub fn start(
     })
     .workers(1)
     .max_connections(CONNECTIONS_MAX)
-    // Idle clients must not hold any of the few connections.
+    // Keep-alive is off, so that idle clients cannot use up the few connections.
     .keep_alive(KeepAlive::Disabled)
     .shutdown_timeout(1)
     .disable_signals()

@@ -22,7 +22,7 @@ orama_proto::metrics! {
     }
 }
 
-/// Ticks per second in /proc/self/stat, which the kernel's user interface fixes at 100.
+/// Ticks per second in /proc/self/stat. The kernel's ABI fixes this at 100.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 impl ProcessMetrics {
@@ -40,14 +40,14 @@ impl ProcessMetrics {
         let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else {
             return;
         };
-        // The command's name may hold anything, but no field after it holds a parenthesis.
+        // Splits at the last `)`, because the command name may contain spaces and parentheses.
         let fields: Vec<f64> = stat
             .rsplit_once(')')
             .map_or("", |(_, rest)| rest)
             .split_whitespace()
             .map(|field| field.parse().unwrap_or(0.0))
             .collect();
-        // Fields of proc(5), counted from 3, which is the first one here.
+        // Takes a field number from proc(5). `fields` starts at field 3.
         let field = |number: usize| fields.get(number - 3).copied().unwrap_or(0.0);
         let cpu = (field(14) + field(15)) / TICKS_PER_SECOND;
         self.cpu.inc_by((cpu - self.cpu.get()).max(0.0));

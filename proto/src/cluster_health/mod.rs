@@ -11,7 +11,7 @@ pub use warnings::{LastBackup, cluster_warnings};
 
 /// A node rejects writes when its disk has less free space than this.
 pub const DISK_RESERVED_BYTES: u64 = 32 << 20;
-/// Digits of an id that are shown. `--json` has all of it.
+/// The number of digits of a node id that are shown. `--json` prints the full id.
 const ID_SHOWN: usize = 8;
 
 /// Whether a member did not respond.
@@ -130,7 +130,7 @@ impl Verdict {
         }
     }
 
-    /// The first line is the verdict.
+    /// The report for the CLI. The first line is the worst problem, or the summary of a healthy cluster.
     pub fn lines(&self) -> Vec<String> {
         let mut problems = self.problems.iter();
         let mut lines = match problems.next() {
@@ -197,7 +197,7 @@ fn overdue(status: &ClusterStatus) -> impl Iterator<Item = String> {
         })
 }
 
-/// The nodes that are too old to erase, in a cluster where others do.
+/// Reports nodes whose release cannot erase deleted data, if other nodes' releases can.
 fn not_erasing(status: &ClusterStatus) -> Option<String> {
     let all_nodes = status.nodes.iter().chain(&status.workers);
     let (old, new): (Vec<_>, Vec<_>) =
@@ -208,8 +208,8 @@ fn not_erasing(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// Whether a group has a leader that responds and can reach a quorum. A partitioned node still reports its last known
-/// leader.
+/// Whether a group's leader and a quorum of its voters respond. The reported leader alone is not enough, because a
+/// partitioned node still reports its last known leader.
 fn has_leader(status: &ClusterStatus, group: &ClusterGroup) -> bool {
     let responds = |id: &String| {
         let node = status.nodes.iter().find(|n| n.id == *id);
@@ -244,7 +244,7 @@ fn leaderless(status: &ClusterStatus) -> Option<String> {
     }
 }
 
-/// Whether a node can store changes, as far as that is known.
+/// Whether a node has enough free disk space for writes. True if its free space is unknown.
 fn has_disk_space(node: &ClusterNode) -> bool {
     node.free_bytes
         .is_none_or(|free| free >= DISK_RESERVED_BYTES)

@@ -55,7 +55,7 @@ pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningLi
     let lacks_quorum = causes.any(|cause| matches!(cause, Cause::NoLeader));
     let warnings = problems.chain(notes).map(|(severity, (text, cause))| {
         let (advice, command) = match cause {
-            // Removing a node needs a quorum.
+            // Does not suggest removing the node, because that needs a quorum.
             Cause::Unreachable(_) if lacks_quorum => {
                 ("Start the node again, or check its network.", None)
             }

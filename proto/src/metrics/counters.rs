@@ -12,7 +12,7 @@ use std::fmt::Debug;
 
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 
-/// The values of a label that are known only while the node runs: see [`Counters::begin`].
+/// A placeholder for label values that are known only at runtime: see [`Counters::begin`].
 pub const LATER: &[&str] = &[];
 
 /// A family of counters.

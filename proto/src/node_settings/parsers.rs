@@ -61,7 +61,7 @@ pub(super) fn up_to_a_day(text: Option<&str>) -> Result<Duration, String> {
     duration(..=secs(DAY), rule)(text)
 }
 
-/// From a second to a day. A shorter time would expire during an election.
+/// Accepts a duration from a second to a day. A shorter timeout would expire during a leader election.
 pub(super) fn at_least_a_second(text: Option<&str>) -> Result<Duration, String> {
     up_to_a_day(text)?;
     duration(secs(1).., "must be at least 1s")(text)
@@ -103,7 +103,8 @@ pub(super) fn node_name(text: Option<&str>) -> Result<String, String> {
     require(text.filter(|text| is_node_name(text)), rule).map(str::to_owned)
 }
 
-/// Whether a node name is valid. Names are used in URLs and tables, and wherever an id may be used.
+/// Whether a node name is valid. It must be safe in URLs, and must not look like a node id because commands accept
+/// both.
 pub fn is_node_name(name: &str) -> bool {
     let is_id = name.len() == 16 && name.bytes().all(|b| b.is_ascii_hexdigit());
     is_name(name, NODE_NAME_MAX) && !name.bytes().all(|b| b == b'.') && !is_id

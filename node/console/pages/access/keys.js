@@ -37,7 +37,7 @@ export function showNewKey(key, title = "New API key") {
   const element = dialog(title, [notice("warn", "Copy the API key now. It is not shown again."), code(key)], {
     wide: true,
   });
-  // With the focus on Close, a second Enter would lose the key.
+  // Moves the focus off Close, so that pressing Enter twice does not dismiss the key before it is copied.
   element.querySelector("pre")?.focus();
   return element;
 }

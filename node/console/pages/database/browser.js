@@ -61,7 +61,7 @@ function tableCard(view, table) {
     const offset = (page - 1) * PAGE_ROWS;
     const { key, columns } = table;
     const expressions = [...key, ...columns.map(({ name }) => name)].map(column);
-    // One more row tells whether there is a next page.
+    // Fetches one extra row to find out whether there is a next page.
     const found = await selectCells(
       view,
       expressions,
@@ -113,7 +113,7 @@ function tableCard(view, table) {
   });
   rows.classList.add("flush", "cells");
 
-  // Counting reads the whole table, so the rows do not wait for it. If it fails, paging works without a total.
+  // The count loads separately, because it scans the whole table. If it fails, paging works without a total.
   const [total, pageCount] = [h("span.muted.subtitle"), h("span")];
   const { from, args } = selection(view, table);
   query(view, `SELECT count(*) AS n ${from}`, args).then(

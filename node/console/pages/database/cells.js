@@ -1,5 +1,5 @@
-// SQLite values, without loss. The API's JSON does not distinguish a BLOB from text, or 1.0 from 1, so queries also
-// select each value's type.
+// Reads and writes SQLite values losslessly. The API's JSON does not distinguish a BLOB from text, or 1.0 from 1, so
+// queries also select each value's type.
 import { format, h, text } from "../../ui.js";
 
 /**
@@ -11,13 +11,13 @@ import { format, h, text } from "../../ui.js";
 /** @param {string} name */
 export const quoted = (name) => `"${name.replaceAll('"', '""')}"`;
 
-/** The alias of the browsed table. It also tells the console's statements from the application's. */
+/** The alias of the browsed table. The Slow statements tab also uses it to hide the console's own queries. */
 export const ALIAS = "_console";
 
 /** @param {{ name: string }} table */
 export const aliased = ({ name }) => `${quoted(name)} AS ${ALIAS}`;
 
-/** Without the alias, SQLite would read the name of a dropped column as a string. @param {string} name */
+/** A qualified column name. Unqualified, a dropped column would be read as a string literal. @param {string} name */
 export const column = (name) => `${ALIAS}.${quoted(name)}`;
 
 /** @param {View} view @param {string} sql @param {unknown[]} [args] @param {string} [at] an earlier time to read */
@@ -98,6 +98,6 @@ export function showCell(cell) {
   const typed = toInput(cell);
   const size = bytes !== undefined && h("small.muted", ` ${format.bytes(bytes)}`);
   if (type === "blob") return [`x'${typed.slice(0, 32)}${typed.length > 32 ? "…" : "'"}`, size];
-  // A cell with a size may be shortened already, so there is no rest to show here.
+  // Cells from `selectCells` may already be truncated, so they show their size instead of a "Show all" button.
   return size && typed.length > 60 ? [text(`${typed.slice(0, 59).toWellFormed()}…`), size] : text(typed, 60);
 }

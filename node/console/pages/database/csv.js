@@ -27,7 +27,7 @@ export const csv = (rows) => rows.map((row) => `${row.map(csvCell).join(",")}\r\
 export async function exportTable(view, table, progress) {
   const { from, args, order, sort, range } = selection(view, table);
   const names = table.columns.map(({ name }) => name);
-  // Continuing after a rowid, unlike an offset, neither skips nor repeats rows when others are written meanwhile.
+  // Pages by rowid where possible. An offset could skip or repeat rows during concurrent writes.
   const rowid = table.hasRowid && !sort && column(table.key[0]);
   const list = `${names.map((name, at) => `${column(name)} AS v${at}`).join(", ")}, ${rowid || "NULL"} AS id`;
   const parts = [new Blob([csv([names])])];
@@ -47,7 +47,7 @@ export async function exportTable(view, table, progress) {
         if (items.length < limit) return saveFile(`${table.name}.csv`, new Blob(parts));
         [count, last] = [count + limit, items[limit - 1].id];
       } catch (error) {
-        // A response holds 32 MiB.
+        // Retries with a smaller batch if the result exceeds the response limit of 32 MiB.
         if (!(error instanceof ApiError && error.status === 413 && limit > 1)) throw error;
         limit = Math.ceil(limit / 4);
       }

@@ -37,7 +37,7 @@ export function editor(view) {
   });
   area.addEventListener("input", () => {
     if (view.query.has("sql")) view.setQuery({ sql: "" });
-    // The storage has a quota, and a request takes no more than this.
+    // Very long drafts are not saved: sessionStorage has a quota, and they exceed the SQL request limit anyway.
     sessionStorage.setItem(draft, area.value.length < 1_000_000 ? area.value : "");
   });
   const results = h("div.stack");

@@ -22,7 +22,7 @@ import { aliased, column, query, quoted, selectCells, showCell } from "./cells.j
 import { tableMenu } from "./schema.js";
 
 const PREVIEW_ROWS = 50;
-/** Every query of the past may have to rebuild the database, so this one also returns the columns. */
+/** Lists the tables and their columns in one query, because each history query may have to rebuild the database. */
 const TABLES = `SELECT name, (SELECT json_group_array(name) FROM pragma_table_xinfo(t.name) WHERE hidden != 1) AS names
   FROM pragma_table_list AS t WHERE type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*'
   AND name NOT GLOB '_orama_*' ORDER BY name = 'orama_migrations', name`;
@@ -34,7 +34,7 @@ const TONES = { rows: "neutral", schema: "info", restore: "warn" };
 /** @param {Query} [query] */
 const here = (query) => link("database", { tab: "history", ...query });
 
-/** The API's text has microseconds, which a `Date` would lose. @param {string} at */
+/** Shows a time. The tooltip keeps the API's microseconds, which a `Date` would lose. @param {string} at */
 const moment = (at) => h("time", { title: at }, format.dateTime(at) || text(at, 40));
 
 /** @param {View} view */
@@ -50,7 +50,7 @@ export function recovery(view) {
 async function restore(view, label, at, name) {
   const what = name === null ? "All tables return" : "The table returns";
   const body = name === null ? { at } : { at, tables: [name] };
-  // The restore itself reports an error.
+  // A failed preview is ignored, because the restore reports its own errors.
   const preview = await view.api.post("/v1/rqlite/history/preview", {}, body).catch(() => undefined);
   /** @type {(start: string, tables?: string[]) => Child} */
   const listed = (start, tables) => !!tables?.length && notice("warn", `${start}: ${tables.join(", ")}.`);

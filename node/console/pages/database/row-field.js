@@ -5,7 +5,7 @@ import { constraints } from "./schema.js";
 import { preferredType } from "./selection.js";
 
 const TYPES = { null: "NULL", text: "Text", integer: "Integer", real: "Real", blob: "BLOB (hex)" };
-/** A longer value would make a text area slow. It can be downloaded, or replaced from a file. */
+/** Longer values would make a text area slow, so they can only be downloaded or replaced from a file. */
 const EDITABLE_BYTES = 32 * 1024;
 /** The largest value that fits in a request together with its statement. */
 const FILE_BYTES = 900 * 1024;
@@ -18,7 +18,7 @@ const FILE_BYTES = 900 * 1024;
 export function valueField(column, original, canEdit) {
   const { name } = column;
   const isLocked = !canEdit || column.hidden > 0;
-  // Without a prefix, a column named `classList` would hide that property of the form.
+  // Control names have a prefix, so that a column named `classList` does not shadow that property of the form.
   const type = select(`type:${name}`, original ? TYPES : { default: "Default", ...TYPES }, original?.type, {
     "aria-label": `Type of ${name}`,
     disabled: isLocked,
@@ -26,7 +26,7 @@ export function valueField(column, original, canEdit) {
   const area = textarea(`value:${name}`, "", { rows: 1, dir: "auto", "aria-label": `Value of ${name}` });
   const file = h("input", { type: "file", hidden: true });
   const tools = h("div.row.muted");
-  /** The value that was read or loaded, until the user changes it. A text area would alter its line breaks. */
+  /** The exact value until the user edits it. Reading it back from the text area would alter its line breaks. */
   let held = original;
 
   /** @param {typeof held} cell */
@@ -56,7 +56,7 @@ export function valueField(column, original, canEdit) {
     hold(undefined);
   });
   type.addEventListener("change", () => {
-    // The start of a long value must not be saved in place of the whole.
+    // Clears the text for NULL, for the default, and for a truncated preview, which must not be saved as the value.
     if (area.readOnly || type.value === "null" || type.value === "default") area.value = "";
     hold(type.value === original?.type && !area.value ? original : undefined);
   });

@@ -68,7 +68,7 @@ export async function rowPage(view, table) {
   }
 
   /**
-   * Runs a statement on the row, unless that has changed since it was shown.
+   * Runs a statement on the row, unless the row has changed since it was shown.
    * @param {string} sql @param {unknown[]} args
    */
   async function change(sql, args) {

@@ -12,12 +12,13 @@ import { ALIAS, query } from "./cells.js";
 
 /** @param {View} view @param {Entry} entry @returns {Promise<Table>} */
 export async function describe(view, entry) {
-  // A full-text table has hidden columns, such as `rank`, that hold no data.
+  // `hidden != 1` skips the hidden columns of a full-text table, such as `rank`, which hold no data.
   const sql = `SELECT ${ALIAS}.*, wr FROM pragma_table_list(?1), pragma_table_xinfo(?1) AS ${ALIAS}
     WHERE hidden != 1 ORDER BY cid`;
   const columns = /** @type {(TableColumn & { wr: number })[]} */ ((await query(view, sql, [entry.name])).items);
   if (!columns.length) throw new Error("The table no longer exists.");
-  // The primary key of a rowid table may be NULL in several rows. A column can shadow each name of the rowid.
+  // Identifies rows by rowid, because a rowid table's primary key may be NULL in several rows. This needs a rowid alias
+  // that no column shadows.
   const rowid = ["rowid", "_rowid_", "oid"].filter(
     (alias) => !columns.some(({ name }) => name.toLowerCase() === alias),
   );

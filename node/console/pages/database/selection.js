@@ -31,7 +31,7 @@ export function condition(table, [name, operator, typed]) {
   if (!OPERATORS.includes(operator)) throw new Error(`There is no filter ${operator}.`);
   if (operator.endsWith("NULL")) return { sql: `${column(name)} ${operator}`, args: [] };
   if (operator === "contains") return { sql: `instr(lower(${column(name)}), lower(?))`, args: [typed] };
-  // SQLite converts an argument to the column's type, but an untyped column has none.
+  // Infers the argument's type from its text, because SQLite does not convert arguments for an untyped column.
   const isText = table.columns.some((one) => one.name === name && preferredType(one) === "text");
   const number = /^(0|-?[1-9]\d*)$/.test(typed) ? "integer" : /^-?\d+\.\d+$/.test(typed) ? "real" : "text";
   const hex = /^x'(.*)'$/i.exec(typed)?.[1];

@@ -15,7 +15,7 @@ const measure = (title, key, unit) => ({
   sort: (info) => info[key],
 });
 
-/** The statistics omit values, and the query plan rarely depends on them. @param {Info} info */
+/** Links to the query plan. The statistics omit values, so NULL is used; it rarely matters. @param {Info} info */
 const explain = ({ sql }) =>
   /^\s*(SELECT|WITH|UPDATE|DELETE)\b/i.test(sql) &&
   h(

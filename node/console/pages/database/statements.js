@@ -18,7 +18,7 @@ export function statementsOf(script) {
   }
   for (const { 0: token, index } of script.matchAll(TOKEN)) {
     if (token.startsWith("--") || token.startsWith("/*")) continue;
-    // The body of a trigger has semicolons of its own.
+    // Semicolons in a trigger's body do not end the statement.
     const isInTrigger = () =>
       /^CREATE (TEMP\w* )?TRIGGER/.test(words.slice(0, 3).join(" ")) && words.slice(-2).join("") !== ";END";
     if (token === ";" && !isInTrigger()) {

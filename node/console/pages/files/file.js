@@ -55,8 +55,8 @@ function decode(bytes, isCut) {
 }
 
 /**
- * An image, if the browser can decode the bytes. An SVG runs no scripts in an <img>, but would if its `blob:` URL were
- * opened in a tab, with the console's origin. A `data:` URL has no origin.
+ * An image, if the browser can decode the bytes. It uses a `data:` URL, which has no origin. With a `blob:` URL, an SVG
+ * opened in its own tab could run scripts in the console's origin.
  * @param {Blob} blob @param {string} type
  */
 async function image(blob, type) {

@@ -30,7 +30,7 @@ export default function files(view) {
   const list = table(view, {
     label: "Files",
     async load(after) {
-      // Only a list with a prefix is sorted by name. Boxing keeps the client from omitting an empty one.
+      // The API sorts by name only if `prefix` is sent. `Object()` stops the client from dropping an empty prefix.
       const params = { prefix: Object(prefix()), after, limit: 50 };
       const { files, next, total_bytes } = await view.api.get("/v1/storage/files", params);
       fill(used, `The namespace stores ${format.bytes(total_bytes ?? 0)}.`);
@@ -98,7 +98,7 @@ function upload(view) {
       body.append("file", file);
       /** @type {Schemas["Uploaded"]} */
       const { cid, name } = await (await view.api.send("POST", "/v1/storage/upload", { body })).json();
-      // A form loses the slashes and quotes of a name.
+      // Restores the full name through `pin`, because a multipart upload loses its slashes and quotes.
       if (name !== folder + file.name) await view.api.post("/v1/storage/pin", {}, { cid, name: folder + file.name });
     }
     toast(`Uploaded ${format.plural(chosen.length, "file")}`);

@@ -87,7 +87,7 @@ export default async function detail(view) {
   };
   const [top, body] = [h("div", heading()), h("div.stack", tab())];
 
-  // Follows deploys, as while the function is being developed.
+  // Polls the function, so that the page updates after a deploy or a status change.
   view.every(3000, async () => {
     const before = version;
     version = await load().catch(() => before);

@@ -11,7 +11,7 @@ export async function existingVersions(view, name) {
 }
 
 /**
- * As in `orama function versions`, which does not show the values of variables either.
+ * The differences between two versions. Like `orama function versions`, it hides the values of environment variables.
  * @param {Version} before @param {Version} after
  */
 function changes(before, after) {

@@ -12,7 +12,7 @@ const PERIODS = {
   "168h": "Last 7 days",
 };
 
-/** The controls that a function's page shares. */
+/** The filter controls that the Logs page and a function's page both use. */
 export const commonFilters = () => [
   input("text", { type: "search", placeholder: "Search logs and errors", "aria-label": "Search logs and errors" }),
   select("status", STATUSES, "", { "aria-label": "Status" }),

@@ -38,7 +38,7 @@ async function deadLetterOf(view, last) {
  * @param {View} view @param {Invocation} one @param {Invocation} last
  */
 async function remedies(view, one, last) {
-  // The function may have been deleted, and its logs are still worth showing.
+  // Errors are ignored, so that the logs of a deleted function can still be shown.
   const [[current, previous], letter] = await Promise.all([
     existingVersions(view, one.function).catch(() => []),
     deadLetterOf(view, last).catch(() => undefined),

@@ -24,7 +24,7 @@ const POLL_MILLIS = 1000;
 /** Polls overlap, to find records that another node stored late. */
 const OVERLAP_SECONDS = 3;
 const LINES_SHOWN = 5;
-/** The list stands still for this long after the pointer moved over it, so that a click hits the intended row. */
+/** Updates pause for this long after the pointer moves over the list, so that a click hits the intended row. */
 const HOLD_MILLIS = 1500;
 
 /** @param {Invocation} one @param {string} wanted text that the user searched for */
@@ -53,7 +53,7 @@ function row(one, wanted) {
 }
 
 /**
- * The URL keeps `paused`, and `before` for older pages.
+ * The live list of invocations. Its state is in the URL: `paused`, and `before` for older pages.
  * @param {View} view @param {() => Query} filter parameters of `/v1/logs` @param {() => Child} nothing the empty state
  */
 export function stream(view, filter, nothing) {
@@ -66,7 +66,7 @@ export function stream(view, filter, nothing) {
 
   async function poll() {
     const [mine, began, isLoaded] = [++latest, Date.now(), polledAt > 0];
-    // An age does not depend on the browser's clock, and keeps a search without results from starting over.
+    // Later polls search only the time since the previous poll. `since` is relative, so the browser's clock may be off.
     const recent = isLoaded && { since: `${Math.ceil((began - polledAt) / 1000) + OVERLAP_SECONDS}s` };
     const query = { ...filter(), ...recent, limit: LIMIT, before: view.query.get("before") };
     const page = await view.api.get("/v1/logs", query).catch((/** @type {Error} */ error) => error);
@@ -75,7 +75,7 @@ export function stream(view, filter, nothing) {
     fill(notes, silentNodes(page.silent));
     const known = new Set(rows.map(({ id }) => id));
     const added = page.invocations.filter(({ id }) => !known.has(id));
-    // A page that ends early leaves a gap before the rows that are shown, so it replaces them.
+    // If the page has only new records and more follow, there may be a gap before the old rows, so these are dropped.
     const kept = page.next && added.length && added.length === page.count ? [] : rows;
     const all = [...added.map((one) => ({ id: one.id, element: row(one, String(filter().text ?? "")) })), ...kept];
     rows = all.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, LIMIT);

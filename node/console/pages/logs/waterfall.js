@@ -10,7 +10,7 @@ const CAUSE_MASK = 2 ** 22 - 1;
 export const millis = (time) => Date.parse(time.replace(/\.\d+/, "")) + Number(time.match(/\.\d+/) ?? 0) * 1000;
 
 /**
- * `RequestId::mark` in proto/src/id.rs: the bits by which later ids refer to this invocation.
+ * Mirrors `RequestId::mark` in proto/src/id.rs: the hash by which derived request ids refer to this invocation.
  * @param {Invocation} one
  */
 function mark(one) {

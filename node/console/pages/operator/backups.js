@@ -1,4 +1,4 @@
-// Backups: when the last one was taken, and the commands. The CLI takes them, so the cluster knows only of exports.
+// Backups: the time of the last backup, and the commands. The CLI takes backups, so the list comes from the audit log.
 import { ago, card, code, empty, format, h, header, notice, region, table } from "../../ui.js";
 import { resultBadge } from "../audit/index.js";
 import { warningNotice } from "./warnings.js";

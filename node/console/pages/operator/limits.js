@@ -46,7 +46,7 @@ export function limitsCard(view, namespace) {
       ),
       checkbox("force", "Allow a size limit below the current size. No data is deleted."),
     ];
-    /** Sends only the changes, so that it does not undo those of another operator. @param {Record<string, string>} values */
+    /** Sends only changed fields, to preserve another operator's edits. @param {Record<string, string>} values */
     function save({ force }) {
       const changed = controls.filter(({ value, defaultValue }) => value.trim() !== defaultValue);
       const limits = Object.fromEntries(changed.map(({ name, value }) => [name, value.trim() || "default"]));

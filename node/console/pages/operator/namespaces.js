@@ -41,10 +41,10 @@ async function monthlyUsage(view) {
 /** @param {View} view */
 function usageTable(view) {
   const [failures, silent] = [h("div.stack"), h("div")];
-  /** The list works without a report, for example during an upgrade. @param {string} report */
+  /** Turns a failed report into a warning, so that the list still loads. @param {string} report */
   const without = (report) => (/** @type {unknown} */ error) =>
     void failures.append(notice("warn", `${report} is unavailable: ${messageOf(error)}`));
-  // These reports make every node write or measure, so they are not refreshed.
+  // These reports load only once, because they make every node flush its usage or measure its disk.
   const reports = Promise.all([
     monthlyUsage(view).catch(without("This month's usage")),
     view.api.get("/v1/admin/usage").catch(without("Disk usage")),

@@ -112,7 +112,7 @@ export function deadLetters(view, name) {
       });
       const rows = page.dead_letters;
       if (!after && error === (view.query.get("error") || undefined)) {
-        // A bulk action spares the dead letters that arrive after the user has seen the list.
+        // `until` excludes dead letters that arrive after the list was shown from bulk actions.
         const until = new Date(Math.max(0, ...rows.map(({ failed_at }) => Date.parse(failed_at))) + 1).toISOString();
         fill(
           bulk,

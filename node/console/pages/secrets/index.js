@@ -67,7 +67,7 @@ export default function secrets(view) {
     async load() {
       const { secrets, last_used = {}, silent } = await view.api.get("/v1/functions/secrets", { used: 1 });
       fill(incomplete, silentNodes(silent));
-      // A secret may be named like a property of every object, such as `constructor`.
+      // Uses a Map, because a secret's name may be an inherited object property, such as `constructor`.
       const reads = new Map(Object.entries(last_used));
       return secrets.map((name) => ({ name, read: reads.get(name) }));
     },

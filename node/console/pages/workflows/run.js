@@ -48,7 +48,7 @@ function showStep({ name, kind, status, attempts, started_at, ended_at, due_at, 
 function timeline({ run, steps }) {
   if (!steps.length) return h("p.muted", "No step has been recorded.");
   const first = millis(run.created_at);
-  // The browser's clock may be behind the node's.
+  // Extends the timeline at least to the latest step, because the browser's clock may be behind the node's.
   const recorded = Math.max(...steps.map((step) => millis(step.ended_at ?? step.started_at)));
   const last = Math.max(recorded, run.ended_at ? millis(run.ended_at) : Date.now());
   const share = (/** @type {number} */ length) => `${(Math.max(length, 0) / (last - first || 1)) * 99}%`;

@@ -52,7 +52,7 @@ impl Api {
 
 fn parse(query: &str) -> Result<AuditQuery, ApiError> {
     reject_unknown_parameters(query, PARAMETERS)?;
-    // Clients of Orama Network may send a filter without a value.
+    // Empty filters are ignored, because clients of Orama Network may send them.
     let text = |name| {
         let value = path::query(query, name)?.filter(|value| !value.is_empty());
         Ok::<_, ApiError>(value.map(Cow::into_owned))

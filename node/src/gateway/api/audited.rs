@@ -65,7 +65,7 @@ impl Api {
             let principal = principal.unwrap_or(Principal::Anonymous);
             let record = AuditRecord {
                 action: REJECTED.to_owned(),
-                // The path is the client's text, and may hold anything.
+                // Records the route pattern instead of the path, which is arbitrary client input.
                 resource: format!("{} {}", route.method, route.pattern),
                 error: code.as_str().to_owned(),
                 ..self.caller(request, &principal, client, request_id)
@@ -151,7 +151,8 @@ enum Outcome {
     Interrupted,
 }
 
-/// A request that is being audited. Disconnecting drops the handler, and must not avoid the record.
+/// A request that is being audited. It is also recorded on drop, so a client cannot avoid the audit log by
+/// disconnecting.
 struct Recording<'a> {
     api: &'a Api,
     audit: Audit,
@@ -182,11 +183,11 @@ impl Recording<'_> {
             Outcome::Interrupted => record.error = INTERRUPTED.to_owned(),
             Outcome::Failed(code) => {
                 record.error = code.as_str().to_owned();
-                // After a 5xx, the request may still have taken effect.
+                // A 4xx turns sampling on. A 5xx does not, because the request may still have taken effect.
                 is_sampled |= code.status() < 500;
             }
         }
-        // A rejected name may be a credential or a secret's value that was pasted into the wrong field.
+        // Omits a rejected name, which may be a credential or a secret's value that was pasted into the wrong field.
         let is_unknown = matches!(
             outcome,
             Outcome::Failed(ErrorCode::ValidationFailed | ErrorCode::NotFound)

@@ -165,7 +165,7 @@ impl Api {
         })
     }
 
-    /// Rejects a request to an offline namespace, unless it has one of its API keys or the admin token.
+    /// Rejects a request to an offline namespace, unless the caller uses that namespace's API key or the admin token.
     pub(super) fn check_online(&self, call: &Call) -> Result<(), ApiError> {
         let principal = &*call.principal;
         if *principal == Principal::Admin {
@@ -219,7 +219,7 @@ impl Api {
     }
 }
 
-/// The namespace that a request names in its path or query, where it may differ from its credential's.
+/// The namespace that a request names in its path or query. It may differ from the credential's namespace.
 pub(super) fn named_namespace(call: &Call) -> Option<Cow<'_, str>> {
     match call.route.kind {
         RouteKind::InvokeIn | RouteKind::PublicFile => Some(call.capture(0).into()),

@@ -21,7 +21,7 @@ use crate::gateway::body::{self, parse_json};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// JSON may need six characters for each byte of a value.
+/// The size limit of a put body. JSON escaping may need six characters for each byte of a value.
 const PUT_BODY_MAX_BYTES: usize = 6 * CACHE_VALUE_MAX_BYTES + JSON_BODY_MAX_BYTES;
 
 impl Api {

@@ -130,7 +130,7 @@ pub(super) fn parse_group(text: &str) -> Result<GroupId, ApiError> {
         "meta" => Some(0),
         _ => number(named.unwrap_or(text)),
     };
-    // `data-0` would be another name of the metadata group.
+    // Rejects `data-0`, because group 0 is the metadata group.
     id.filter(|id| *id != 0 || named.is_none())
         .map(GroupId)
         .ok_or_else(|| {

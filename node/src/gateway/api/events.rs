@@ -230,7 +230,7 @@ impl Api {
         call: &Call,
         retry: bool,
     ) -> Result<HttpResponse, ApiError> {
-        // Ignoring a filter would discard all dead letters.
+        // Filters are rejected, because ignoring one would retry or discard all dead letters.
         if dead_letters_query(call.request.query_string())?.0 != DeadLetterChoice::default() {
             return Err(ApiError::validation(
                 "since, until and error are not supported here: send them to dead-letters/retry-chosen or discard-chosen",

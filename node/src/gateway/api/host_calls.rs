@@ -9,7 +9,7 @@ use crate::gateway::body::{self, parse_json};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// The largest argument in base64, and room for the others.
+/// The body size limit. It fits the largest argument in base64, plus the other arguments.
 const BODY_MAX_BYTES: usize = FILE_CALL_MAX_BYTES / 3 * 4 + MIB;
 
 impl Api {

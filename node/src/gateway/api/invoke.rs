@@ -48,7 +48,7 @@ fn is_repeatable(headers: &HeaderMap) -> bool {
 
 /// The options of an asynchronous invocation; `None` for a synchronous one.
 fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
-    // The query and the headers of a site are the function's own.
+    // Site requests are never asynchronous, because their query and headers belong to the function.
     if call.route.kind == RouteKind::Site {
         return Ok(None);
     }
@@ -132,7 +132,7 @@ impl Api {
         })
     }
 
-    /// `known` is the version that will run, according to this node's local metadata.
+    /// Runs or enqueues the invocation. `known` is the version that will run, according to this node's local metadata.
     async fn run(
         &self,
         call: &mut Call,
@@ -145,7 +145,8 @@ impl Api {
         if may_be_limited
             || body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES
         {
-            // Only callers that may invoke the function use its rate limit, and get memory for large bodies.
+            // Checks access before reading the body, so that unauthorized callers use up neither the rate limit nor
+            // body memory.
             let allowed = self.admit(call, &namespace, &function);
             if let Err(error) = Box::pin(allowed).await {
                 body::drain(&mut call.body).await;
@@ -161,7 +162,7 @@ impl Api {
                 return Err(error);
             }
         };
-        // An asynchronous invocation waits in its queue instead.
+        // Asynchronous invocations skip this quota check. They wait in their queue instead of being rejected.
         if queue_options.is_none()
             && *call.principal != Principal::Admin
             && let Err(error) = self.platform.quotas().check_invocation(namespace.as_str())
@@ -169,7 +170,7 @@ impl Api {
             super::quotas::drain_small_body(call).await;
             return Err(error);
         }
-        // Meanwhile actix reads the body, so that a small one needs no timer.
+        // Yields so that actix can buffer the body. A small body can then be read without starting a timer.
         yield_to_ready_tasks().await;
         let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
         let streams = known.is_some_and(|known| known.spec.options.stream);
@@ -203,7 +204,8 @@ impl Api {
         }
         invoke.http_request = request.map(HttpExchange::new);
         let ended = self.platform.invoker().invoke(invoke).await?;
-        // After a longer invocation, batching gains little, and the response would wait behind other long invocations.
+        // Yields to batch responses, but only after an invocation of under 1 ms. Otherwise batching gains little, and
+        // the response would wait behind other long invocations.
         if ended.duration_ms == 0 {
             yield_to_ready_tasks().await;
         }
@@ -259,8 +261,8 @@ impl Api {
     }
 }
 
-/// The namespace and the function. The namespace is that of the path, else of the credential, the host or the
-/// query, which must not contradict each other.
+/// Resolves the namespace and the function to invoke. The namespace comes from the path, the credential, the host name
+/// or the query, in that order. Conflicting namespaces are rejected.
 pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
     if call.route.kind == RouteKind::InvokeIn {
         let namespace = Namespace::parse(call.capture(0))?;

@@ -80,7 +80,7 @@ impl Api {
         let wasm_only = path::flag(text, "wasm_only")?;
         let found = self.platform.logs().query(query).await?;
         let invocations = found.records;
-        // The log of a deleted function stays readable as long as it is kept.
+        // Returns 404 only if there are no records, so that the logs of a deleted function stay readable.
         let unknown = || self.platform.meta().versions(&namespace, &name).is_none();
         if invocations.is_empty() && unknown() {
             self.await_consistency(call).await?;
@@ -212,7 +212,7 @@ pub(super) fn time(text: &str, name: &str) -> Result<Timestamp, ApiError> {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         Timestamp(Timestamp::now().0.saturating_sub(micros))
     };
-    // A bare number might be meant as seconds since 1970.
+    // An age needs a unit, because a bare number might be meant as a Unix timestamp.
     let time = parse_duration(text).filter(|_| text.ends_with(|c: char| c.is_alphabetic()));
     let day = || Timestamp::parse(&format!("{text}T00:00:00Z"));
     let at = Timestamp::parse(text)

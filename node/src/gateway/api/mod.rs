@@ -88,7 +88,7 @@ impl Api {
         }
     }
 
-    /// Rejects a tenant's credential if this node may have missed its revocation for too long.
+    /// Rejects a tenant's credential if this node has been cut off for too long, since it may have missed a revocation.
     fn unless_stale(&self, principal: Principal) -> Result<Principal, ApiError> {
         if principal.namespace().is_some() && self.platform.cluster().is_stale() {
             let text =
@@ -169,9 +169,9 @@ impl Backend for Api {
             return Err(error);
         }
         match call.route.kind {
-            // Invocations have no audit record, and skip the boxed handler of their row.
+            // Invocations have no audit record, and bypass the route table's boxed handler.
             RouteKind::Invoke | RouteKind::InvokeIn | RouteKind::Site => self.invoke(call).await,
-            // Boxed, since every invocation would copy its future.
+            // Boxed, so that this large future does not enlarge the future of every invocation.
             _ => Box::pin(self.handle_audited(call)).await,
         }
     }

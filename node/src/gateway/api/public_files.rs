@@ -51,7 +51,8 @@ impl Api {
             None => "public, max-age=31536000, immutable".to_owned(),
             Some(remaining) => format!("private, max-age={remaining}, immutable"),
         };
-        // On any other host, scripts in the file would run in an origin that belongs to others too.
+        // Files that can run scripts are shown inline only on the namespace's own host. Other origins are shared with
+        // other tenants.
         let is_inline =
             media_type::is_passive(&kind) || call.host_namespace.as_ref() == Some(&namespace);
         let disposition = if is_inline { "inline" } else { "attachment" };

@@ -16,8 +16,8 @@ use crate::gateway::{body, respond};
 /// The largest body that is read before a rejection by a limit.
 const DRAINED_MAX_BYTES: usize = 64 * KIB;
 
-/// Drops a small body of a rejected request, which keeps its connection usable. For a large one, the response goes out
-/// at once, and the server closes the connection.
+/// Reads and discards a rejected request's body if it is small, which keeps the connection usable. A large body is left
+/// unread, and the server closes the connection after responding.
 pub(super) async fn drain_small_body(call: &mut Call) {
     let is_small = body::expected(call.request.headers(), usize::MAX) <= DRAINED_MAX_BYTES;
     if is_small && !call.route.kind.is_socket() {
@@ -26,8 +26,8 @@ pub(super) async fn drain_small_body(call: &mut Call) {
 }
 
 impl Api {
-    /// Rejects a request to a namespace that is suspended or over its limit, and counts every other. The body is not
-    /// read yet.
+    /// Rejects a request if its namespace is suspended or over its limit, and counts it otherwise. Runs before the body
+    /// is read.
     pub(super) fn check_limits(&self, call: &Call) -> Result<(), ApiError> {
         let (quotas, principal) = (self.platform.quotas(), &*call.principal);
         let class = call.route.limit_class;
@@ -51,7 +51,7 @@ impl Api {
         quotas.admit_request(namespace, manages && principal.key_limits().is_some())
     }
 
-    /// The namespace in the path; `None` on the routes of the defaults.
+    /// The namespace in the path; `None` on the routes for the cluster's default limits.
     async fn namespace_in_path(&self, call: &Call) -> Result<Option<Namespace>, ApiError> {
         match call.captures.is_empty() {
             true => Ok(None),

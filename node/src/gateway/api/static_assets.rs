@@ -147,7 +147,7 @@ impl Site {
         if gzip.is_some() && response.status().is_success() {
             set(&mut response, CONTENT_ENCODING, "gzip");
         }
-        // The error for a failed condition or range is not the file, and must not be cached like it.
+        // Skips `_headers` for a failed precondition or range, so that the error does not get the file's cache headers.
         if !response.status().is_client_error() {
             self.add_headers(call, &mut response);
         }
@@ -195,7 +195,7 @@ impl Site {
         response
     }
 
-    /// Lets the site frame its own files, and applies `_headers`. Its first value for a header replaces the default.
+    /// Allows same-origin framing, and applies `_headers`. The first rule for a header replaces its default value.
     fn add_headers(&self, call: &Call, response: &mut HttpResponse) {
         set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
         let Some(rules) = self.rules() else { return };
@@ -233,7 +233,7 @@ fn chunks(mut content: Bytes) -> impl Stream<Item = Result<Bytes, ApiError>> + u
     }))
 }
 
-/// Whether a list such as `gzip, br;q=0` names something with a weight above 0.
+/// Whether a header with a list such as `gzip, br;q=0` includes `wanted` with a weight above 0.
 fn accepts(headers: &HeaderMap, header: HeaderName, wanted: &str) -> bool {
     let lists = headers
         .get_all(header)

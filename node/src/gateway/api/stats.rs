@@ -13,7 +13,8 @@ use super::logs::reject_unknown_parameters;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
-/// Warnings matter most when a group has no leader, so they do not wait long for one.
+/// The timeout for reading the last backup's time. It is short because the read needs a leader, and warnings matter
+/// most when there is none.
 const LAST_BACKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Api {

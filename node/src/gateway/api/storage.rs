@@ -118,7 +118,7 @@ impl Api {
         store.await.map_err(storage::api_error)
     }
 
-    /// Returns a file. A backup does not count as a use of it.
+    /// Returns a file. `is_use` updates its last-used time, and is false for backups.
     pub(super) async fn download(
         &self,
         call: &Call,
@@ -350,8 +350,8 @@ fn chunks(
     stream::iter(read).buffered(READ_AHEAD_CHUNKS)
 }
 
-/// Makes clients save the file under its name, whatever characters it has (RFC 6266). Some, such as curl, read only
-/// the plain form.
+/// Builds a `Content-Disposition` value for any file name (RFC 6266). It includes an ASCII `filename`, because some
+/// clients, such as curl, ignore `filename*`.
 fn disposition(disposition_type: &str, name: &str) -> String {
     let mut text = disposition_type.to_owned();
     if !name.is_empty() {

@@ -1,6 +1,7 @@
 //! Responses that go out before the function has finished: streams, and responses that precede background work.
 //!
-//! The invocation runs in its request's task like any other, and only gets a task of its own when it outlives that.
+//! An invocation starts in its request's task. It moves to its own task only if it is still running when the response
+//! begins or the client leaves.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -47,7 +48,7 @@ impl Drop for Client {
 }
 
 impl Client {
-    /// Runs the invocation until it sends a part. Returns its result if it ends without one.
+    /// Runs the invocation until it starts a response. Returns its result if it ends before that.
     async fn run(&mut self) -> Option<Result<InvokeOutput, ApiError>> {
         let (http, invocation) = (&self.http, self.invocation.as_mut()?);
         let ended = tokio::select! {
@@ -113,8 +114,8 @@ fn broken() -> ApiError {
 }
 
 impl Api {
-    /// Invokes a function with `stream: true` or `compatibility: workers`. Until it sends something, it may respond or
-    /// fail like any other.
+    /// Invokes a function with `stream: true` or `compatibility: workers`. If it ends before it starts a response, its
+    /// result or error is returned as for a non-streaming function.
     pub(super) async fn invoke_streaming(
         &self,
         mut invoke: Invoke,

@@ -199,7 +199,7 @@ fn parse_query(query: &str) -> Result<SubscribeQuery, ApiError> {
     }
     let member = Member {
         id: id.into_owned(),
-        // Clients rely on invalid data being left out.
+        // Invalid JSON is ignored instead of rejected, because clients rely on that.
         meta: serde_json::from_str(&meta).ok(),
     };
     Ok(SubscribeQuery {

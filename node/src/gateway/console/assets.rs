@@ -21,14 +21,14 @@ struct Asset {
 
 static ASSETS: &[Asset] = &include!(concat!(env!("OUT_DIR"), "/console_assets.rs"));
 
-/// A path without a file extension is a view, which the router in `index.html` shows.
+/// Finds an embedded file. Paths without a file extension get `index.html`, whose client-side router handles them.
 fn find(path: &str) -> Option<&'static Asset> {
     let is_file = path.rsplit('/').next()?.contains('.');
     let path = if is_file { path } else { "index.html" };
     ASSETS.iter().find(|asset| asset.path == path)
 }
 
-/// Returns a file, or redirects a path outside of [`PREFIX`] there.
+/// Serves a console file. Paths outside of [`PREFIX`] are redirected to the console's root.
 pub(super) fn serve(request: &HttpRequest) -> Option<HttpResponse> {
     let mut response = match request.path().strip_prefix(PREFIX) {
         Some(path) => file(request, find(path)?),

@@ -1,8 +1,8 @@
 //! The response headers of the console's port.
 //!
 //! A script that a tenant serves from this port would satisfy `script-src 'self'`, and a page would share the origin of
-//! the console. So every response of the API loses all but a few headers, and is a download unless it is marked as
-//! [`PlatformJson`].
+//! the console. So API responses are stripped to an allowlist of headers, and are served as downloads unless they are
+//! marked as [`PlatformJson`].
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
@@ -15,10 +15,10 @@ use crate::gateway::respond::PlatformJson;
 pub(super) const CONSOLE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self' blob: data:; connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
-/// Without `allow-downloads`, a browser would not save an attachment that a link points at.
+/// The CSP of API responses. It has `allow-downloads`, so that browsers can save linked attachments.
 const API_POLICY: &str = "sandbox allow-downloads; default-src 'none'; frame-ancestors 'none'";
 
-/// The media type that a download had.
+/// The original media type of a response that was turned into a download.
 const X_ORAMA_CONTENT_TYPE: HeaderName = HeaderName::from_static("x-orama-content-type");
 const MEDIA_TYPE_MAX_BYTES: usize = 100;
 
@@ -72,7 +72,7 @@ pub(super) fn restrict(response: &mut HttpResponse, path: &str) {
         if let Some(media_type) = text(&header::CONTENT_TYPE).and_then(media_type) {
             set(response, X_ORAMA_CONTENT_TYPE, media_type);
         }
-        // For a signed URL, the platform has written the header and escaped the file's name.
+        // Keeps the file name only for signed URLs, where the platform wrote the header and escaped the name.
         let disposition =
             text(&header::CONTENT_DISPOSITION).filter(|_| path.starts_with("/v1/files/"));
         let name = disposition.and_then(|it| it.find(';').map(|at| &it[at..]));
@@ -83,7 +83,7 @@ pub(super) fn restrict(response: &mut HttpResponse, path: &str) {
     protect(response, API_POLICY);
 }
 
-/// The `TYPE/SUBTYPE` of a content type, if it is plain.
+/// The `TYPE/SUBTYPE` of a content type, if it is short and has no special characters.
 fn media_type(content_type: &str) -> Option<&str> {
     let essence = content_type.split(';').next()?.trim();
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/+-.".contains(&byte);

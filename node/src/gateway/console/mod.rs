@@ -98,7 +98,7 @@ fn rejection(error: ApiError, path: &str) -> HttpResponse {
     let request_id = RequestId::random();
     let mut response = respond::error(error, &request_id);
     respond::finish(&mut response, &request_id, path);
-    // The request's body may be unread.
+    // Closes the connection, because the request's body may be unread.
     response
         .head_mut()
         .set_connection_type(ConnectionType::Close);

@@ -1,7 +1,7 @@
 //! Keeps other web sites and functions away from the console's port.
 //!
-//! Any site can point its own DNS name at this port (DNS rebinding), but the browser then sends that name as the host.
-//! WebSockets and forms are not subject to CORS, but they name the origin of their page.
+//! The `Host` check stops DNS rebinding, where a site points its own DNS name at this port. The `Origin` check stops
+//! cross-origin WebSockets and forms, which are not subject to CORS.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -13,7 +13,7 @@ use orama_proto::ApiError;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline;
 
-/// `hosts` are the configured host names.
+/// Rejects requests from functions, for unknown hosts, or from other origins. `hosts` are the configured host names.
 pub(super) fn check(request: &HttpRequest, hosts: &[String]) -> Result<(), ApiError> {
     if request.headers().contains_key(FUNCTION_HEADER) {
         return Err(forbidden("this port is closed to functions"));
@@ -49,7 +49,7 @@ fn is_allowed(host: &str, hosts: &[String]) -> bool {
         || names.any(|allowed| allowed.eq_ignore_ascii_case(name))
 }
 
-/// The port counts too, because tenants' pages run on another port of the same host.
+/// Whether `origin` matches `host`. The port must match too, because tenants' sites use another port of the same host.
 fn is_origin_of(host: &str, origin: &str) -> bool {
     let authority = origin
         .strip_prefix("http://")

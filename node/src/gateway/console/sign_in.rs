@@ -29,7 +29,7 @@ struct Enabled {
     console: SocketAddr,
     api_key: Zeroizing<String>,
     admin_token: Zeroizing<String>,
-    /// The code of the newest link until it is used, and its expiry.
+    /// The newest link's code and its expiry; `None` once the code is used.
     code: Option<(Zeroizing<String>, Instant)>,
 }
 
@@ -68,7 +68,8 @@ impl SignIn {
         Ok(link)
     }
 
-    /// An invalid code leaves the current code valid, so that an old tab cannot invalidate a new link.
+    /// Exchanges a code for the credentials. A wrong code leaves the current code valid, so that an old tab cannot
+    /// invalidate a new link.
     fn redeem(&self, given: &str, now: Instant) -> Option<Value> {
         let mut enabled = self.0.lock();
         let enabled = enabled.as_mut()?;

@@ -158,7 +158,7 @@ fn flag(field: &str, text: &str) -> Result<bool, ApiError> {
 
 fn number(field: &str, text: &str) -> Result<u32, ApiError> {
     let text = text.trim();
-    // `parse` would accept a leading plus sign.
+    // Checks for digits first, because `parse` would accept a leading plus sign.
     Some(text)
         .filter(|text| text.bytes().all(|b| b.is_ascii_digit()))
         .and_then(|text| text.parse().ok())

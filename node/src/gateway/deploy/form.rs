@@ -30,7 +30,7 @@ pub(crate) struct Form {
     pub(crate) wasm: Bytes,
     /// The archive of static assets, which is not validated yet.
     pub(crate) assets: Option<Bytes>,
-    /// The memory for these bytes.
+    /// The memory reservation for the module and the archive.
     pub(crate) _share: Option<Share>,
 }
 
@@ -138,7 +138,8 @@ where
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
         .is_some_and(|kind| kind.to_ascii_lowercase().contains("json"));
-    // The first MiB is enough to find the key, because upstream clients write at most a few short fields before it.
+    // Looks for `wasm_base64` only in the first MiB, because upstream clients write at most a few short fields before
+    // it.
     let mut start = Vec::new();
     while start.len() < MIB {
         match timeout(STALL_TIMEOUT, source.next()).await {

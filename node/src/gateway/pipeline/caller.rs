@@ -55,7 +55,7 @@ impl<B: Backend> Pipeline<B> {
         Ok((principal, selected))
     }
 
-    /// Identifies a caller whose credentials the local metadata does not have.
+    /// The slow path of authentication, for credentials that the check against local metadata rejected.
     async fn identify_again(
         &self,
         request: &HttpRequest,
@@ -67,7 +67,8 @@ impl<B: Backend> Pipeline<B> {
         if !function.is_some_and(|function| function.spec.options.own_auth) {
             return self.identify_confirmed(credentials?, named.as_ref()).await;
         }
-        // Either header may be the application's, so one valid credential is enough.
+        // With `own_auth`, either header may carry the application's own credential, so invalid credentials are
+        // skipped.
         for text in Credentials::each(request.headers()) {
             if let Ok(principal) = self
                 .backend
@@ -80,8 +81,8 @@ impl<B: Backend> Pipeline<B> {
         Ok(None)
     }
 
-    /// Whether an `OPTIONS` is for a function that handles it itself. Browsers send no credential with it, so only a
-    /// public function can.
+    /// Whether the target function handles CORS preflight requests itself. Only a public function can, because browsers
+    /// send no credential with a preflight.
     pub(super) fn has_own_cors(&self, request: &HttpRequest) -> bool {
         let function = self.public_function(request);
         function.is_some_and(|function| function.spec.options.own_cors)
@@ -104,7 +105,7 @@ impl<B: Backend> Pipeline<B> {
         self.backend.public_function(&namespace, function)
     }
 
-    /// The namespace that a request names beside its credential: in its path, by its host, or in its query.
+    /// The namespace in a request's path, host name or query. The credential is not considered.
     pub(super) fn named_namespace(
         &self,
         request: &HttpRequest,

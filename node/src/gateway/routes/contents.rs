@@ -4,7 +4,7 @@ use orama_proto::api::InvokeText;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
 
-/// Describes a body. The schemas of types that it names go to the generator.
+/// Describes a body, and registers the schemas of the types that it refers to with the generator.
 pub(crate) type Content = fn(&mut SchemaGenerator) -> Value;
 
 /// A JSON body of this type.

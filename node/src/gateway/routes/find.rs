@@ -8,7 +8,7 @@ use crate::gateway::path;
 
 /// The number of segments in the longest pattern.
 pub(super) const SEGMENTS_MAX: usize = 7;
-/// The last segment of patterns below which everything belongs to a function.
+/// A wildcard at the end of a pattern. It matches the rest of the path, which is passed to the function.
 const REST: &str = "{path}";
 
 /// The result of a lookup.

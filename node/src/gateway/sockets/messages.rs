@@ -11,7 +11,7 @@ use orama_actors::invoke::{Bodies, Share};
 
 use super::close_reason;
 
-/// A message, with its share of the memory for bodies. Hold that as long as the message.
+/// A message with its memory reservation. Keep the reservation until the message is dropped.
 pub(crate) type Received = (AggregatedMessage, Option<Share>);
 
 /// The messages of a client.
@@ -23,7 +23,7 @@ pub(super) struct Messages {
     buffer: BytesMut,
     /// The kind and the data of a message whose last frame has not arrived.
     unfinished: Option<(OpCode, BytesMut)>,
-    /// The memory for the message that is being received.
+    /// The memory reservation for the message that is being received.
     share: Option<Share>,
 }
 
@@ -78,8 +78,8 @@ impl Messages {
         }
     }
 
-    /// Checks the frame that is being received by its header. Memory is taken only for bytes that have arrived,
-    /// so announcing a large message reserves none.
+    /// Checks the length in the incoming frame's header, and reserves memory. Only bytes that have arrived are counted,
+    /// so a client cannot reserve memory just by announcing a large message.
     async fn reserve_memory(&mut self, bodies: &Bodies<'_>) -> Result<(), CloseReason> {
         let Some(length) = payload_length(&self.buffer) else {
             return Ok(());

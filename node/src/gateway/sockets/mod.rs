@@ -86,7 +86,7 @@ pub(crate) struct Socket {
     _active_request: ActiveRequest,
 }
 
-/// The reason in the last frame.
+/// The reason to send in the close frame.
 pub(crate) type Reason = Option<CloseReason>;
 
 /// A frame for the client.
@@ -148,15 +148,15 @@ impl EndedSocket {
 }
 
 impl Sockets {
-    /// Starts without sockets. The limits are the number of connections, and the number of instances that serve
-    /// one client each. When the gateway stops, it waits for the sockets for `drain`.
+    /// Creates the socket limits and registers their metrics. `connections` is the gateway's connection limit,
+    /// `instances` limits dedicated function instances, and `drain` is the shutdown timeout.
     pub(crate) fn register(
         connections: usize,
         instances: usize,
         drain: Duration,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        // Some connections are left for requests.
+        // A quarter of the connections is reserved for plain HTTP requests.
         let sockets = (connections / 4 * 3).max(1);
         Ok(Self {
             stopping: watch::Sender::new(false),
@@ -166,7 +166,7 @@ impl Sockets {
         })
     }
 
-    /// Permits one more instance that serves a single client.
+    /// Takes a permit for a function instance that is dedicated to one client.
     ///
     /// # Errors
     /// 429 and 503 when there are too many.
@@ -174,9 +174,9 @@ impl Sockets {
         self.instances.take(namespace)
     }
 
-    /// Accepts a request for a socket, which is open for the client once the response is sent. Its messages
-    /// have at most `limit` bytes. The response names the first subprotocol of the client that is one of
-    /// `protocols`: browsers close a connection whose subprotocols are all ignored.
+    /// Accepts a WebSocket upgrade. Incoming messages may have at most `limit` bytes. The response selects the first
+    /// subprotocol that the client offers and `protocols` contains, because browsers close the connection if none is
+    /// selected.
     ///
     /// # Errors
     /// 400 when the request is not a WebSocket upgrade, 429 and 503 when there are too many sockets.
@@ -221,8 +221,8 @@ impl Socket {
     }
 
     /// Sends `frames` as they come, and passes the client's messages to `on_messages` in order, several at once if
-    /// they arrived together. Large messages take their share of `bodies`. This ends with the connection, with
-    /// `frames`, with `until`, or when the node stops.
+    /// they arrived together. Large messages reserve memory from `bodies`. Returns when the connection closes, `frames`
+    /// ends, `until` resolves, or the node stops.
     pub(crate) async fn run(
         self,
         bodies: Bodies<'_>,
@@ -292,7 +292,7 @@ pub(crate) async fn reject_expired(
     mut frames: Payload,
 ) -> Option<HttpResponse> {
     let empty = web::Payload::from_request(request, &mut Payload::None).await;
-    // A browser does not read the close frame of a server that has chosen none of its subprotocols.
+    // Accepts any offered subprotocol. Otherwise a browser would disconnect before reading the close frame.
     let offered = request.headers().get(SEC_WEBSOCKET_PROTOCOL);
     let offered = offered.and_then(|names| names.to_str().ok());
     let protocols: Vec<&str> = offered
@@ -319,7 +319,7 @@ pub(crate) fn close_reason(code: CloseCode, why: &str) -> CloseReason {
     CloseReason { code, description }
 }
 
-/// Sends frames until they end. Returns the reason.
+/// Sends frames until the stream ends. Returns the close reason.
 async fn write(session: Session, frames: impl Stream<Item = Frame>) -> Reason {
     // A closed connection needs no close reason.
     send_all(session, frames).await.unwrap_or(None)
@@ -370,7 +370,8 @@ async fn send(session: &mut Session, data: Bytes) -> Result<(), Closed> {
     session.feed(message).await
 }
 
-/// Passes on the client's messages until there are no more. Returns the reason, and notes a close frame.
+/// Passes the client's messages to `on_messages`, and returns the close reason. Sets `client_closed` if the client
+/// sends a close frame.
 async fn read(
     mut session: Session,
     messages: impl Stream<Item = Result<Received, CloseReason>>,

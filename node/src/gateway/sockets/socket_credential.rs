@@ -1,6 +1,6 @@
-//! The credential behind a WebSocket: closes the socket when it expires or is revoked, when its OIDC provider no longer
-//! verifies it, or when its namespace is deleted or suspended. After a token has expired, its client still has a moment
-//! to send the next one.
+//! Watches a WebSocket's credential. The socket closes when the credential expires, is revoked or is rejected by its
+//! OIDC provider, or when the namespace is deleted or suspended. A client whose token has expired gets a grace period
+//! to send a new token.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ const REVOKED: CloseCode = CloseCode::Other(4403);
 
 const RENEW: &str = "auth.refresh";
 
-/// `{"__orama":"auth.refresh","jwt":"…"}`; clients write one underscore or two.
+/// A token renewal frame: `{"__orama":"auth.refresh","jwt":"…"}`. Some clients spell the key `_orama`.
 #[derive(Deserialize)]
 struct Renewal<'a> {
     #[serde(borrow, rename = "__orama", alias = "_orama")]
@@ -66,7 +66,7 @@ impl Current {
         let is_token = matches!(*principal, Principal::Jwt { .. });
         let token = credential.as_deref().filter(|_| is_token);
         let key_id = token.and_then(|token| platform.auth().key_of_token(token));
-        // A token that cannot be described has expired since it was checked.
+        // If `describe_token` fails, the token has expired since authentication, so its expiry is set to 0.
         let facts = token.map(|token| platform.auth().describe_token(token).unwrap_or_default());
         Self {
             principal,
@@ -142,7 +142,7 @@ impl SocketCredential {
             return None;
         }
         let done = match jwt {
-            // Boxed, because most sockets are idle and need no memory for it.
+            // Boxed, so that idle sockets do not hold memory for this large future.
             Some(token) => Box::pin(self.renew(&token)).await,
             None => Err("`jwt` is missing"),
         };
@@ -202,12 +202,12 @@ impl SocketCredential {
         loop {
             let current = self.current.read().clone();
             tokio::select! {
-                // After a renewal, the previous token no longer matters.
+                // Checks for a renewal first, so that a replaced token cannot close the socket.
                 biased;
                 () = self.renewed.notified() => {}
                 () = current.expires() => return expired(),
-                reason = self.is_revoked(&current, &allowed) => return reason,
-                reason = self.is_rejected_by_provider(&current) => return reason,
+                reason = self.until_revoked(&current, &allowed) => return reason,
+                reason = self.until_provider_rejects(&current) => return reason,
                 () = self.platform.cluster().wait_until_stale(), if current.principal.namespace().is_some() => {
                     return close_reason(CloseCode::Again, "this node is cut off from its cluster; reconnect");
                 }
@@ -215,7 +215,7 @@ impl SocketCredential {
         }
     }
 
-    async fn is_rejected_by_provider(&self, current: &Current) -> CloseReason {
+    async fn until_provider_rejects(&self, current: &Current) -> CloseReason {
         let (Some(token), Some(subject)) = (&current.credential, current.principal.end_user())
         else {
             return std::future::pending().await;
@@ -237,7 +237,7 @@ impl SocketCredential {
     }
 
     /// Waits until the credential is revoked. Expiry does not count, since a client may renew its token.
-    async fn is_revoked(
+    async fn until_revoked(
         &self,
         current: &Current,
         allowed: impl Fn(&Principal) -> Result<(), &'static str>,
@@ -261,7 +261,8 @@ impl SocketCredential {
             if let Err(reason) = allowed(&current.principal) {
                 return close_reason(REVOKED, reason);
             }
-            // Verifying a token's signature after each change would cost too much.
+            // Tokens are not authenticated again, because verifying a signature after each metadata change is too
+            // expensive.
             let key = current
                 .credential
                 .as_ref()

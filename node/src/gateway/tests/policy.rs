@@ -96,7 +96,7 @@ async fn every_route_enforces_its_policy() {
     }
 }
 
-/// The table in docs/guides/authentication.md. A route that lets end users do more must be added to both.
+/// Mirrors the table in docs/guides/authentication.md. Add a new end-user route both here and there.
 #[test]
 fn end_user_tokens_access_only_the_listed_endpoints() {
     let opened = ROUTES.iter();

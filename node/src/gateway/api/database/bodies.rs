@@ -25,7 +25,7 @@ const OPTIONS: &[&str] = &[
     "select", "joins", "where", "group_by", "order_by", "limit", "offset",
 ];
 
-/// `query`.
+/// Parses the body of `query`.
 ///
 /// # Errors
 /// 400 that names the invalid field, as for all bodies in this file.
@@ -38,7 +38,7 @@ pub(super) fn query(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness), ApiEr
     Ok((query, RequestedFreshness::read(&fields)?))
 }
 
-/// `exec`.
+/// Parses the body of `exec`.
 pub(super) fn exec(body: &[u8]) -> Result<SqlOp, ApiError> {
     let fields = request(body, &[&["sql", "args"]])?;
     Ok(SqlOp {
@@ -48,7 +48,8 @@ pub(super) fn exec(body: &[u8]) -> Result<SqlOp, ApiError> {
     })
 }
 
-/// `find` and, with `one`, `find-one`. Options may also be top-level fields, but `options` takes precedence.
+/// Parses the body of `find`, or of `find-one` if `one` is set. Options may also be top-level fields, but `options`
+/// takes precedence.
 pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshness), ApiError> {
     let known = &[
         &["table", "criteria", "options"],
@@ -81,7 +82,7 @@ pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshne
     ))
 }
 
-/// `select`, and whether only one row is requested.
+/// Parses the body of `select`. The flag is true if only one row is requested.
 pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool), ApiError> {
     let known = &[&["table", "alias", "one"], OPTIONS, freshness::FIELDS];
     let fields = request(body, known)?;
@@ -102,7 +103,7 @@ pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool)
     ))
 }
 
-/// `transaction`: its ops, and whether the response has the result of each.
+/// Parses the body of `transaction`. The flag is true if the response should include each op's result.
 pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
     // Orama clients send the last two flags, which have no effect: a transaction always stops at the first error and
     // rolls back completely.
@@ -138,7 +139,7 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
     Ok((ops?, results.unwrap_or_default()))
 }
 
-/// `create-table`, which accepts a statement that creates something.
+/// Parses the body of `create-table`, which accepts any `CREATE` statement.
 pub(super) fn create_table(body: &[u8]) -> Result<SqlOp, ApiError> {
     let schema = required(&request(body, &[&["schema"]])?, "schema")?;
     if !first_word(&schema).eq_ignore_ascii_case("CREATE") {
@@ -149,14 +150,14 @@ pub(super) fn create_table(body: &[u8]) -> Result<SqlOp, ApiError> {
     Ok(exec_op(schema))
 }
 
-/// `drop-table`.
+/// Parses the body of `drop-table`.
 pub(super) fn drop_table(body: &[u8]) -> Result<SqlOp, ApiError> {
     let table = required(&request(body, &[&["table"]])?, "table")?;
     let name = checked_identifier(table.trim(), "table")?;
     Ok(exec_op(format!("DROP TABLE IF EXISTS {name}")))
 }
 
-/// `history/query`.
+/// Parses the body of `history/query`.
 pub(super) fn past_query(body: &[u8]) -> Result<(Timestamp, SqlQuery), ApiError> {
     let fields = request(body, &[&["at", "sql", "args"]])?;
     let at = time(&required(&fields, "at")?)?;
@@ -167,7 +168,7 @@ pub(super) fn past_query(body: &[u8]) -> Result<(Timestamp, SqlQuery), ApiError>
     Ok((at, query))
 }
 
-/// `history/restore`: the time and the tables. An empty result list means the whole database.
+/// Parses the body of `history/restore`. Returns the time and the tables; no tables means the whole database.
 pub(super) fn restore(body: &[u8]) -> Result<(Timestamp, Vec<String>), ApiError> {
     let fields = request(body, &[&["at", "tables"]])?;
     let at = time(&required(&fields, "at")?)?;
@@ -175,7 +176,7 @@ pub(super) fn restore(body: &[u8]) -> Result<(Timestamp, Vec<String>), ApiError>
     let Some(tables) = tables.map_err(to_api_error)? else {
         return Ok((at, Vec::new()));
     };
-    // A script whose list came out empty must not restore everything.
+    // Rejects `[]`, so that a script that accidentally builds an empty list does not restore everything.
     if tables.is_empty() {
         return Err(ApiError::validation(
             "tables: is empty; omit it to restore the whole database",
@@ -187,7 +188,7 @@ pub(super) fn restore(body: &[u8]) -> Result<(Timestamp, Vec<String>), ApiError>
     Ok((at, tables.into_iter().map(Cow::into_owned).collect()))
 }
 
-/// Parses `at`. A time without a zone could be hours away from what its sender meant.
+/// Parses `at`. A time zone is required, because a guessed zone could be wrong by hours.
 pub(super) fn time(text: &str) -> Result<Timestamp, ApiError> {
     Timestamp::parse(text).ok_or_else(|| {
         ApiError::validation(

@@ -16,7 +16,7 @@ pub(super) const FIELDS: &[&str] = &["level", "consistency", "freshness", "fresh
 /// The requested freshness.
 #[derive(Debug, Default)]
 pub(super) struct RequestedFreshness {
-    /// The name and the text of `level` or `consistency`, which is the name that functions use.
+    /// The field's name and value. The field is `level` or its alias `consistency`, which functions use.
     level: Option<(&'static str, String)>,
     freshness: Option<String>,
     /// `freshness_strict`.
@@ -49,7 +49,7 @@ impl RequestedFreshness {
         })
     }
 
-    /// Adds the parameters of the query where the body has no field.
+    /// Builds the read options, using query parameters for fields that the body omits.
     ///
     /// # Errors
     /// 400 that names the field.

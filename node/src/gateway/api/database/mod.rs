@@ -67,7 +67,7 @@ pub(super) fn database_file(export: Export, namespace: &Namespace) -> HttpRespon
         CONTENT_TYPE,
         HeaderValue::from_static("application/vnd.sqlite3"),
     );
-    // A namespace's name is letters, digits and hyphens.
+    // No escaping is needed: a namespace's name has only letters, digits and hyphens.
     let file = format!("attachment; filename=\"{namespace}.db\"");
     if let Ok(value) = HeaderValue::from_str(&file) {
         headers.insert(CONTENT_DISPOSITION, value);
@@ -157,7 +157,7 @@ impl Api {
         let (ops, results) = bodies::transaction(&body)?;
         match self.execute(&call, ops).await? {
             SqlOutcome::Committed(done) => responses::committed(done, results),
-            // The statements are not at fault: the namespace was just deleted.
+            // Not reported as a rollback, because no statement is at fault: the namespace was just deleted.
             SqlOutcome::RolledBack { error, .. } if error.code == SqlCode::Unavailable => {
                 Err(to_api_error(error))
             }
@@ -242,7 +242,7 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         schema_audit::describe(&ops);
-        // This is the limit for building an index. Most transactions get a shorter one.
+        // Uses the longest time limit, which is for building an index. Most transactions get a shorter limit later.
         let deadline = deadline_in(SQL_INDEX_MAX_SECS);
         let written = self.platform.sql().execute(caller, ops, deadline).await;
         Ok(written.map_err(to_api_error)?.outcome)

@@ -49,8 +49,8 @@ pub(super) fn object(rows: Rows) -> Result<HttpResponse, ApiError> {
     Ok(respond::json_bytes(StatusCode::OK, row))
 }
 
-/// The only row as an object, and once more in `items`: other Orama servers return the object, and their SDK
-/// reads `items`. A column with that name has priority.
+/// Returns the only row as an object, with a copy in `items`: other Orama servers return the object, but their SDK
+/// reads `items`. The copy is omitted if the row has a column named `items`.
 pub(super) fn object_and_items(rows: Rows) -> Result<HttpResponse, ApiError> {
     let (row, columns) = single_row(rows)?;
     if columns.iter().any(|column| column == "items") {
@@ -90,7 +90,7 @@ pub(super) fn executed(done: OpDone) -> Result<HttpResponse, ApiError> {
     Ok(respond::json_bytes(StatusCode::OK, body.into()))
 }
 
-/// The beginning of an object, without its closing brace.
+/// Starts a JSON object with `rows_affected` and `last_insert_id`. The caller adds the closing brace.
 fn effect(done: &OpDone) -> String {
     format!(
         "{{\"rows_affected\":{},\"last_insert_id\":{}",
@@ -131,8 +131,8 @@ pub(super) fn committed(done: Vec<OpDone>, results: bool) -> Result<HttpResponse
     Ok(respond::json_bytes(StatusCode::OK, body.into()))
 }
 
-/// 409 in the format that clients of Orama read: `error` is a text and `code` is SQL's; `message` and
-/// `request_id` are as in every error.
+/// Returns 409 in the format that Orama clients expect: `error` is a string and `code` is the SQL error code. `message`
+/// and `request_id` are the same as in other errors.
 pub(super) fn rolled_back(
     failed: u32,
     error: &SqlError,

@@ -35,7 +35,7 @@ pub(super) fn describe(ops: &[SqlOp]) {
     });
 }
 
-/// For example `("DROP TABLE", "notes")`.
+/// The verb and object name of a schema change, such as `("DROP TABLE", "notes")`. `None` for other statements.
 fn change(sql: &str) -> Option<(String, &str)> {
     // SQLite skips empty statements at the start.
     let mut rest = match first_word(sql) {

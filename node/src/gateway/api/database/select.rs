@@ -20,7 +20,7 @@ use super::to_api_error;
 /// A structured query.
 #[derive(Debug)]
 pub(super) struct Select<'a> {
-    /// `users`, `users u` or `users AS u`; anything else is a complete name.
+    /// `users`, `users u` or `users AS u`. Any other text is used whole as the table name.
     pub(super) table: Cow<'a, str>,
     /// An alias of the table.
     pub(super) alias: Option<Cow<'a, str>>,
@@ -106,7 +106,7 @@ impl Select<'_> {
         let limit = match options.limit {
             Some(limit) if !self.one || (0..=1).contains(&limit) => Some(limit),
             _ if self.one => Some(1),
-            // There is no OFFSET without a LIMIT.
+            // SQLite requires a LIMIT before OFFSET; -1 means no limit.
             _ => options.offset.map(|_| -1),
         };
         if let Some(limit) = limit {

@@ -46,7 +46,7 @@ const UNAVAILABLE: &str = "the function is no longer available to this client";
 struct ClientFrame {
     data: Bytes,
     binary: bool,
-    /// Its share of the memory for bodies.
+    /// The frame's reservation in the body memory budget.
     _share: Option<Share>,
 }
 
@@ -179,7 +179,8 @@ async fn until_access_revoked(
             .target(&principal, namespace, name, *version);
         // This node has seen the function, so a failed lookup cannot be caused by stale metadata.
         if invocable.await.is_err() {
-            // Deleting a namespace also deletes its functions, but has a different close code.
+            // Prefers the credential's close reason: deleting a namespace also deletes its functions, but has a
+            // different close code.
             let revoked = Box::pin(credential.until_invalid()).now_or_never();
             return revoked.unwrap_or_else(|| close_reason(POLICY_VIOLATION.into(), UNAVAILABLE));
         }
@@ -276,7 +277,7 @@ impl Session {
                 repeatable: false,
             };
             let started = std::time::Instant::now();
-            // Boxed, because most sockets are idle and need no memory for it.
+            // Boxed, so that idle sockets do not hold memory for this large future.
             let completed = Box::pin(self.platform.invoker().invoke(invoke)).await;
             let response = response_frame(&request_id, completed, started.elapsed());
             self.client.send(response).await;
@@ -331,7 +332,8 @@ impl Session {
                 }
             };
             self.client.set_binary(frame.binary);
-            // This protocol is the function's own and has no error frame, and a frame must not be lost silently.
+            // Closes the socket instead of silently dropping the frame. The function defines the protocol, so the
+            // platform cannot send an error frame.
             if self.charge().await.is_err() {
                 self.client.close(TRY_AGAIN_LATER, "rate limit exceeded");
                 break "rate_limited";
@@ -404,7 +406,7 @@ impl Session {
     async fn frame(&self, instance: &SocketSession, frame: Bytes) -> Result<bool, ApiError> {
         let principal = self.credential.principal();
         let FunctionRef { name, version } = &self.requested;
-        // The function may have been disabled since, or its permission changed.
+        // Checks access for each frame, because the function may have been disabled or its permissions changed.
         let invocable = self
             .platform
             .invoker()
