@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::in_process::StartMode;
 
-/// A runtime whose functions have nothing but the world outside.
+/// A standalone runtime. Its functions can use outbound HTTP, but no other node service.
 pub struct Engine {
     runtime: Runtime,
     slow_lane: Arc<SlowLane>,

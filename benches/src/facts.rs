@@ -38,8 +38,8 @@ pub fn machine() -> String {
     )
 }
 
-/// Spins one thread per CPU, and returns the longest time for which any was paused. A host that throttles a virtual
-/// machine pauses all of it, which puts a floor under the worst latency.
+/// Spins one thread per CPU, and returns the longest pause of any thread. A throttled virtual machine is paused as a
+/// whole, so this is a lower bound for the worst latency.
 fn longest_pause(cores: usize) -> Duration {
     let spin = || {
         let started_at = Instant::now();

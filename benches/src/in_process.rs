@@ -30,7 +30,7 @@ pub fn calls(
     start: StartMode,
     calls: usize,
 ) -> anyhow::Result<Latencies> {
-    // Every invocation that ends with an exit code would pay for capturing a backtrace.
+    // Backtraces must be off, or capturing one would slow down every invocation that ends with an exit code.
     let captures = Backtrace::capture().status() == BacktraceStatus::Captured;
     ensure!(
         !captures,

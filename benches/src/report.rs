@@ -1,4 +1,4 @@
-//! The results page, and its finished sections under the target directory.
+//! Builds the results page. Finished sections are cached in the target directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};

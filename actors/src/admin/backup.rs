@@ -59,7 +59,7 @@ impl Admin {
     /// The platform's database, with usage and the audit log.
     ///
     /// # Errors
-    /// `NOT_FOUND` while an older member exists, as from a node of an older release.
+    /// `NOT_FOUND` until all members are upgraded. A node of an older release returns the same error.
     pub async fn backup_platform_database(&self) -> Result<Export, ApiError> {
         if !self.platform_db.is_available() {
             return Err(ApiError::not_found(

@@ -69,15 +69,15 @@ impl Admin {
         export.map_err(|error| history_error(error, at, read_failed))
     }
 
-    /// Restores `tables`, or the whole database if the list is empty. Returns the time to restore to in order to undo
-    /// this.
+    /// Restores `tables`, or the whole database if the list is empty. Restoring to the returned time undoes this
+    /// restore.
     pub async fn restore_at(
         &self,
         namespace: &Namespace,
         at: Timestamp,
         tables: Vec<String>,
     ) -> Result<Timestamp, ApiError> {
-        // An older member would reuse ids that were already issued.
+        // Require upgraded members: after a restore, an older member would reuse ids that were already issued.
         self.meta.require(Release::CHECKED_RESTORES)?;
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;

@@ -14,11 +14,11 @@ use super::Admin;
 use crate::database::SqlCaller;
 use crate::reports::storage_usage::RESPONSE_TIMEOUT;
 
-/// In a backup, each namespace's record has the defaults as this setting. It is never stored in a cluster.
+/// The setting that carries the default limits in each namespace's backup record. A cluster never stores it.
 const DEFAULTS_IN_BACKUP: &str = "default-limits";
 
 impl Admin {
-    /// The limits of a namespace with its use, or the defaults.
+    /// The limits and usage of a namespace, or the default limits if `namespace` is `None`.
     pub async fn limits(&self, request_id: &RequestId, namespace: Option<&Namespace>) -> LimitList {
         let own = namespace.map_or_else(Default::default, |name| self.meta.own_limits(name));
         let effective = own.or(self.meta.default_limits());

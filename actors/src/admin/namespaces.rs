@@ -31,7 +31,7 @@ impl Admin {
             namespace: namespace.clone(),
             data_key: data_key.map_err(|e| secrets::api_error(&e))?,
         };
-        // This need not wait until it is visible everywhere, because creating the key does.
+        // Do not wait for the other nodes here: the caller waits after its last command.
         let result = self.meta.propose(request_id, command).await;
         result.map(drop).map_err(errors::propose)
     }

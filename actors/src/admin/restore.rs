@@ -1,6 +1,6 @@
-//! Restores namespaces from a backup, and pauses and resumes them. A restored namespace is paused at first, because
-//! the cluster of the backup may still run, and schedules must not run twice. A copy under another name is also
-//! offline, because it has the secrets and end users of the original.
+//! Restores namespaces from a backup, and pauses and resumes them. A restored namespace starts paused, because the
+//! original cluster may still be running the same schedules. A copy under another name also starts offline, because it
+//! has the secrets and end users of the original.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -82,7 +82,8 @@ impl Admin {
         let blobs = &self.blobs;
         let stored = blobs.store().put(module.clone()).await;
         let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
-        // Compiling is slow, so imports are checked only while older nodes exist. An asset archive does not compile.
+        // Compiling is slow, so imports are checked only while older nodes exist. Compile errors are ignored, because
+        // the blob may be an asset archive.
         let own = Release::from_version(env!("CARGO_PKG_VERSION"));
         if !self.meta.topology().all_nodes_support(own)
             && let Ok(module) = self.runtime.prepare(id, module).await
@@ -150,7 +151,7 @@ impl Admin {
             self.restore(request_id, command).await?;
         }
         for (name, value) in record.settings {
-            // A copy of a namespace takes no domain away from the original.
+            // Skip domains that are in use, so that a copy does not take them from the original namespace.
             let is_taken = |domain: Domain| self.meta.domain(domain.as_str()).is_some();
             if NamespaceFlag::pauses(&name) || Domain::from_setting(&name).is_some_and(is_taken) {
                 continue;

@@ -15,7 +15,7 @@ use crate::errors::internal;
 
 const SCHEMA_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A table, once for each parent whose deletes change its rows.
+/// A row of the schema query. A table has one row per parent table whose deletes cascade to it.
 #[derive(Deserialize)]
 struct Table {
     name: String,

@@ -187,7 +187,7 @@ impl AssetCache {
         );
         let read = tokio::task::spawn_blocking(move || {
             let index = asset_archive::index(&archive)?;
-            // Only a version that does not apply the rules can be deployed with invalid ones.
+            // Ignore invalid rules: the deploy has validated them if the version uses them.
             let rules = AssetRules::read(&archive, &index).unwrap_or_default();
             let files = index.into_iter().map(|(path, range)| {
                 let content = archive.slice(range);

@@ -19,7 +19,7 @@ use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
-/// A computation that takes too long for the thread of a function.
+/// A password hash computation, which is too slow to run on a function's thread.
 type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
 
 pub(crate) const FAMILY: &[Import<Arc<EndUsers>>] = &[
@@ -45,7 +45,7 @@ async fn issue(
     let request = text(&mut caller, "the request", request, JSON_BODY_MAX_BYTES);
     let namespace = &caller.data().function.namespace;
     let issued = request.and_then(|request| issued(&end_users, namespace, &request));
-    // Both can always be serialized.
+    // Serialization cannot fail in either case.
     let response = match issued {
         Ok(token) => serde_json::to_vec(&token),
         Err(problem) => {

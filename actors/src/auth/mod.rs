@@ -1,7 +1,7 @@
 //! Authentication and authorization: API keys, JWTs of end users, OIDC providers, wallets and passwords.
 //!
-//! `identity/` has the formats of credentials and their checks, and knows no service of the node. A new sign-in
-//! method is a file here with an `impl Auth`, as `wallet_sign_in.rs` is.
+//! `identity/` defines and verifies credential formats, and depends on no node service. To add a sign-in method, add a
+//! file with an `impl Auth`, like `wallet_sign_in.rs`.
 
 mod access_rules;
 mod api_keys;
@@ -65,8 +65,8 @@ impl Auth {
         }
     }
 
-    /// Checks an admin token, API key or JWT against this node's metadata. That may lack a key which another node has
-    /// just created, so call [`Self::authenticate_confirmed`] before rejecting one.
+    /// Checks an admin token, API key or JWT against the local metadata, which may lack a key that another node has
+    /// just created. Call [`Self::authenticate_confirmed`] before rejecting a credential.
     pub fn authenticate(&self, credential: &str) -> Result<Principal, ApiError> {
         self.credentials
             .current()
@@ -76,7 +76,7 @@ impl Auth {
     /// Like [`Self::authenticate`], but looks an unknown API key up again after catching up with the leader.
     ///
     /// # Errors
-    /// `UNAUTHORIZED`; `SERVICE_UNAVAILABLE` when the leader cannot be reached for that.
+    /// `UNAUTHORIZED`; `SERVICE_UNAVAILABLE` if the leader is needed but unreachable.
     pub async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
         let identity = Arc::clone(&self.credentials.current());
         identity
@@ -84,7 +84,7 @@ impl Auth {
             .await
     }
 
-    /// Whether a header's value has a credential of the platform in it, valid or not, which no function may see.
+    /// Whether a header value contains a platform credential, valid or not. Such headers are hidden from functions.
     pub fn is_in_header(&self, value: &str) -> bool {
         self.credentials.current().is_in_header(value)
     }

@@ -89,8 +89,8 @@ impl Auth {
             .await
     }
 
-    /// Like [`Self::authenticate_confirmed`], for a request that may name a namespace. A token of one of its issuers
-    /// is accepted too, for which keys may have to be fetched.
+    /// Like [`Self::authenticate_confirmed`], but also accepts tokens of the namespace's OIDC providers. May fetch the
+    /// provider's JWKS.
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `SERVICE_UNAVAILABLE` when it is not known whether the credential is valid.
@@ -145,8 +145,8 @@ impl Auth {
         }
     }
 
-    /// Waits until a request with this OIDC token would no longer be accepted as `subject`, for another reason than its
-    /// expiry: the provider was removed or changed, or has withdrawn the key. For other credentials it waits for ever.
+    /// Waits until this OIDC token stops authenticating `subject` because its provider was removed or changed, or
+    /// withdrew the key. Expiry is ignored. Never returns for other kinds of credentials.
     pub async fn oidc_token_rejected(
         &self,
         namespace: &Namespace,
@@ -159,7 +159,7 @@ impl Auth {
         let (mut changes, mut withdrawals) = (self.meta.changes(), self.issuer_keys.withdrawals());
         let mut verified_with = None;
         loop {
-            // Verifying the signature after every change of the metadata would cost too much.
+            // Verifying a signature is expensive, so skip it while the provider and the key are unchanged.
             let current = self.provider_and_key(namespace, credential);
             if current.is_none() || current != verified_with {
                 match Box::pin(self.authenticate_in(Some(namespace), credential)).await {
@@ -177,7 +177,7 @@ impl Auth {
             tokio::select! {
                 Ok(()) = changes.changed() => {}
                 Ok(()) = withdrawals.changed() => {}
-                // Without requests, nothing else would fetch the keys again.
+                // Also recheck periodically, because otherwise only requests refresh the JWKS.
                 () = sleep(RECHECK_MAX) => {}
             }
         }

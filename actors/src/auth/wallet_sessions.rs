@@ -29,7 +29,7 @@ const TABLE: [&str; 3] = [
     "CREATE INDEX IF NOT EXISTS orama_wallet_sessions_wallet ON orama_wallet_sessions(wallet)",
     "CREATE INDEX IF NOT EXISTS orama_wallet_sessions_end ON orama_wallet_sessions(expires_at)",
 ];
-/// Each sign-in deletes a small batch of expired rows, which is more than it adds.
+/// Each sign-in adds one row and deletes up to 16 expired rows, so expired rows do not accumulate.
 const SWEEP: &str = "DELETE FROM orama_wallet_sessions WHERE id IN \
     (SELECT id FROM orama_wallet_sessions WHERE expires_at < ?1 ORDER BY expires_at, id LIMIT 16)";
 const BEGIN: &str = "INSERT INTO orama_wallet_sessions(id, wallet, generation, expires_at) \

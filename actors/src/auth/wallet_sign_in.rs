@@ -245,7 +245,7 @@ impl Auth {
 
     /// The settings, if wallet sign-in is enabled. The error does not reveal whether the namespace exists.
     fn enabled_wallets(&self, namespace: &Namespace) -> Result<WalletSettings, ApiError> {
-        // These requests name their namespace in the body, where the gateway does not see it.
+        // Check for suspension here: the namespace is in the request body, where the gateway does not see it.
         self.invoker.quotas.check_suspended(namespace.as_str())?;
         let settings = Some(self.wallet_settings(namespace));
         settings.filter(|settings| settings.enabled).ok_or_else(|| {

@@ -22,7 +22,7 @@ use tokio::sync::{Mutex, Notify};
 pub(crate) use idle::IdleMemory;
 pub(crate) use recent::RecentPeak;
 
-/// A new reservation may leave its holder with at most this multiple of the remaining free memory.
+/// After a new reservation, a holder's total may be at most this multiple of the remaining free memory.
 const FREE_MULTIPLE_MAX: usize = 3;
 
 /// The purpose of a demand for memory.
@@ -73,7 +73,7 @@ impl Shared {
     }
 
     fn release(&self, bytes: usize) {
-        // `wait_for` does this in the opposite order, so that at least one of the two sees the other.
+        // Update `used`, then read `waiting`. `wait_for` does the reverse, so no wakeup is lost.
         self.used.fetch_sub(bytes, Ordering::SeqCst);
         if self.waiting.load(Ordering::SeqCst) > 0 {
             self.freed.notify_waiters();
@@ -305,9 +305,10 @@ impl Reservation {
         let _ = self.recent.set(Arc::clone(recent));
     }
 
-    /// Grows the reservation to this size without waiting. A failure is counted, since it stops the caller.
+    /// Grows the reservation to this size without waiting. A failure is final, so it counts as a rejection in the
+    /// metrics.
     pub(crate) fn grow_to(&self, bytes: usize) -> bool {
-        // Only the user of the memory calls this.
+        // A separate load and store is safe, because only the reservation's owner calls this.
         if bytes > self.needed.load(Ordering::Relaxed) {
             self.needed.store(bytes, Ordering::Relaxed);
             if let Some(recent) = self.recent.get() {

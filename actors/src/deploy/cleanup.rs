@@ -53,7 +53,7 @@ impl Deployer {
         else {
             return;
         };
-        // A node that was cut off may not know of a version whose blob it holds.
+        // Catch up first: after a partition, this node may store the blob of a version that it does not know yet.
         if let Err(error) = self.meta.catch_up().await {
             tracing::debug!(%error, "unused modules are kept: the metadata may be old");
             return;

@@ -6,7 +6,7 @@ use orama_proto::{FunctionName, Namespace};
 use super::Deployer;
 
 impl Deployer {
-    /// A warning for each trigger whose events the function's current version would fail. Only scripts declare their
+    /// Returns a warning for each trigger that the current version has no handler for. Only scripts declare their
     /// handlers, and only since release 0.2.13.
     pub async fn missing_handlers(
         &self,
@@ -18,7 +18,7 @@ impl Deployer {
         let Some(function) = function.filter(|_| !triggers.is_empty()) else {
             return Vec::new();
         };
-        // Any other module might have to be compiled first.
+        // Skip modules that are not scripts, because loading them might require compiling.
         let origin = function.spec.options.origin.as_ref();
         if origin.is_none_or(|origin| origin.engine.is_none()) {
             return Vec::new();

@@ -65,7 +65,7 @@ pub struct Deployer {
 }
 
 impl Deployer {
-    /// Also prepares modules for the deploys of other nodes from now on.
+    /// Also starts serving other nodes' requests to prepare modules.
     pub(crate) fn new(
         cluster: &Cluster,
         meta: Metadata,

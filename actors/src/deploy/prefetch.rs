@@ -1,6 +1,6 @@
-//! Prefetches every module that the metadata refers to, and loads those that an invocation without a version would run.
-//! This avoids cold starts on any node, and restores the modules of a node that was offline or lost its disk. Missing
-//! snapshots, for example after an engine upgrade, are built once all modules are present.
+//! Prefetches every module that the metadata refers to, and loads the current version of each function. This avoids
+//! cold starts on any node, and restores the modules of a node that was offline or lost its disk. Missing snapshots,
+//! for example after an engine upgrade, are built once all modules are present.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Weak};
@@ -22,7 +22,7 @@ const WARM_MAX: usize = LOADED_MODULES_MAX / 2;
 const CONCURRENCY: usize = 2;
 /// How long a starting node loads modules before it reports that it is ready anyway.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout for a single node, which has no peer to serve in the meantime. It suffices for compiled modules.
+/// Shorter for a single node, because no peer serves requests meanwhile. It is enough to load precompiled modules.
 const SINGLE_NODE_WARM_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Debounces the search for new modules after a change of the metadata.
 const CHANGES_DELAY: Duration = Duration::from_millis(20);
@@ -38,7 +38,7 @@ const WARN_AFTER_FAILURES: u32 = 5;
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Job {
     cid: ContentId,
-    /// The functions that run it, if it is to be loaded too.
+    /// The functions to warm up. If empty, the module is stored but not loaded.
     warm: Vec<Arc<FunctionVersion>>,
 }
 
@@ -126,7 +126,7 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
     let Some(deployer) = deployer.upgrade() else {
         return (job, None);
     };
-    // After a panic, the module must not count as being loaded for ever.
+    // Catch panics, or the job would stay in `Plan::running` forever.
     let outcome = std::panic::AssertUnwindSafe(async {
         let stored = deployer.blobs.ensure(job.cid).await;
         stored.map_err(|error| error.to_string())?;
@@ -157,8 +157,8 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
     (job, error)
 }
 
-/// The modules that this node should have, the most important first. A node without peers has nowhere to fetch
-/// a module from.
+/// The modules that this node should have, the most important first. A single node has no peer to fetch from, so it
+/// lists only the modules to load.
 fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     let warm = modules_to_warm(meta.active_functions(), WARM_MAX);
     let seen: HashSet<_> = warm.iter().map(|job| job.cid).collect();
@@ -175,7 +175,7 @@ fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     warm.into_iter().chain(rest).collect()
 }
 
-/// The modules that invocations without a version would run, newest first, each once.
+/// The distinct modules of each function's latest active version, newest first.
 fn modules_to_warm(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
     let mut latest: HashMap<(Namespace, FunctionName), Arc<FunctionVersion>> = HashMap::new();
     for function in all {

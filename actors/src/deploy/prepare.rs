@@ -90,7 +90,7 @@ pub struct AtomicDeployment {
 }
 
 impl AtomicDeployment {
-    /// The only version of a command that creates one.
+    /// Converts the result of a command that creates exactly one version.
     ///
     /// # Errors
     /// An internal error if there is no version.
@@ -169,7 +169,7 @@ impl Deployer {
         let local = async {
             let prepared = self.load_module(preparation.module).await;
             if let Some(program) = preparation.program() {
-                // The version is published without a snapshot that is late.
+                // If the snapshot times out, publish the version without it.
                 let _ = timeout_at(deadline.into(), self.prepare_snapshot(program)).await;
             }
             NodeResult {
@@ -293,7 +293,7 @@ fn reason(error: CallError) -> String {
 /// Handles requests from other nodes to prepare a module, or its snapshot.
 pub(super) fn serve(deployer: &Arc<Deployer>) {
     if let Some(mesh) = deployer.cluster.mesh() {
-        // A deploy through a new node must not fail on a member that does not know it yet.
+        // Accept any peer: the deploy may come from a new node that this member does not know yet.
         let handler = rpc::handler(deployer, Callers::AnyPeer, respond);
         mesh.serve(Service::Prepare, handler);
     }

@@ -24,7 +24,7 @@ use crate::runtime::is_script;
 pub(super) const CONCURRENT_DEPLOYS_MAX: usize = 8;
 /// The timeout for replicating a module to a quorum of the voters.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a deploy waits for others of its namespace and for a permit.
+/// How long a deploy waits for its namespace's permit and the node's permit.
 const DEPLOY_PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Deployer {
@@ -63,8 +63,8 @@ impl Deployer {
         self.meta.namespace_confirmed(&namespace).await?;
         // The deploys of a namespace share one permit, so that one tenant's slow deploys do not delay other tenants.
         let namespace_semaphore = self.namespace_permits.for_key(&namespace);
-        // Held to the end, because deleting unused modules takes all permits. So it cannot happen between
-        // storing a module and referring to it.
+        // Hold the permits until the version is published. Cleanup needs all permits, so it cannot delete the module
+        // while that is still unreferenced.
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         if let Some(assets) = pages {
             let has_rules = function.spec.options.asset_rules;
@@ -137,11 +137,11 @@ impl Deployer {
     async fn store_blob(&self, blob: Bytes) -> Result<ContentId, ApiError> {
         let stored = self.blobs.store().put(blob).await;
         let cid = stored.map_err(|e| errors::blob_at_deploy(&e))?;
-        // The quorum is that of the current voters, and a node that was partitioned may have a stale list.
+        // Catch up first: the quorum depends on the list of voters, which may be stale after a partition.
         if self.cluster.mesh().is_some() {
             self.meta.catch_up().await?;
         }
-        // The blob must outlive any single node before the version is announced.
+        // Replicate before publishing, so that the blob survives the loss of a node.
         self.blobs
             .replicate(cid, Instant::now() + REPLICATION_TIMEOUT)
             .await
@@ -149,7 +149,7 @@ impl Deployer {
         Ok(cid)
     }
 
-    /// The command that creates a version of a stored module, with the triggers that the function has then.
+    /// Builds the command that creates a version of a stored module and sets the function's triggers.
     pub(super) async fn new_version(
         &self,
         namespace: &Namespace,
@@ -169,7 +169,7 @@ impl Deployer {
         let module = self.runtime.loaded(&wasm_cid);
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;
-        self.expect_events_of(namespace, triggers.as_deref())
+        self.activate_queue_for(namespace, triggers.as_deref())
             .await?;
         if self.meta.topology().members_support(Release::EVENTS) {
             spec.options = spec.options.with_origin(&origin);
@@ -234,7 +234,7 @@ impl Deployer {
             Err(error) => return Err(errors::propose(error)),
         };
         for version in &mut versions {
-            // The response has only the fields of the first release.
+            // The response's wire format predates `options`, so read them from the metadata.
             let (namespace, name) = (&version.namespace, &version.name);
             let stored = self.meta.function(namespace, name, Some(version.version));
             if let Some(stored) = stored {

@@ -1,5 +1,5 @@
-//! Builds snapshots from module blobs: for a deploy that waits for them, and, one at a time, when invocations request
-//! them.
+//! Builds startup snapshots from module blobs, either during a deploy or in the background when an invocation requests
+//! one. Background builds run one at a time.
 
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -52,7 +52,8 @@ impl Deployer {
         }
     }
 
-    /// Rejects a script whose top level fails, unless the function has a variable or secret that it tried to read.
+    /// Rejects a script whose top-level code failed. The failure is ignored if that code read a variable or secret that
+    /// the function has at runtime.
     pub(super) fn check_top_level(
         &self,
         namespace: &Namespace,
@@ -70,7 +71,8 @@ impl Deployer {
         Ok(())
     }
 
-    /// Says why a script cannot start from its snapshot. That costs little if it reuses its instances.
+    /// Warns if a script cannot start from its snapshot. There is no warning with `reuse`, which makes cold starts
+    /// rare.
     pub(super) fn top_level_warning(&self, function: &FunctionVersion) -> Option<String> {
         if function.spec.options.reuse {
             return None;

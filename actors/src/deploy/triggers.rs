@@ -42,7 +42,7 @@ impl Deployer {
     }
 
     /// Activates the namespace's queue if the function will have triggers.
-    pub(super) async fn expect_events_of(
+    pub(super) async fn activate_queue_for(
         &self,
         namespace: &Namespace,
         triggers: Option<&[NewTrigger]>,
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rollback_changes_the_triggers_that_came_with_versions() {
+    fn rollback_reverts_deployed_triggers_and_keeps_manual_triggers() {
         let topic = |name: &str| TriggerSource::Topic(name.into());
         let with = |topics: &[&str]| Origin {
             topics: Some(topics.iter().map(|name| (*name).to_owned()).collect()),

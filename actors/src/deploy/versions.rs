@@ -57,7 +57,7 @@ impl Deployer {
             let all = changes.restored.iter().chain(&changes.unchanged);
             all.cloned().map(new_trigger).collect::<Vec<_>>()
         });
-        self.expect_events_of(namespace, triggers.as_deref())
+        self.activate_queue_for(namespace, triggers.as_deref())
             .await?;
         let origin = match &options.origin {
             Some(target_origin) => Origin {
@@ -89,7 +89,7 @@ impl Deployer {
             self.prepare_everywhere(&Preparation::for_version(&version))
                 .await;
         }
-        // A function can be enabled while its database cannot be read.
+        // Ignore errors, so that a function can be enabled even if its database is unavailable.
         let waiting = self.events.queue().waiting(namespace, name).await.ok();
         let command = MetaCommand::SetFunctionEnabled {
             namespace: namespace.clone(),

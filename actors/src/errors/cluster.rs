@@ -88,7 +88,7 @@ pub(crate) fn live(error: &LiveError) -> ApiError {
         return ApiError::new(ErrorCode::PayloadTooLarge, error.to_string());
     }
     let mut api_error = unavailable(error.to_string());
-    // Sending an increment again may count twice.
+    // An unknown outcome is not retryable, because an increment could be applied twice.
     api_error.retryable = *error != LiveError::Unknown;
     api_error
 }

@@ -34,7 +34,7 @@ pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, message).after(RETRY_AFTER_SECS)
 }
 
-/// A guest failed: 504 when it timed out, 503 when none could be started, else 500.
+/// Maps a guest's failure: 504 for a timeout, 503 if the node lacks memory or cannot create an instance, else 500.
 pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionName) -> ApiError {
     let describe = |cause: String| {
         format!("execution error for function '{name}' (request {request_id}): {cause}")
@@ -54,7 +54,7 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
         GuestError::NodeMemory => {
             let mut error =
                 ApiError::new(ErrorCode::ServiceUnavailable, describe(error.to_string()));
-            // Sending it again would run it twice.
+            // Not retryable: the function has already started, so a retry would run it twice.
             error.retryable = false;
             error
         }
@@ -136,7 +136,7 @@ fn rejected(rejection: &MetaRejection) -> ApiError {
         MetaRejection::Exists { .. } | MetaRejection::Conflict { .. } => {
             ApiError::new(ErrorCode::Conflict, rejection.to_string())
         }
-        // A retry would fail too, until something is deleted.
+        // A conflict rather than a rate limit, because retries keep failing until something is deleted.
         MetaRejection::LimitReached { .. } => {
             ApiError::new(ErrorCode::Conflict, format!("limit reached: {rejection}"))
         }

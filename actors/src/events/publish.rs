@@ -137,7 +137,7 @@ impl Topics {
             );
             return Err(SqlError::new(SqlCode::TooManyStatements, message));
         }
-        // The number may be longer than the placeholder.
+        // Check the worst-case size: a sequence number can be 13 bytes longer than its placeholder.
         let longest = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
         check_parts(&topic, longest).map_err(|error| SqlError::invalid(error.message))?;
         ops.push(statements::next_sequence());

@@ -84,7 +84,7 @@ pub(super) struct Visibility {
 }
 
 impl Visibility {
-    /// Also serves the other nodes' requests for this node's applied index.
+    /// Creates the service, and starts serving other nodes' requests for this node's applied index.
     pub(super) fn serve(
         cluster: &Cluster,
         registry: &Registry,
@@ -95,7 +95,7 @@ impl Visibility {
             metrics: Metrics::register(registry)?,
         });
         if let Some(mesh) = cluster.mesh() {
-            // The change that this node lacks may be the caller's own admission.
+            // Accept any peer: this node may not have applied the change that added the caller to the cluster.
             VISIBLE.serve(mesh, &visibility, Callers::AnyPeer, respond);
         }
         Ok(visibility)
@@ -135,7 +135,7 @@ impl Visibility {
             return false;
         };
         let request = &VisibleRequest { index };
-        // The member responds after a short wait, whether it has applied the change or not.
+        // Poll, because the member responds after a short wait even if it has not applied the change.
         while Instant::now() < deadline {
             match VISIBLE.call(mesh, member, request, deadline).await {
                 Ok(response) if response.applied < index => {}

@@ -1,9 +1,9 @@
 //! Erases deleted namespaces from this node's journal, modules and stored files. The Raft log, the metadata and the
 //! databases are erased in `orama_cluster`.
 //!
-//! A pass runs a third of the deadline after a deletion. By then its last invocations and uploads have ended, and one
-//! pass serves all deletions of that time. A deletion during the wait gets the next pass, still within the deadline. So
-//! does a record that arrives later, for example from a worker that was cut off.
+//! After a deletion, the eraser waits for a third of the erasure deadline, so that the namespace's last invocations and
+//! uploads can end. One pass then covers all deletions so far. Deletions during the wait are handled by the next pass,
+//! still within the deadline. Late records, for example from a partitioned worker, also trigger a pass.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,11 +48,12 @@ impl Eraser {
                 let since = *since.get_or_insert(began);
                 cluster.erasure().set_pending(store, Some(since));
             }
-            // The deadline may have passed already. Only recent modules need the second pass.
+            // After downtime, erase immediately, because the deadline may have passed. The regular pass below then
+            // removes modules that are still too recent now.
             if std::mem::take(&mut was_down) {
                 self.pass().await;
             }
-            // A worker's records and uses should reach the members before their pass.
+            // Flush now, so that a worker's records and last-use times reach the members before they erase.
             let _ = self.flush_journal().await;
             sleep(deadline / 3).await;
             let done = self.pass().await;

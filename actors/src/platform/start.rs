@@ -342,7 +342,7 @@ impl Platform {
 }
 
 /// The size of the instance pool. It exceeds the concurrency slots, because nested calls and idle WebSocket instances
-/// hold no slot of their own. It is capped by the memory budget, since further instances would only take address space.
+/// hold no slot of their own. It is capped at the number of instances that fit in the memory budget.
 fn instances(slots: usize, memory: usize) -> u32 {
     // For the instruction benchmark: Valgrind lacks the address space for the smallest regular pool.
     if let Ok(Ok(count)) = std::env::var("TEST_ORAMA_INSTANCES").map(|count| count.parse()) {
@@ -359,7 +359,7 @@ pub(super) fn socket_instances(slots: usize) -> usize {
     (slots / 2).clamp(NESTED_INSTANCES_MIN, SOCKET_INSTANCES_MAX)
 }
 
-/// A thread for actors, so that they and the requests do not delay each other.
+/// Starts a dedicated thread for actors, so that they do not compete with request handling.
 fn thread() -> Result<actix::Arbiter, StartError> {
     actix::Arbiter::try_new()
         .map_err(|error| StartError::Other(format!("a thread cannot be started: {error}")))

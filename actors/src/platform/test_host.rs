@@ -25,7 +25,7 @@ use crate::{auth, cache, database, storage};
 const CALLER: &str = "test";
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The services that tests reach.
+/// The host services that native tests can call.
 pub struct HostForTests(HostServices);
 
 impl HostForTests {

@@ -55,7 +55,7 @@ impl Error {
         Self::new("RangeError", message)
     }
 
-    /// The script's engine is newer than this node.
+    /// The error for an unknown operation, which means that the script's engine is newer than this node.
     pub(crate) fn unknown(operation: &str) -> Self {
         let message = format!("this node has no operation {operation:.40}");
         Self::new("NotSupportedError", message)

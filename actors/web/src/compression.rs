@@ -19,7 +19,8 @@ const STATE_MAX_BYTES: usize = 8 * 1024 * 1024;
 
 #[derive(Deserialize)]
 struct Open {
-    /// Chosen by the script, so that the id of a stream from the top level never names a later stream.
+    /// The script assigns ids, so that a stream opened by top-level code before the snapshot never shares an id with a
+    /// later stream.
     id: u64,
     format: Format,
     /// The level of compression. Without one, the stream decompresses.

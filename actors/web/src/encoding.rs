@@ -77,7 +77,7 @@ fn feed(decoder: &mut Decoder, bytes: &[u8], is_last: bool) -> (String, bool) {
 /// Returns at most 6 bytes that put a new decoder into the state that `decoder` has after `bytes`.
 fn carry_of(mut decoder: Decoder, bytes: &[u8]) -> Vec<u8> {
     let encoding = decoder.encoding();
-    // At the end of a stream, the decoder reports the bytes that it holds back as an error.
+    // Find the number of buffered bytes by ending the stream: the decoder reports them as malformed.
     let held = match decoder.decode_to_utf8_without_replacement(&[], &mut [0; 16], true) {
         (DecoderResult::Malformed(length, after), ..) => usize::from(length + after),
         _ => 0,

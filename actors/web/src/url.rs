@@ -12,7 +12,7 @@ mod pattern;
 #[cfg(test)]
 mod tests;
 
-/// Punycode takes quadratic time.
+/// Host names are limited, because Punycode takes quadratic time.
 const HOST_MAX_BYTES: usize = 4 * 1024;
 
 /// `host` returns the serialization of the host in the first argument, or nothing if it is invalid. [`pattern`] has the

@@ -23,7 +23,7 @@ pub(crate) fn thread_cpu_time() -> Duration {
     now
 }
 
-/// Counts an invocation, and bills the wall time of each poll of its guest. A guest waits between polls.
+/// Counts an invocation, and bills the wall time of each poll of its guest. Waiting between polls is not billed.
 pub(crate) fn billed<F: Future>(
     account: &FunctionAccount,
     mut guest: Pin<&mut F>,
@@ -34,7 +34,7 @@ pub(crate) fn billed<F: Future>(
         let poll = guest.as_mut().poll(context);
         let mut time = began.elapsed();
         if time > CHEAP {
-            // The thread may have been paused. The poll used at most the thread's CPU time since the previous reading.
+            // Wall time includes preemption, so cap it at the thread's CPU time since the previous reading.
             let before = LAST_READING.get();
             time = time.min(thread_cpu_time().saturating_sub(before));
         }

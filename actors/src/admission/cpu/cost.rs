@@ -17,7 +17,7 @@ use crate::instrumentation::metering::{FunctionAccount, Metering};
 /// The CPU time of one round trip to a peer, on both nodes together. A function that needs less is never
 /// forwarded, queued or shed, and only some of its invocations are measured.
 pub(crate) const CHEAP: Duration = Duration::from_micros(250);
-/// A new sample has a weight of one in this many.
+/// A new sample has a weight of `1 / SAMPLES` in the moving averages.
 const SAMPLES: u32 = 8;
 /// The maximum number of function versions in the table.
 const FUNCTIONS_MAX: usize = 4_096;
@@ -153,7 +153,7 @@ impl CostTable {
         }
         let mut table = self.costs.write();
         if table.len() >= FUNCTIONS_MAX {
-            // A function that is not running learns its cost again from one invocation.
+            // Evict idle functions. A single invocation is enough to measure their cost again.
             table.retain(|_, cost| Arc::strong_count(cost) > 1);
         }
         let new = || FunctionCost {

@@ -19,7 +19,7 @@ use crate::runtime::{Activity, Outcome, operations};
 const ACTIVE_MAX: usize = 2;
 /// The CPU time that is assumed for a function that has not run here yet.
 const UNKNOWN_CPU: Duration = Duration::from_millis(1);
-/// The CPU time for which an invocation of such a function blocks its start queue.
+/// The value of `Meter::turn` for a function that has not run here yet.
 const UNKNOWN_TURN: Duration = Duration::from_millis(100);
 /// The maximum remaining CPU time that is assumed for an invocation that has exceeded its estimate.
 const OVERRUN_MAX: Duration = Duration::from_millis(100);
@@ -98,7 +98,7 @@ impl<'a> Meter<'a> {
         }
         self.set_active(true);
         drop(first);
-        // Lets the thread read its sockets first. Requests that waited there would be missing from the load.
+        // Yield so that the thread reads its sockets first: unread requests are not counted in the load.
         let _ = tokio::spawn(async {}).await;
     }
 
@@ -161,7 +161,7 @@ impl Drop for Meter<'_> {
     fn drop(&mut self) {
         self.set_waiting(None);
         self.set_active(false);
-        // A cancelled attempt shows only a lower bound.
+        // The cost of a cancelled attempt is only a lower bound, so record it only if it exceeds the estimate.
         if self.has_ended || self.used.cpu > self.expected {
             self.used.sql_calls = f64::from(self.activity.sql_calls());
             self.function.record(self.used);

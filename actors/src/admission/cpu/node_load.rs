@@ -16,10 +16,10 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(1);
 const SMOOTHING: f64 = 0.5;
 /// Seconds of uncontended running that are added to the measurements, so that an idle node counts as uncontended.
 const ASSUMED_RUNNING: f64 = 0.01;
-/// The share of its capacity that a node uses while peers can take the rest. At the full quota the kernel would
-/// pause the whole process for most of each period, and with it all forwarding.
+/// The utilization that a node aims for while it can forward work to peers. At 100% of the cgroup quota, the kernel
+/// would throttle the whole process, which also stalls forwarding.
 const TARGET_UTILIZATION: f64 = 0.9;
-/// Seconds of its capacity that a node may use beyond the target before that counts.
+/// CPU time above the target that is not yet reported as load, in seconds at full capacity.
 const BURST: f64 = 0.03;
 /// The delay in seconds that represents unmeasured work (cheap functions, SQL, consensus) on a saturated node. It grows
 /// linearly from zero at `BUSY_UTILIZATION` to this value at the target.
@@ -30,7 +30,7 @@ const BUSY_UTILIZATION: f64 = 0.7;
 pub(crate) struct NodeLoad {
     /// Microseconds of CPU time that runnable invocations still need.
     runnable: Arc<AtomicU64>,
-    /// The same for the invocations that peers run for this node.
+    /// Microseconds of CPU time expected for the invocations that were forwarded to peers.
     forwarded: Arc<AtomicU64>,
     /// CPU time and wall time in which guests ran since the last sample, in nanoseconds.
     ran: (AtomicU64, AtomicU64),
@@ -58,7 +58,7 @@ impl NodeLoad {
         Work::new(&self.forwarded, cpu)
     }
 
-    /// Records that a guest got `cpu` while it held its thread for `wall`.
+    /// Records that a guest used `cpu` of CPU time during `wall` of wall time.
     pub(super) fn ran(&self, cpu: Duration, wall: Duration) {
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(0);
         self.ran.0.fetch_add(nanos(cpu), Ordering::Relaxed);
@@ -103,7 +103,7 @@ impl Work {
 
     pub(super) fn set(&mut self, cpu: Duration) {
         let micros = u64::try_from(cpu.as_micros()).unwrap_or(0);
-        // Wrapping addition also subtracts.
+        // If the value shrinks, the difference wraps around and `fetch_add` subtracts.
         let change = micros.wrapping_sub(self.micros);
         self.total.fetch_add(change, Ordering::Relaxed);
         self.micros = micros;
@@ -123,11 +123,11 @@ struct Sample {
     used: f64,
     guest_cpu: f64,
     guest_wall: f64,
-    /// Work that peers have for this node at the end of the interval.
+    /// Unfinished work that was forwarded to peers, at the end of the interval.
     forwarded: f64,
 }
 
-/// The arithmetic, without clocks. Times are seconds, and rates are cores.
+/// The load calculation, which reads no clocks. Times are in seconds, and rates in cores.
 struct Model {
     cores: f64,
     threads: f64,
@@ -153,13 +153,13 @@ impl Model {
     fn advance(&mut self, sample: &Sample) {
         let decay = (-sample.elapsed / SMOOTHING).exp();
         self.usage = self.usage * decay + sample.used / sample.elapsed * (1.0 - decay);
-        // Spread over the interval, so that a long idle time after the guests lets them fade too.
+        // Treat guest time as spread evenly over the interval, so that it also decays during a long idle interval.
         let fresh = (1.0 - decay) * SMOOTHING / sample.elapsed;
         self.guest_cpu = self.guest_cpu * decay + sample.guest_cpu * fresh;
         self.guest_wall = self.guest_wall * decay + sample.guest_wall * fresh;
         let capacity = self.capacity();
-        // The excess counts only as far as peers depend on this node. So an entry node can look as busy as
-        // any of them without queueing work, and a node that forwards nothing uses its whole quota.
+        // Cap the excess in proportion to the forwarded work. A forwarding node can then report as much load as its
+        // peers without queueing work itself, while a node that forwards nothing uses its whole quota.
         let max_excess = BURST * capacity + 2.0 * sample.forwarded;
         let allowed = TARGET_UTILIZATION * capacity * sample.elapsed;
         self.excess = (self.excess + sample.used - allowed)

@@ -20,7 +20,7 @@ pub(crate) struct Shedder {
 
 #[derive(Default)]
 struct State {
-    /// Since when every arrival has found the delay above the limit.
+    /// When the delay rose above the limit. Reset when an invocation sees a delay within the limit.
     above_since: Option<Instant>,
     overloaded_at: Option<Instant>,
     /// Microseconds of unfinished work, by namespace. Idle namespaces are removed when another one is added.

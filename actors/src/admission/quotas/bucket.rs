@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use orama_proto::quotas::Quota;
 
-/// A node reports to its peers as soon as it has used this fraction of the amount.
+/// A node reports to its peers as soon as its unreported usage exceeds `1 / REPORTED_FRACTION` of the quota.
 const REPORTED_FRACTION: u64 = 64;
-/// A period whose use exceeds the amount by this fraction is flooded, and admits no more. Otherwise a flood that finds
-/// the bucket full would get the amount twice.
+/// Once usage exceeds the quota by this fraction, nothing more is admitted until the next period. Otherwise a flood
+/// could use twice the quota in one period: the full bucket plus its refill.
 const FLOOD_MARGIN: f64 = 0.05;
-/// Debt is limited to the amount of this many periods.
+/// Debt is capped at this many periods' worth of tokens.
 const DEBT_PERIODS_MAX: f64 = 60.0;
 
 pub(super) struct Bucket {
@@ -40,7 +40,7 @@ impl Bucket {
         }
     }
 
-    /// How long until `cost` may be spent; `None` if it may be now. A cost above the amount needs a full bucket.
+    /// How long until `cost` can be spent; `None` if it can be spent now. A cost above the quota needs a full bucket.
     pub(super) fn wait(&mut self, cost: u64, now: Instant) -> Option<Duration> {
         self.advance(now);
         let missing = cost.min(self.quota.amount) as f64 - self.tokens;
@@ -91,7 +91,7 @@ impl Bucket {
     }
 
     fn advance(&mut self, now: Instant) {
-        // Threads read the clock before they take the lock.
+        // `now` can be older than `updated`, because threads read the clock before they take the lock.
         let now = now.max(self.updated);
         let end = self.period_start + self.period();
         if now >= end {
@@ -104,7 +104,7 @@ impl Bucket {
         }
         self.refill(now);
         if self.used + self.used_before == 0.0 {
-            // After a pause, the first use begins a period.
+            // An idle bucket starts a new period at its next use.
             self.period_start = now;
         }
     }

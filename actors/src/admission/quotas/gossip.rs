@@ -16,7 +16,7 @@ use crate::instrumentation::metering::{Cursor, Metering, Quantity};
 pub(super) const REPORT_VERSION: u8 = 1;
 /// The longest pause between two reports, while there is something to report.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-/// The shortest pause between two reports is this for each peer, which bounds a node's calls to 200 a second.
+/// Multiplied by the number of peers, the minimum pause between reports. This caps a node at 200 calls a second.
 pub(super) const PAUSE_PER_PEER: Duration = Duration::from_millis(5);
 /// A report that is not delivered in this time is dropped.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! The series of limits. They are computed for each scrape, for the namespaces that are nearest to a limit.
+//! Metrics of namespace limits, computed on each scrape for the namespaces that are closest to a limit.
 
 use std::sync::{Arc, Weak};
 
@@ -9,7 +9,7 @@ use prometheus::{CounterVec, GaugeVec, Opts, Registry};
 use super::tenant::LimitUse;
 use super::{Inner, Table};
 
-/// The maximum number of namespaces with series of limits, and separately with a series of suspension.
+/// The maximum number of namespaces in each metric.
 pub(super) const NAMESPACES_MAX: usize = 100;
 
 struct Families {
@@ -79,7 +79,7 @@ impl Families {
     }
 }
 
-/// The used fraction of the nearest limit.
+/// The highest utilization among a namespace's limits.
 fn utilization(uses: &[LimitUse]) -> f64 {
     let fractions = uses
         .iter()

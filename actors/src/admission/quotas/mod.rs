@@ -25,9 +25,10 @@ use tokio::time::sleep;
 use tenant::Tenant;
 pub(crate) use tenant::{LimitUse, Running};
 
-/// The shortest and the longest pause of a caller that waits for a limit. A limit may be raised meanwhile.
+/// The minimum and maximum polling interval while waiting for a limit. Polling detects a raised limit.
 const WAIT_STEPS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
-/// How long a broadcast or a frame of a persistent WebSocket waits for a limit. Such a socket has no error frame.
+/// How long a broadcast or a frame of a persistent WebSocket waits for a limit. Frames wait instead of failing, because
+/// such a socket has no error frame.
 const FRAME_WAIT: Duration = Duration::from_secs(10);
 /// The minimum interval between two checks for a suspension.
 const SUSPENSION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -201,7 +202,8 @@ impl Quotas {
         })
     }
 
-    /// Counts messages of a function. It waits for the limit, because a failure would use up a retry of its event.
+    /// Counts a function's messages. Over the limit it waits, because failing would use up a retry of the triggering
+    /// event.
     pub(crate) async fn await_messages(
         &self,
         namespace: &str,
@@ -212,7 +214,7 @@ impl Quotas {
             .await
     }
 
-    /// The same for a function's broadcast to WebSockets.
+    /// Like [`Self::await_messages`], for a function's broadcast to WebSockets.
     pub(crate) async fn await_broadcast(&self, namespace: &str) -> Result<(), ApiError> {
         self.await_messages(namespace, 1, Instant::now() + FRAME_WAIT)
             .await

@@ -19,7 +19,7 @@ const RESERVE: Quota = Quota {
 };
 /// A peer's invocations stop counting when it has not reported them for this long.
 const PEER_TTL: Duration = Duration::from_secs(2);
-/// How long an invocation waits for slots that peers hold. They may be free already, with the report on its way.
+/// How long an invocation waits for slots that peers hold, in case a report that frees them is in flight.
 const PEER_SLOT_WAIT: Duration = Duration::from_millis(100);
 const PEER_SLOT_POLL: Duration = Duration::from_millis(10);
 /// A node reports at once when its running invocations have changed by more than this fraction of the limit.
@@ -27,7 +27,7 @@ const REPORTED_FRACTION: u64 = 16;
 /// When to retry after a rejection by the concurrency limit.
 const SLOT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A limit that admits nothing now, and how long that lasts.
+/// The exceeded limit, and how long to wait before retrying.
 type Exceeded = (Limit, Duration);
 
 pub(super) struct Tenant {
@@ -147,7 +147,7 @@ impl Tenant {
         self.state.lock().suspended
     }
 
-    /// Spends from a rate, if it has enough.
+    /// Takes `cost` tokens from the limit's bucket, if it has enough.
     pub(super) fn take(&self, limit: Limit, cost: u64) -> Result<(), Exceeded> {
         let (now, mut state) = (Instant::now(), self.state.lock());
         state.check(limit, cost, now)?;
@@ -210,7 +210,7 @@ impl Tenant {
         }
     }
 
-    /// How many more invocations may start. At least `started` run here, though some may not have their slots yet.
+    /// How many more invocations may start. `started` counts invocations launched here, which may not hold a slot yet.
     pub(super) fn free_slots(&self, started: u64) -> u64 {
         let (now, mut state) = (Instant::now(), self.state.lock());
         if state.check_invocation(now).is_err() {
@@ -236,7 +236,7 @@ impl Tenant {
         ApiError::new(ErrorCode::RateLimited, message).after(millis as f64 / 1e3)
     }
 
-    /// The usage to report to peers, if any. The count of running invocations is repeated, because it expires.
+    /// The usage to report to peers, if any. The running count is sent even if unchanged, because peers expire it.
     pub(super) fn take_usage(&self) -> Option<Usage> {
         let mut state = self.state.lock();
         let buckets = state.buckets.each_mut();
@@ -260,7 +260,7 @@ impl Tenant {
                 bucket.spent_by_peer(spent, now);
             }
         }
-        // Reports can overtake each other.
+        // Reports can arrive out of order, so keep the highest sequence number.
         let is_newer = |peer: &PeerRunning| peer.sequence > sequence;
         let peers = &mut state.peers;
         peers.retain(|peer| peer.expires > now && (peer.node != node || is_newer(peer)));

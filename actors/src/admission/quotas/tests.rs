@@ -111,9 +111,9 @@ fn three_nodes_enforce_a_rate_for_any_load_distribution() {
         |node, _| u64::from(node == 0),
         |_, _| 1,
         |node, ms| u64::from(ms.is_multiple_of([1, 10, 50][node])),
-        // It moves to the next node every 700 ms.
+        // The load moves to the next node every 700 ms.
         |node, ms| u64::from(ms / 700 % 3 == node as u64),
-        // It alternates between one node and all.
+        // The load alternates between one node and all nodes.
         |node, ms| u64::from(node == 1 || ms / 2500 % 2 == 1),
     ];
     for latency_ms in [1, 10] {

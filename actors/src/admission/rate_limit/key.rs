@@ -42,7 +42,8 @@ impl ClientRequest<'_> {
         by == KeyKind::Caller && self.principal.namespace() == Some(self.namespace)
     }
 
-    /// Whether the address is part of the counter's key. It is for API keys, which all copies of an app may share.
+    /// Whether the IP address is part of the counter's key. This includes API keys, because all installs of an app may
+    /// share one key.
     pub(super) fn counts_by_address(&self, by: KeyKind) -> bool {
         !self.is_identified(by) || self.principal.end_user().is_none()
     }

@@ -67,7 +67,7 @@ impl RateLimiter {
                 .resolve(request.namespace, request.name, version)?;
             Some(function.spec.options.rate_limit).filter(RateLimit::is_set)
         };
-        // The latest version comes first, or a client could bypass its limit through an older one.
+        // The latest version's limit takes precedence, so that a client cannot bypass it by calling an older version.
         match limit_of(None).or_else(|| limit_of(Some(request.version?))) {
             // Boxed, so that the future stays small for functions without a limit.
             Some(limit) => Box::pin(self.charge_against(limit, request)).await,
@@ -100,7 +100,7 @@ impl RateLimiter {
                 },
             ))
         });
-        // A request that one rule is known to reject takes no token from the other.
+        // Check both cached buckets first, so that a request rejected by one rule takes no token from the other.
         let known = charges.iter().flatten();
         let waits =
             known.map(|(by, charge)| (*by, charge.rule, table::wait(charge.rule, charge.full_in)));

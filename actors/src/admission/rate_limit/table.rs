@@ -66,7 +66,7 @@ impl Table {
         Charged { admitted, full_in }
     }
 
-    /// Records the state that a bucket had at some time, unless a later request has emptied it further.
+    /// Records a bucket's state as of `at`, unless the stored bucket has fewer tokens.
     pub(super) fn record(&mut self, charge: &Charge, at: Instant, full_in: Duration) {
         let Charge {
             namespace,
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_owner_continues_from_the_senders_copy() {
+    fn new_owner_starts_from_the_entry_nodes_cached_bucket() {
         let (mut table, now, mut charge) = (table(), Instant::now(), charge("shop", 3, 60));
         charge.full_in = 40 * SECOND;
         assert_eq!(admitted(&mut table, &charge, now), 1);

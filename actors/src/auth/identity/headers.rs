@@ -1,4 +1,4 @@
-//! Recognizes the platform's credentials in a header that is otherwise the application's.
+//! Detects platform credentials in headers that would otherwise be passed to the function.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};

@@ -72,7 +72,7 @@ pub(crate) trait Directory {
     fn has_key(&self, namespace: &Namespace, id: &str) -> bool;
     /// When the namespace was created, if it exists.
     fn created_at(&self, namespace: &Namespace) -> Option<Timestamp>;
-    /// Whether every node writes the id of the API key into tokens that are made for one.
+    /// Whether all members include the API key's id in the tokens that they issue for a key.
     fn tokens_include_key_id(&self) -> bool;
 }
 
@@ -175,8 +175,8 @@ impl Identity {
         self.is_admin_hash(&self.hash(text))
     }
 
-    /// Like [`Self::authenticate`]. A credential that may be valid by a recent change on another node is
-    /// checked again after `confirm`.
+    /// Like [`Self::authenticate`], but retries after `confirm` if the credential may have just been created on another
+    /// node.
     ///
     /// # Errors
     /// `UNAUTHORIZED`, or the error of `confirm`.
@@ -292,9 +292,9 @@ impl Identity {
 
 /// Whether the namespace and the API key of a token still exist.
 ///
-/// A token whose subject is the namespace may manage it, so it must be made for an API key. Nodes of releases
-/// before 0.2.3 do not write the key's id into tokens, and also sign tokens for users of that name. Those are
-/// accepted as long as there are such nodes.
+/// A token whose subject is the namespace has management rights, so it must be bound to an API key. Releases before
+/// 0.2.3 issue such tokens without a binding, even to an end user with that name. Unbound management tokens are
+/// accepted only while a member runs such a release.
 fn is_binding_valid(directory: &impl Directory, namespace: &Namespace, claims: &Claims) -> bool {
     let Some(created_at) = directory.created_at(namespace) else {
         return false;

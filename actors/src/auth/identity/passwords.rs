@@ -21,7 +21,7 @@ use crate::keyed_semaphore::KeyedSemaphore;
 /// The maximum memory and passes of a hash. An imported hash has its own parameters.
 const MEMORY_MAX_KIB: u32 = (64 * MIB / KIB) as u32;
 const PASSES_MAX: u32 = 4;
-/// Has the parameters of a new hash, and a digest of zeros that no password produces.
+/// A dummy hash for unknown users, with the default parameters and a digest that no password produces.
 const NO_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
 pub(crate) struct Passwords {
@@ -49,7 +49,8 @@ impl Passwords {
         password: Zeroizing<String>,
     ) -> Result<String, String> {
         check_length(&password)?;
-        // `check` finds NFC and NFD from any form. NFD is kept, because older releases try only the given form.
+        // Normalize to NFC, which `check` always tries. NFD input is hashed unchanged, so that older releases, which do
+        // not normalize, can still verify it.
         let [given, composed, decomposed] = unicode_forms(&password);
         let password = if given == decomposed { given } else { composed };
         let hash = move || Argon2::default().hash_password(password.as_bytes());
@@ -155,7 +156,7 @@ mod tests {
         };
         assert_eq!(check("correct horse", &hash).await, Ok(true));
         assert_eq!(check("correct horsE", &hash).await, Ok(false));
-        // It would take 4 GiB.
+        // This hash would need 4 GiB.
         let greedy = hash.replace("m=19456", "m=4194304");
         let endless = hash.replace("t=2", "t=4000000");
         for hash in ["secret", &greedy, &endless] {

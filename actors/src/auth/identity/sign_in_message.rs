@@ -24,7 +24,7 @@ pub(crate) struct SignInMessage<'a> {
 }
 
 impl<'a> SignInMessage<'a> {
-    /// The text, for a page whose scheme is `http` or `https`.
+    /// Formats the message. `scheme` is the site's: `http` or `https`.
     pub(crate) fn text(&self, scheme: &str, chain_id: &str, issued_at: Timestamp) -> String {
         let Self { domain, nonce, .. } = self;
         let (address, chain) = (self.wallet.display_address(), self.wallet.chain());
@@ -51,7 +51,7 @@ impl<'a> SignInMessage<'a> {
         let wallet =
             wallet.filter(|wallet| account.strip_suffix(" account:") == Some(wallet.chain()));
         let wallet = wallet.ok_or("its second line is not an address on that chain")?;
-        // The statement before the fields is free text. They begin at the URI, or else are the last paragraph.
+        // Skip the free-text statement. The fields start at `URI:`, or form the last paragraph if there is no URI.
         let is_solana = matches!(wallet, Wallet::Solana(_));
         let fields = match text.find("\nURI: ") {
             Some(start) => &text[start..],

@@ -75,7 +75,7 @@ impl Wallet {
             }
             (Self::Ethereum(_), Some(number)) => Some(number.as_u64()?.to_string()),
             (Self::Solana(_), None) => Some("mainnet".to_owned()),
-            // The grammar has no `solana:localnet`, but it has every name without the prefix.
+            // Strip the `solana:` prefix: the message grammar allows `localnet` only without it.
             (Self::Solana(_), Some(name)) => {
                 let name = name.as_str()?;
                 let name = name.strip_prefix("solana:").unwrap_or(name);

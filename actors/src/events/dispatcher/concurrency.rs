@@ -14,7 +14,8 @@ const BATCH_MIN: usize = 4;
 #[derive(Clone, Copy)]
 pub(super) struct Limit {
     max_running: usize,
-    /// More events are read once at most this many are running. Reading one event costs about as much as reading many.
+    /// More events are read once at most this many are running. Refills are batched, because reading one event costs
+    /// about as much as reading many.
     refill_at: usize,
 }
 
@@ -94,7 +95,7 @@ impl Running {
         self.batch.max(BATCH_MIN).min(room)
     }
 
-    /// Adapts the size of the next read to the last one.
+    /// Shrinks the next read if some events could not start, and grows it after a full batch.
     pub(super) fn adapt_batch(&mut self, requested: usize, read: usize, started: usize) {
         if started < read {
             // Read a few more than can start, so that one read also shows that the function is at its limit.
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_capacity_is_refilled_in_batches_and_when_it_grows() {
+    fn events_resume_after_a_batch_ends_or_capacity_grows() {
         let (mut running, limit) = (Running::default(), Limit::new(40, None));
         let resize = FunctionName::parse("resize").unwrap();
         assert_eq!(fill(&mut running, &resize, limit), 40);

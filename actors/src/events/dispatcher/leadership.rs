@@ -39,7 +39,7 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
         let now: BTreeSet<GroupId> = dispatcher.cluster.data().led_groups().into_iter().collect();
         let changed = *dispatcher.led.read() != now;
         *dispatcher.led.write() = now;
-        // Read after the leadership is known, because later writes are noticed anyway.
+        // Update `led` before scanning, so that `on_write` catches any write that the scan misses.
         let index = dispatcher.meta.applied_index();
         if changed || applied != Some(index) {
             applied = Some(index);
@@ -52,11 +52,11 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
                     Arc::downgrade(&dispatcher),
                     new.clone(),
                 ));
-                // Results may have expired while the node was down, or in a backup.
+                // Delete results that expired during downtime, or were already expired when a backup was restored.
                 tokio::spawn(delete_expired_in(Arc::downgrade(&dispatcher), new));
             }
             scanned = active;
-            // A function may have been enabled, or have a new version.
+            // Rescan databases with held events, since their function may have been enabled or redeployed.
             let servers = dispatcher.servers.lock();
             let held = servers
                 .values()

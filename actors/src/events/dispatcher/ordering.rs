@@ -14,7 +14,7 @@ use crate::events::queue::event::Event;
 use crate::events::queue::statements::integer;
 
 impl Dispatcher {
-    /// Reads the due events, and gives the ordered ones their epoch.
+    /// Reads the due events, and stamps ordered events with the current epoch.
     pub(super) async fn due_in_order(
         &self,
         database: &DatabaseId,
@@ -33,7 +33,7 @@ impl Dispatcher {
                 return Ok(due);
             }
             if !is_linearizable {
-                // A new leader may not have applied all results yet.
+                // Repeat the read linearizably, because a new leader may not have applied all results yet.
                 server.has_ordered.store(true, Ordering::Relaxed);
             } else if due.dispatch.owner == self.owner {
                 let ordered = due.events.iter_mut().filter(|event| event.is_ordered());
@@ -51,7 +51,7 @@ impl Dispatcher {
         }
     }
 
-    /// Supersedes the attempts that other nodes have started.
+    /// Takes ownership of the queue and starts a new epoch, which fences off attempts started by other nodes.
     async fn claim(&self, database: &DatabaseId) -> Result<(), SqlError> {
         let sql = "UPDATE _orama_dispatch SET owner = ?1, epoch = epoch + 1 WHERE owner <> ?1";
         let ops = vec![platform_op(sql, vec![integer(self.owner)])];

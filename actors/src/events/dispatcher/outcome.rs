@@ -43,7 +43,7 @@ const WORKFLOW_RETRIES: u32 = 3;
 const WORKFLOW_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Dispatcher {
-    /// Records results in the database, however long that takes. Returns the events' rows.
+    /// Records results in the database, retrying indefinitely. Returns the events' row ids.
     pub(super) async fn record_results(
         self: Arc<Self>,
         database: DatabaseId,
@@ -67,7 +67,8 @@ impl Dispatcher {
         ids
     }
 
-    /// Results of ordered events are discarded if their epoch has ended, since later attempts decide then.
+    /// Records the results of one epoch. If that epoch has ended, they are discarded and the events are delivered
+    /// again.
     async fn record_in_epoch(
         &self,
         database: &DatabaseId,
@@ -145,7 +146,7 @@ impl Dispatcher {
         }
         for ops in split_transactions(ops) {
             if !self.write(database, ops, epoch).await {
-                // The next statement would record this as done.
+                // Stop here: later transactions would delete events whose results were not recorded.
                 return;
             }
         }
@@ -291,7 +292,7 @@ impl Dispatcher {
             "request_id": event.event, "event_id": event.event, "error": error, "failed_at": now,
             "trigger_type": event.kind, "attempts": attempts,
         });
-        // In base64 the input may be too long for a message. Then only the dead letter has it.
+        // Omit an input that is too large for a message in base64. The stored dead letter still has it.
         if input.len() + 64 * 1024 < MESSAGE_MAX_BYTES {
             letter["input"] = input.into();
         }

@@ -125,7 +125,8 @@ impl Dispatcher {
             }
         }
         running.adapt_batch(batch, read, result.start.len());
-        // The next read leaves out a function that has reached its limit, and finds the events behind it.
+        // Also rescan if a function has just reached its limit: the next read skips it and finds other functions'
+        // events.
         result.more = due.more && (!result.start.is_empty() || running.limited().len() > limited);
         wake_times.push(throttles.next(now));
         result.next = wake_times.into_iter().flatten().min();
@@ -204,7 +205,7 @@ fn expiry_cutoff(
         let reason = format!("it waited for {EVENTS_WAITING_DAYS} days");
         return Some((Timestamp(before), reason));
     }
-    // A tenth stays free, so that publishers are not rejected while the oldest events expire.
+    // Start expiring at 90% of the limit, so that publishers are not rejected in the meantime.
     let is_full =
         backlog.waiting > EVENTS_WAITING_MAX / 10 * 9 || backlog.waiting_bytes > max_bytes / 10 * 9;
     (is_held && is_full).then(|| {

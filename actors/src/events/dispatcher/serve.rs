@@ -25,8 +25,8 @@ use crate::events::time::after;
 const IN_FLIGHT_MAX_BYTES: usize = 32 << 20;
 /// The maximum number of results in one transaction.
 const RESULT_BATCH_MAX: usize = 100;
-/// While a backlog waits, results are collected for up to this long, because each transaction costs the leader CPU.
-/// Limits are checked as often, since they grow with the cluster.
+/// During a backlog, results are batched for up to this long to save the leader's CPU. Concurrency limits are rechecked
+/// at the same interval, because they grow when nodes join.
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the limits of a namespace are checked while they hold its events back.
 const OVER_LIMIT_INTERVAL: Duration = Duration::from_millis(50);

@@ -99,7 +99,7 @@ impl Throttles {
         self.0.get(function).is_some_and(Throttle::is_failing)
     }
 
-    /// Whether an event may start its function, which was enabled or deployed last at `changed`.
+    /// Whether an event may start now. `changed` is when its function was last enabled or deployed.
     pub(super) fn may_start(&mut self, event: &Event, changed: Timestamp, now: Timestamp) -> bool {
         let throttle = self.0.get_mut(&event.function);
         let recovered_at = throttle

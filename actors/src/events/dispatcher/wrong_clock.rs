@@ -12,12 +12,13 @@ use crate::database::platform_op;
 use crate::events::queue::statements::integer;
 use crate::events::time::{CLOCK_ERROR_MIN, is_ahead};
 
-/// How often databases are corrected while another node's clock is wrong. That node still publishes events.
+/// How often due times are corrected while another node's clock is wrong, since that node keeps publishing events.
 const CORRECTION_INTERVAL: Duration = Duration::from_secs(10);
 
-/// For each table, a query for rows that were written after `?1`, and the statement that makes them due at `?2`. A
-/// delayed invocation stays, because its time may be absolute. A run that wakes early only sleeps again. The due time
-/// 9000000000000000 marks an event that waits for an earlier one with its key, and must stay.
+/// For each table, a query for rows that were written after `?1`, and the statement that makes them due at `?2`.
+/// Delayed invocations are not changed, because their time may be absolute. Waking a workflow run early is safe: it
+/// goes back to sleep. The due time 9000000000000000 is preserved, because it marks an event that waits for an earlier
+/// event with the same key.
 const CORRECTIONS: [(&str, &str); 2] = [
     (
         "SELECT id FROM _orama_events WHERE due > ?1 AND at > ?1 LIMIT 1",
@@ -56,7 +57,7 @@ impl ClockWatch {
                 "the clock was set back; schedules and timers continue from the new time"
             );
             self.is_pending = true;
-            // The servers computed their sleeps from the wrong clock.
+            // Wake the servers, because they computed their sleep times from the wrong clock.
             let servers = dispatcher.servers.lock();
             servers
                 .values()

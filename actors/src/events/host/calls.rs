@@ -43,7 +43,7 @@ pub(crate) const FAMILY: &[Import<Callees>] = &[
 #[derive(Default)]
 struct LastError(String);
 
-/// The invocation's concurrency slot, which one of its calls at a time may use.
+/// The caller's concurrency slot, which its nested calls can borrow one at a time.
 struct CallersSlot(Arc<Semaphore>);
 
 impl Default for CallersSlot {
@@ -170,7 +170,7 @@ fn error_json(error: &ApiError) -> String {
     json!({"error": message, "code": code(error)}).to_string()
 }
 
-/// The code that Orama Network has for an error.
+/// Maps an error to the code that Orama Network uses for it.
 fn code(error: &ApiError) -> &'static str {
     match error.code {
         ErrorCode::FunctionNotDirectlyInvocable => "AUTH_FORBIDDEN",

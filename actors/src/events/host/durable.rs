@@ -24,7 +24,7 @@ use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
 use crate::runtime::{Stop, slices};
 
-/// Longer than the reads and writes of one request of `workflow_step` can take.
+/// The guest's deadline during a `workflow_step` request. It exceeds the request's database timeouts combined.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
@@ -154,7 +154,7 @@ async fn step(
     request: Slice,
     payload: Slice,
 ) -> HostResult {
-    // Otherwise a guest that does nothing but call this would never be stopped.
+    // Check the deadline first: each request extends it, so a guest that calls this in a loop would never time out.
     if Instant::now() >= caller.data().deadline.at {
         return Err(Stop::Timeout.into());
     }
@@ -177,7 +177,7 @@ async fn run_step(
     let guest = caller.data_mut();
     let mut execution = std::mem::take(guest.host_state.get_or_default::<Execution>());
     execution.function_deadline.get_or_insert(context.deadline);
-    // The request has its own timeouts, and a checkpoint should not be cut off.
+    // Extend the guest's deadline, so that it cannot interrupt a checkpoint. The request has its own timeouts.
     guest.move_deadline(Instant::now() + REQUEST_TIMEOUT);
     let step = events
         .workflows()
@@ -204,7 +204,7 @@ async fn run_step(
                     .await
             })
         }));
-        // Logs can then be searched by the run's id.
+        // Log the run's id, so that logs can be searched by it.
         let line = format!("workflow run {id}");
         guest.log.push_bytes(LogLevel::Info, line.as_bytes());
     }

@@ -56,7 +56,7 @@ fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
 }
 
 impl Events {
-    /// The function that the caller may queue or start as a workflow.
+    /// Resolves a function, and checks that the caller may invoke it.
     fn callee(
         &self,
         context: &CallerContext,
@@ -149,8 +149,8 @@ impl Events {
         Ok(self.0.router.run_for_guest(parent, invoke).await?.output)
     }
 
-    /// Like [`Self::invoke_for_guest`], for a guest that continues meanwhile. The function takes the only permit of
-    /// `callers_slot`, or a concurrency slot of its own.
+    /// Like [`Self::invoke_for_guest`], but the guest keeps running. The callee borrows `callers_slot` or takes its own
+    /// concurrency slot.
     async fn invoke_in_parallel(
         &self,
         context: &CallerContext,

@@ -94,9 +94,10 @@ impl AsyncInvocations {
         invoker
             .target(&principal, &namespace, &name, version)
             .await?;
-        // A credential of another namespace proves nothing here, so it gets the quota of anonymous callers.
+        // A credential of another namespace is treated as anonymous, also for quotas.
         let is_foreign = principal.namespace().is_some_and(|own| *own != namespace);
-        // End users could otherwise take each other's ids, block each other's keys and fill the quota.
+        // Only developers may set options. End users could take each other's ids, block each other's keys and fill the
+        // quota.
         let is_developer =
             *principal == Principal::Admin || (!is_foreign && principal.key_limits().is_some());
         if !is_developer && *options != InvokeOptions::default() {
@@ -194,7 +195,7 @@ impl AsyncInvocations {
             let quota = self.queue.durable_max_bytes(call.namespace);
             transaction.push_guard(Guard::DurableQuota, check_durable_bytes(quota));
         } else if options.key.is_some() {
-            // Naming the table creates it, with the triggers that keep the order.
+            // This no-op query creates `_orama_dispatch` on first use, along with the SQL triggers that order events.
             transaction.push(platform_op(
                 "SELECT 1 FROM _orama_dispatch WHERE 0",
                 Vec::new(),
@@ -221,7 +222,7 @@ impl AsyncInvocations {
                     duplicate: true,
                 })
             }
-            (Err(error), _) => Err(self.call_rejected(&call, &error)),
+            (Err(error), _) => Err(self.enqueue_error(&call, &error)),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Results of asynchronous invocations: their quotas, expiry and deletion.
 //!
-//! Results are promised for a day, so none is evicted early. A full quota rejects new invocations instead.
+//! Results are guaranteed to be kept for a day, so a full quota rejects new invocations instead of evicting results.
 
 use orama_proto::limits::{ANONYMOUS_CALLS_SHARE, ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
 use orama_proto::sql::{DatabaseId, SqlError, SqlOp, SqlValue};
@@ -76,7 +76,8 @@ impl AsyncInvocations {
             return;
         };
         if call.lineage.call_depth > 0 {
-            // A function gets no id, so it expects no result. It is never rejected, and leaves room for clients.
+            // Calls from functions are never rejected by this quota. Their results are stored only while less than half
+            // of it is used, which leaves room for clients.
             args.extend([0, others / 2].map(integer));
             transaction.push(platform_op(RECORD_IF_SPARE, args));
         } else if call.is_anonymous() {
@@ -89,18 +90,18 @@ impl AsyncInvocations {
         }
     }
 
-    /// The statement that follows the recording of an output. The size of an output is unknown when its invocation is
-    /// accepted, so a burst can exceed the quota. Beyond twice the quota, outputs are dropped.
+    /// The statement that drops a just-recorded output if usage exceeds twice the quota. A burst can exceed the quota,
+    /// because output sizes are unknown when invocations are accepted.
     pub(crate) fn limit_output(&self, namespace: &Namespace, event: &Event) -> Option<SqlOp> {
         let (anonymous, others) = self.result_quotas(namespace)?;
-        // The input still counts for an anonymous caller, but is about to be deleted.
+        // Allow for the input, which still counts against the anonymous quota but is about to be deleted.
         let anonymous = 2 * anonymous + event.input.len() as u64;
         let args = vec![text(&event.event), integer(anonymous), integer(2 * others)];
         Some(platform_op(DROP_OUTPUT, args))
     }
 
     /// The error for the client when an invocation could not be queued.
-    pub(super) fn call_rejected(&self, call: &AsyncCall<'_>, error: &WriteError) -> ApiError {
+    pub(super) fn enqueue_error(&self, call: &AsyncCall<'_>, error: &WriteError) -> ApiError {
         if error.guard != Some(Guard::ResultQuota) {
             return self.queue.rejected_durable(error);
         }
@@ -116,7 +117,7 @@ impl AsyncInvocations {
         ApiError::new(ErrorCode::RateLimited, message).after(FULL_RETRY_SECS)
     }
 
-    /// A failure is not retried, because the next sweep finds the same results.
+    /// Deletes expired results. A failure is only logged, because the next sweep tries again.
     pub(crate) async fn delete_expired(&self, database: &DatabaseId) {
         let expired = integer(expiry_cutoff(Timestamp::now()).0);
         let deleted = self.delete_in_batches(database, results_where!("at < ?1"), expired);
@@ -139,7 +140,7 @@ impl AsyncInvocations {
             size: u64,
         }
         let (mut deleted, mut from, until) = (0, 0, Timestamp::now().0);
-        // Results that arrive meanwhile must not keep this running.
+        // Stop at the start time, so that newly arriving results cannot keep the loop running.
         while from <= until {
             let args = vec![matching.clone(), integer(from)];
             let rows: Vec<Row> = self.queue.rows(&database.namespace, query, args).await?;

@@ -336,7 +336,7 @@ impl Queue {
             return Ok(0);
         };
         let args = vec![text(function.as_str()), integer(last)];
-        // The count comes first, so that a repeated transaction does not count them again.
+        // Count the rows just before deleting them, so that a retried transaction adds nothing to `dropped`.
         let ops = vec![
             platform_op(
                 "UPDATE _orama_event_counts SET dropped = dropped + (SELECT count(*) FROM _orama_dead_letters \

@@ -128,8 +128,8 @@ impl Event {
             },
             http_request: None,
             input: self.function_input(namespace),
-            // An event may reach its function twice. The function can recognise it by its id. Another attempt of
-            // an ordered event needs a new token.
+            // Delivery is at-least-once, so the router may retry. Ordered events are the exception, because each of
+            // their attempts needs a new fencing token.
             repeatable: !self.is_ordered(),
         }
     }

@@ -1,7 +1,7 @@
 //! Guards: statements that roll their transaction back, by violating a constraint, if a precondition does not hold.
 //!
-//! A failed guard is recognised by its position and the error's code. A tenant's deferred foreign key has the same code
-//! and is reported at the last statement, so only SQLite's message tells it from a guard in that position.
+//! A failed guard is identified by its position and error code. A tenant's deferred foreign key violation has the same
+//! code and is reported at the last statement, so it is ruled out by SQLite's error message.
 
 use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome};
 

@@ -99,7 +99,7 @@ impl Queue {
             .await
     }
 
-    /// Runs a transaction in exactly this database. Returns the cause if it was rolled back.
+    /// Runs a transaction in this database, never in that of a recreated namespace. Returns the cause of a rollback.
     pub(super) async fn try_commit_in(
         &self,
         database: &DatabaseId,
@@ -114,7 +114,7 @@ impl Queue {
         Ok(committed(written.await?).err())
     }
 
-    /// Commits a transaction in exactly this database, even if it is full. A rollback is returned as an error.
+    /// Like [`Self::try_commit_in`], but works in a full database and returns a rollback as an error.
     pub(super) async fn commit_in(
         &self,
         database: &DatabaseId,

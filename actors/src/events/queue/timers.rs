@@ -1,5 +1,5 @@
-//! Timers: delayed invocations and sleeping workflow runs. They wait in a table of their own, which costs nothing
-//! until the first one is due. Then they move to the event queue.
+//! Timers: delayed invocations and sleeping workflow runs. They wait in a separate table, and move to the event queue
+//! when they are due.
 
 use orama_proto::limits::EVENTS_WAITING_MAX;
 use orama_proto::sql::{DatabaseId, SqlError, SqlOp};
@@ -25,8 +25,8 @@ macro_rules! due_timers {
     };
 }
 
-/// Sets a timer for an event. Like `statements::add`, it fails if the function's queue is full, since timers enter the
-/// queue regardless.
+/// Sets a timer for an event. Fails if the function's queue is full now, because capacity is not checked when the timer
+/// fires.
 pub(crate) fn set(
     new: NewEvent<'_>,
     receiver: &Receiver,
@@ -65,7 +65,7 @@ pub(crate) fn set(
 }
 
 impl Queue {
-    /// Moves the first due timers to the queue. The write wakes the database's server, which moves the next ones.
+    /// Moves one batch of due timers to the queue. The write triggers another scan, which moves the next batch.
     pub(crate) async fn fire_timers(
         &self,
         database: &DatabaseId,

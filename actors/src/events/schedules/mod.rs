@@ -79,7 +79,7 @@ impl Schedules {
             {
                 continue;
             }
-            // A namespace that was restored under another name has the same trigger ids as the original.
+            // The key includes the namespace, because a restored copy has the same trigger ids as the original.
             let id = (record.namespace.clone(), record.id.clone());
             served.insert(id.clone());
             let state = Arc::clone(states.0.entry(id).or_default());
@@ -113,8 +113,7 @@ impl Schedules {
         let TriggerSource::Schedule(expression) = &record.source else {
             return Ok(None);
         };
-        // The expression was checked when the trigger was created, but a later release may accept more than
-        // this one.
+        // Parsing can fail if the trigger was created by a newer release that accepts more syntax.
         let Ok(schedule) = Schedule::parse(expression) else {
             static LIMITER: LogLimiter = LogLimiter::new();
             if LIMITER.due() {
@@ -191,7 +190,7 @@ impl Schedules {
         let Some(database) = self.queue.database_of(&record.namespace) else {
             return Ok(());
         };
-        // This works even in a full database, because the function may be the one that frees space.
+        // Queue the tick even if the database is full, because the function may be a cleanup job.
         let committed = self
             .queue
             .try_commit_in(&database, &request_id, ops, Headroom::Platform);

@@ -17,7 +17,7 @@ const SET_ERROR: &str = "UPDATE _orama_runs SET error = ?2 WHERE run = ?1";
 /// The state in which a checkpoint leaves its step.
 #[derive(Clone, Copy)]
 pub(super) enum State<'a> {
-    /// The step waits until the given time or, without a time, for its code. The text is the last attempt's error.
+    /// The step waits until the given time, or is running if there is none. The text is the last attempt's error.
     Waiting(Option<u64>, Option<&'a str>),
     Done(&'a str),
     /// The step has failed with this error and these details.
@@ -25,7 +25,7 @@ pub(super) enum State<'a> {
 }
 
 impl Stepper<'_> {
-    /// A step that has ended is never changed: its status would become NULL, which fails the transaction.
+    /// The statement that stores a step's state. It fails with a NOT NULL violation if the step has already ended.
     pub(super) fn checkpoint(&self, position: usize, state: State<'_>, now: u64) -> SqlOp {
         let step = &self.execution.history.steps[position];
         let (status, ended, due, error, output) = match state {
@@ -53,8 +53,8 @@ impl Stepper<'_> {
         )
     }
 
-    /// Commits a transaction. Without headroom it admits a step, so it fails if runs use twice the quota at which
-    /// new ones are rejected. The inner error is that of a statement.
+    /// Commits a transaction. `Headroom::None` is for starting a step, and fails if usage exceeds twice the quota for
+    /// new runs. The inner error comes from a failed statement.
     pub(super) async fn commit(
         &mut self,
         ops: Vec<SqlOp>,
@@ -110,7 +110,7 @@ impl Stepper<'_> {
         })
     }
 
-    /// Shows in the run's error that it waits for space. If this fails, the next invocation tries again.
+    /// Sets the run's error to say that it is paused for lack of space. If this fails, the next invocation tries again.
     pub(super) async fn record_pause(&mut self, cause: &SqlError) {
         if !std::mem::replace(&mut self.execution.is_paused, true) {
             let args = vec![text(&self.execution.run), text(&format!("paused: {cause}"))];
@@ -126,7 +126,7 @@ impl Stepper<'_> {
         state: State<'_>,
         headroom: Headroom,
     ) -> Response {
-        let now = self.execution.history.tick();
+        let now = self.execution.history.next_timestamp();
         let checkpoint = self.checkpoint(position, state, now);
         self.commit(vec![checkpoint], headroom).await??;
         self.recorded(position, state, now)
@@ -160,7 +160,7 @@ impl Stepper<'_> {
     /// The response for a failure that was recorded at this time.
     pub(super) fn failed(&mut self, error: String, details: Option<String>, at: u64) -> Response {
         let failures = &mut self.execution.failures;
-        // Another version may reach failures in another order.
+        // Keep the times increasing, even if another version of the workflow replays the failures in a different order.
         failures.push(failures.last().map_or(at, |last| at.max(last + 1)));
         let details = details.map(raw).transpose()?;
         Ok(StepResponse::Failed { error, details })

@@ -15,10 +15,10 @@ use crate::events::queue::statements::integer;
 use crate::events::time::after;
 use crate::hostfn::CallerContext;
 
-/// How long a run pauses after a checkpoint has failed, and after it did so in a full database.
+/// How long a run pauses after a failed checkpoint. `FULL_PAUSE` applies if the database is full.
 const UNAVAILABLE_PAUSE: Duration = Duration::from_secs(1);
 const FULL_PAUSE: Duration = Duration::from_secs(60);
-/// How long the SDK has to report a step's timeout itself, and to end the invocation after a late checkpoint.
+/// Extra time for the SDK to report a step's timeout, or to end the invocation after a checkpoint near the deadline.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// An attempt whose code is running.
@@ -29,7 +29,7 @@ pub(super) struct Running {
     pub(super) backoff: Option<Duration>,
 }
 
-/// The state of an invocation, which its instance holds. Steps are known by their position in the history.
+/// The state of one invocation, stored in its instance. Steps are identified by their position in the history.
 #[derive(Default)]
 pub(in crate::events) struct Execution {
     pub(super) run: String,
@@ -39,11 +39,11 @@ pub(in crate::events) struct Execution {
     /// The waiting steps that the workflow has reached, by due time and by signal.
     pub(super) timers: BTreeSet<(u64, usize)>,
     pub(super) waits: HashMap<String, BTreeSet<usize>>,
-    /// When the failures that the workflow has received were recorded, in increasing order.
+    /// The timestamps of the step failures that were returned to the workflow, in increasing order.
     pub(super) failures: Vec<u64>,
     /// Whether the run's error says that it is paused.
     pub(super) is_paused: bool,
-    /// Whether it has recorded more than the start of attempts.
+    /// Whether this invocation has recorded anything other than the start of an attempt.
     pub(super) has_progressed: bool,
     /// The end of the function's timeout.
     pub(in crate::events) function_deadline: Option<Instant>,
@@ -53,8 +53,7 @@ pub(in crate::events) struct Execution {
 }
 
 impl Execution {
-    /// When the invocation is stopped, unless it makes another request. Each step gets its whole timeout, however
-    /// late it began.
+    /// The invocation's current deadline. It is extended so that each running step gets its full timeout.
     pub(in crate::events) fn deadline(&self) -> Option<Instant> {
         let steps = self.running.values().map(|step| step.deadline + GRACE);
         let deadline = steps.max().or(self.function_deadline);
@@ -111,7 +110,7 @@ impl Workflows {
 }
 
 impl Stepper<'_> {
-    /// Reads the run and its steps. Earlier attempts are superseded, so the two reads need no common snapshot.
+    /// Reads the run and its steps. Separate reads are safe, because earlier attempts are fenced off and cannot write.
     pub(super) async fn load(&mut self, is_ordered: bool) -> Response {
         #[derive(Deserialize)]
         struct Run {
@@ -169,7 +168,8 @@ impl Stepper<'_> {
         self.execution.last_write.is_some() && self.until_yield().is_zero()
     }
 
-    /// The leader's clock decided that the run is due, and this node's may be behind it.
+    /// Whether `due` has passed. The event's due time counts as passed, in case this node's clock is behind the
+    /// leader's.
     pub(super) fn has_passed(&self, due: u64) -> bool {
         due <= Timestamp::now().0.max(self.fence.due)
     }

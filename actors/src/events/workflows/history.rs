@@ -1,4 +1,4 @@
-//! The steps of a run, as one invocation knows them: the rows of `_orama_steps`, and the steps that it has reached.
+//! One invocation's view of a run's steps: the rows of `_orama_steps`, plus the new steps that it has called.
 
 use std::collections::HashMap;
 
@@ -13,10 +13,10 @@ use crate::events::options::check_name;
 use crate::events::queue::Queue;
 use crate::events::queue::statements::text;
 
-/// A replay reads larger results in batches of this size.
+/// Results that were too large to load with the history are prefetched in batches of this size during replay.
 const PREFETCH_BYTES: usize = MIB;
 
-/// A step that has not ended has the status `waiting`. Without a due time, its code was started.
+/// A step of a run. An unfinished step is stored as `waiting`; if it has no due time, its code has started.
 #[derive(Default, Deserialize)]
 pub(super) struct Step {
     id: i64,
@@ -59,7 +59,8 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Reads the steps of the run whose event has this row and due time. A single query may return 100,000 rows.
+    /// Reads the steps of the run whose event has this row id and due time. Uses a single query, because that has a
+    /// higher row limit (100,000) than a batch.
     pub(super) async fn load(
         queue: &Queue,
         namespace: &Namespace,
@@ -87,8 +88,8 @@ impl History {
         }
     }
 
-    /// The current time, but later than every recorded one. So times order the steps, whatever the nodes' clocks say.
-    pub(super) fn tick(&mut self) -> u64 {
+    /// Returns the current time, raised above every recorded time, so that timestamps order steps despite clock skew.
+    pub(super) fn next_timestamp(&mut self) -> u64 {
         self.clock = Timestamp::now().0.max(self.clock + 1);
         self.clock
     }
@@ -100,7 +101,7 @@ impl History {
     }
 
     /// Marks a step as called by the workflow, and returns its position.
-    pub(super) fn reach(&mut self, name: &str, kind: &str) -> Result<usize, Interruption> {
+    pub(super) fn mark_reached(&mut self, name: &str, kind: &str) -> Result<usize, Interruption> {
         check_name("a step's name", name)?;
         let position = match self.positions.get(name) {
             Some(position) => *position,
@@ -186,26 +187,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_run_admits_only_its_recorded_steps() {
+    fn step_limit_rejects_new_steps_but_allows_replay() {
         let mut history = History::default();
         for n in 0..RUN_STEPS_MAX {
-            assert_eq!(history.reach(&n.to_string(), "do").ok(), Some(n));
+            assert_eq!(history.mark_reached(&n.to_string(), "do").ok(), Some(n));
         }
-        let Err(Interruption::Rule(error)) = history.reach("more", "do") else {
+        let Err(Interruption::Rule(error)) = history.mark_reached("more", "do") else {
             panic!("the limit was not enforced");
         };
         assert!(error.contains("limit of 20000 steps"), "{error}");
         history.steps[7].is_reached = false;
-        assert_eq!(history.reach("7", "do").ok(), Some(7));
+        assert_eq!(history.mark_reached("7", "do").ok(), Some(7));
     }
 
     #[test]
-    fn times_increase_although_an_earlier_node_was_ahead() {
+    fn step_timestamps_increase_despite_clock_skew() {
         let ahead = Timestamp::now().0 + 3_600_000_000;
         let mut history = History::from_steps(vec![Step {
             ended_at: Some(ahead),
             ..Step::default()
         }]);
-        assert_eq!([history.tick(), history.tick()], [ahead + 1, ahead + 2]);
+        assert_eq!([history.next_timestamp(), history.next_timestamp()], [ahead + 1, ahead + 2]);
     }
 }

@@ -12,7 +12,7 @@ use crate::database::{self, read_rows};
 use crate::events::queue::statements::{integer, rfc3339, text};
 
 const LISTED_MAX: u64 = 1_000;
-/// The details of a run have the results of its first steps, up to this size.
+/// A run's details include step results, oldest first, up to this total size.
 const SHOWN_MAX_BYTES: u64 = 8 << 20;
 
 /// A query of runs, with further columns.
@@ -147,7 +147,7 @@ impl Workflows {
         let Some(run) = read_rows::<Row<WorkflowRun>>(run)?.pop() else {
             return Ok(None);
         };
-        // A query of its own may return more rows.
+        // Steps are read separately because a single query has a higher row limit than a batch.
         let sql = concat!(
             "SELECT name, kind, attempts, CASE WHEN status <> 'waiting' OR due NOT NULL THEN status WHEN ?2 \
              THEN 'running' ELSE 'interrupted' END AS status, iif(is_shown, error, substr(error, 1, 100)) AS error, \

@@ -1,7 +1,7 @@
 //! Records how an invocation of a workflow ended: the run sleeps, completes or fails.
 //!
-//! All invocations of a run have one event id, and may have one row id. So statements name an event by its row and its
-//! due time. They are in an order in which they can be split into several transactions.
+//! All invocations of a run share an event id and may reuse a row id, so statements identify an event by row id and due
+//! time. The statements are ordered so that they can safely be split across transactions.
 
 use orama_proto::invocation::InvocationStatus;
 use orama_proto::sql::{SqlOp, SqlValue};
@@ -21,7 +21,7 @@ use crate::hostfn::CallerContext;
 use crate::invoke::InvokeOutput;
 use crate::runtime::{GuestError, Outcome};
 
-/// Precedes the SDK's report in the output, where the function may have printed other text. JSON cannot contain it.
+/// Separates the SDK's report from anything that the function printed before. This byte cannot occur in JSON.
 const SEPARATOR: u8 = 0x1e;
 
 /// The SDK's report.
@@ -83,7 +83,7 @@ impl Workflows {
             let steps = stepper.time_out().await.into_iter().next();
             failure = (InvocationStatus::Timeout, steps.unwrap_or(failure.1));
         }
-        // Reporting the failure as a suspension keeps it from using up the run's attempts.
+        // If the invocation made progress, report its failure as a suspension, so that it does not use up a retry.
         if execution.has_progressed {
             let report = format!("\x1e{{\"suspend\":{}}}", Timestamp::now().0);
             (outcome.result, outcome.logged_failure) = (Ok(report.into()), Some(failure));

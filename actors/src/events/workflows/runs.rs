@@ -27,8 +27,8 @@ const UNQUEUE: [&str; 2] = [
     "DELETE FROM _orama_timers WHERE event = (SELECT event FROM _orama_runs WHERE run = ?1)",
 ];
 
-/// Supersedes a running attempt, and leaves the row for the dispatcher to delete. If it were deleted now, the next
-/// event could get its id, and would wait until that attempt has ended.
+/// Fences off a running attempt, and leaves its row for the dispatcher to delete. If the row were deleted now, a new
+/// event could reuse the row id and would be blocked until that attempt ends.
 const CANCEL_EVENT: &str = "UPDATE _orama_events SET topic = '', due = due - 1 \
     WHERE source = 'ordered' AND kind = 'workflow' AND topic = ?1 \
     AND function = (SELECT function FROM _orama_runs WHERE run = ?1)";
@@ -52,7 +52,7 @@ fn conflict(run: &WorkflowRun, reason: &str) -> ApiError {
     ApiError::new(ErrorCode::Conflict, message)
 }
 
-/// A run's id is part of URLs and commands.
+/// Restricts a run's id to characters that are safe in URLs and shell commands.
 fn check_id(id: &str) -> Result<(), ApiError> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
     match id.len() <= ID_MAX_BYTES
@@ -112,7 +112,7 @@ impl Workflows {
         let principal = serde_json::to_string(new.principal);
         let principal = principal.map_err(|_| errors::unexpected("failed to encode the caller"))?;
         let caller = caller_text(&principal, None, &new.event, &self.meta.topology());
-        // A run may start the next one. The quota ends such a chain, not the depth.
+        // Reset the call depth, so that each run can start a successor. Only the quota limits such a chain.
         let (now, calls) = (Timestamp::now(), u8::from(new.is_from_function));
         let insert = platform_op(
             "INSERT INTO _orama_runs (run, event, function, version, calls, caller, status, signalled, at, input) \
@@ -224,7 +224,7 @@ impl Workflows {
         payload: &[u8],
     ) -> Result<WorkflowRun, ApiError> {
         check_name("a signal's name", name)?;
-        // A step gets `null` when it times out.
+        // Store a `null` payload as `true`, because `null` tells the waiting step that it timed out.
         let payload = Some(json_value("the payload", payload)?).filter(|json| *json != "null");
         let (run, now) = (self.run(namespace, id).await?, integer(Timestamp::now().0));
         let ops = vec![
@@ -298,7 +298,8 @@ impl Workflows {
         }
     }
 
-    /// Continues a failed run after its finished steps. With a version, an unfinished run is moved to it as well.
+    /// Resumes a failed run, keeping its finished steps. With `version`, it also moves a failed or unfinished run to
+    /// that version.
     ///
     /// # Errors
     /// `NOT_FOUND` for the run or the version; `CONFLICT` for any other status.
@@ -326,8 +327,9 @@ impl Workflows {
             )));
         }
         self.pin(namespace, &run.function, version).await?;
-        // If a step started after a failure, the workflow may have handled that, perhaps by a refund. The row is kept,
-        // since its own start may be such a step.
+        // Retry only failed steps after which no other step started: a later step may have handled the failure, for
+        // example with a refund. Rows are reset instead of deleted, because their `started_at` may show that an earlier
+        // failure was handled.
         let reset = "UPDATE _orama_steps SET status = 'waiting', attempts = 0, ended_at = NULL, due = started_at, \
             output = NULL WHERE run = ?1 AND status = 'failed' \
             AND (SELECT status FROM _orama_runs WHERE run = ?1) = 'failed' \

@@ -45,17 +45,17 @@ impl Stepper<'_> {
             Request::Sleep { name, failures, .. } => (name, "sleep", failures),
             Request::Wait { name, failures, .. } => (name, "wait", failures),
         };
-        let position = self.execution.history.reach(name, kind)?;
+        let position = self.execution.history.mark_reached(name, kind)?;
         let step = &self.execution.history.steps[position];
         if let Some(ended_at) = step.ended_at {
             return self.replay(position, ended_at).await;
         }
         if step.started_at.is_none() {
-            // A step that started after a failure may be handling it, which keeps `retry` from repeating that. So a
-            // step that was queued before a failure counts as started before it.
+            // `retry_run` treats a failure as handled if any step started after it. So backdate a step that the
+            // workflow called before it saw a failure to the time of that failure.
             let unseen = failures.and_then(|seen| self.execution.failures.get(seen).copied());
             let history = &mut self.execution.history;
-            history.steps[position].started_at = Some(unseen.unwrap_or_else(|| history.tick()));
+            history.steps[position].started_at = Some(unseen.unwrap_or_else(|| history.next_timestamp()));
         }
         let response = match &request {
             Request::Sleep { delay, at, .. } => self.sleep(position, delay.as_deref(), *at).await,
@@ -149,7 +149,7 @@ impl Stepper<'_> {
         let label = format!("the result of step {name:?}");
         let done = State::Done(json_within(&label, payload, STEP_RESULT_MAX_BYTES)?);
         match self.record(position, done, Headroom::Reserve).await {
-            // Unless the attempt is recorded, it would be repeated without end.
+            // Record a failed attempt instead, or the step would be repeated forever.
             Err(Interruption::Database(error)) if error.code == SqlCode::StorageQuotaExceeded => {
                 let error = format!("the result cannot be stored: {error}");
                 self.fail(position, &error, None, running.backoff).await
@@ -190,20 +190,20 @@ impl Stepper<'_> {
         errors
     }
 
-    /// The tenant's statements and the checkpoint commit together. If the outcome is unknown, the next invocation
-    /// reads it, and its new token keeps this transaction from committing later.
+    /// Commits the tenant's statements and the checkpoint atomically. If the outcome is unknown, the next invocation
+    /// finds it in the history, and a new fencing token prevents a late commit.
     async fn transaction(&mut self, position: usize, payload: &[u8]) -> Response {
         if self.should_yield() {
             return Ok(yielded());
         }
         self.execution.history.steps[position].attempts = 1;
-        let (done, now) = (State::Done("null"), self.execution.history.tick());
+        let (done, now) = (State::Done("null"), self.execution.history.next_timestamp());
         let error = match TransactionRequest::parse(payload) {
             Ok(TransactionRequest { ops }) => {
                 let checkpoint = vec![self.checkpoint(position, done, now)];
                 match self.commit_after(ops, checkpoint, Headroom::None).await {
                     Ok(Ok(_)) => return self.recorded(position, done, now),
-                    // A statement that has used up its budget would do so again.
+                    // Fail the step, because a retry would exceed the statement's budget again.
                     Ok(Err(error)) if error.code == SqlCode::DeadlineExceeded => error,
                     Ok(Err(error)) | Err(error) => match error.code {
                         SqlCode::ConstraintViolation

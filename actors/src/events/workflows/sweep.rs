@@ -1,4 +1,4 @@
-//! Deletes expired runs and invocation ids, and keeps exactly the versions pinned that runs use.
+//! Deletes expired runs and invocation ids, pins the function versions that runs use, and unpins the others.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ impl Workflows {
         pinned.map(drop).map_err(errors::propose)
     }
 
-    /// A failure is not retried, because the next sweep finds the same work.
+    /// Sweeps one database. A failure is only logged, because the next sweep tries again.
     pub(in crate::events) async fn sweep_runs(&self, database: &DatabaseId) {
         if let Err(error) = self.try_sweep_runs(database).await {
             tracing::debug!(namespace = %database.namespace, %error, "workflow runs were not swept");
@@ -66,15 +66,15 @@ impl Workflows {
             "DELETE FROM _orama_invocation_ids",
             "SELECT rowid FROM _orama_invocation_ids WHERE expires < ?1 LIMIT 1000"
         );
-        self.repeat(database, ids, vec![integer(now)]).await?;
+        self.run_in_batches(database, ids, vec![integer(now)]).await?;
         let runs = in_batches!(
             "DELETE FROM _orama_runs",
             "SELECT id FROM _orama_runs WHERE ended_at < ?1 LIMIT 100"
         );
         let expired = now.saturating_sub(RUN_RETENTION.as_secs() * 1_000_000);
-        self.repeat(database, runs, vec![integer(expired)]).await?;
+        self.run_in_batches(database, runs, vec![integer(expired)]).await?;
 
-        // Read before the runs, so that a version which is pinned meanwhile stays pinned.
+        // Read the pins before the runs, so that a version that is pinned in between stays pinned.
         let mut unused = self.meta.pinned_versions(namespace);
         let sql = "SELECT DISTINCT function, version FROM _orama_runs WHERE status IN ('running', 'sleeping', 'failed')";
         let used = self
@@ -99,7 +99,7 @@ impl Workflows {
                 "SELECT id FROM _orama_timers WHERE due > ?1 AND kind = 'workflow' AND function = ?2 AND version = ?3 \
                  LIMIT 1000"
             );
-            self.repeat(
+            self.run_in_batches(
                 database,
                 wake,
                 vec![integer(now), text(function.as_str()), integer(version)],
@@ -107,7 +107,7 @@ impl Workflows {
             .await?;
         }
         for (function, version) in unused {
-            // The next run would pin the current version again.
+            // Keep the current version pinned, since the next run would only pin it again.
             let current = self
                 .meta
                 .resolve(namespace, &function, None)
@@ -129,7 +129,7 @@ impl Workflows {
     }
 
     /// Runs a statement of `in_batches!` until no row is left. Without any row, nothing is written.
-    async fn repeat(
+    async fn run_in_batches(
         &self,
         database: &DatabaseId,
         (select, change): (&'static str, &'static str),

@@ -1,7 +1,7 @@
 //! Steps that wait: sleeps, waits for a signal, and retries in their backoff.
 //!
-//! With an ordered SDK, such a step continues only after a poll has chosen it. So timers and signals reach the
-//! workflow in the order of their times, also when the run wakes late.
+//! If the SDK loads the run with `ordered`, a waiting step resumes only when a poll selects it. The workflow then sees
+//! timers and signals in chronological order, even if the run wakes late.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::events::time::{after, is_ahead};
 /// How often an invocation looks for signals while the code of other steps runs.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A computed duration is negative when its end has passed.
+/// Treats a negative duration as zero. Workflows get one when they compute the time until a past deadline.
 fn at_least_zero(text: &str) -> &str {
     match text.strip_prefix('-') {
         Some(rest) if rest.starts_with(|c: char| c.is_ascii_digit()) => "0s",
@@ -89,7 +89,7 @@ impl Stepper<'_> {
         Ok(StepResponse::Due { name })
     }
 
-    /// The recorded due time of a step that waits for at most `longest`, unless a clock that was ahead has set it.
+    /// The step's recorded due time. Ignored if it was set by a clock that was ahead and is more than `longest` away.
     pub(super) fn recorded_due(&self, position: usize, longest: Duration) -> Option<u64> {
         let (step, now) = (&self.execution.history.steps[position], Timestamp::now());
         let started_ahead = step
@@ -103,13 +103,14 @@ impl Stepper<'_> {
         !self.execution.is_ordered || self.execution.history.steps[position].is_due
     }
 
-    /// A step that is due does not yield while others run, because it may be in a race with them.
-    fn yields_at(&self, position: usize) -> bool {
+    /// Whether to defer this step to the next invocation. A due step is not deferred while other steps run, because the
+    /// workflow may be racing it against them.
+    fn should_defer(&self, position: usize) -> bool {
         let is_due = self.execution.history.steps[position].is_due;
         self.should_yield() && (!is_due || self.execution.running.is_empty())
     }
 
-    /// `delay` may also be a time, which is what a `Date` in a step's result becomes.
+    /// Serves a sleep step. `delay` may also be a timestamp, because a `Date` in a step's result is serialized as one.
     pub(super) async fn sleep(
         &mut self,
         position: usize,
@@ -134,7 +135,7 @@ impl Stepper<'_> {
             false if recorded.is_some() => return Ok(self.wait_until(position, due)),
             false => State::Waiting(Some(due), None),
         };
-        match self.yields_at(position) {
+        match self.should_defer(position) {
             true => Ok(yielded()),
             false => self.record(position, state, headroom(recorded)).await,
         }
@@ -162,11 +163,11 @@ impl Stepper<'_> {
         if recorded.is_some() && !self.may_end(position) {
             return Ok(self.wait_until(position, due));
         }
-        if self.yields_at(position) {
+        if self.should_defer(position) {
             return Ok(yielded());
         }
         let (now, waiting) = (
-            self.execution.history.tick(),
+            self.execution.history.next_timestamp(),
             State::Waiting(Some(due), None),
         );
         let mut ops = Vec::new();
@@ -197,7 +198,7 @@ impl Stepper<'_> {
     }
 }
 
-/// A step that has a due time was admitted before.
+/// A step with a recorded due time has already passed the quota check, so it may use the reserve.
 fn headroom(recorded: Option<u64>) -> Headroom {
     recorded.map_or(Headroom::None, |_| Headroom::Reserve)
 }

@@ -18,8 +18,8 @@ use super::handle::{Shared, Sink};
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// How often last-use times are written.
 const USES_INTERVAL: Duration = Duration::from_secs(60);
-/// How long a busy worker collects records. Each of its batches costs a member a commit, and many workers may send
-/// to one member.
+/// How long a busy worker batches records. It is longer than on a member, because each batch costs the receiving member
+/// a commit, and many workers may share one member.
 const BUSY_WORKER_BATCH_DELAY: Duration = Duration::from_millis(250);
 /// The pause before an actor that panicked is replaced.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
@@ -164,7 +164,7 @@ pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
                 shared.restarts.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(RESTART_DELAY).await;
             }
-            // The thread exists only for the journal.
+            // The journal has finished, so stop its dedicated thread.
             _ => {
                 actix::Arbiter::current().stop();
                 return;

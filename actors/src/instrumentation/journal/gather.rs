@@ -44,8 +44,7 @@ const CONCURRENT_QUERIES: usize = 4;
 const CONCURRENT_RESPONSES: usize = 4;
 /// How long a query waits for a permit. After that it returns only this node's records.
 const GATHER_PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long one request may search. A node searches for one request at a time, so that searching takes at most one
-/// core from the functions, and none for long.
+/// The time limit of one search. Searches run one at a time, so they use at most one core.
 const SEARCH_TIME: Duration = Duration::from_millis(200);
 
 /// Collects records from other nodes, and handles their requests.
@@ -71,7 +70,7 @@ impl Gather {
     /// Serves requests from other nodes until this is dropped.
     pub(crate) fn serve(self: &Arc<Self>, cluster: &Cluster) {
         if let Some(mesh) = cluster.mesh() {
-            // A worker may still send records after it has left.
+            // Accept any peer, because a worker may still send records after it has left the cluster.
             let handler = rpc::handler(self, Callers::AnyPeer, Self::handle);
             mesh.serve(Service::Journal, handler);
         }
@@ -270,7 +269,7 @@ impl Gather {
             false => record::decode(JOURNAL_VERSION, &incoming.body),
         };
         let failed = |error| {
-            // The other node only reports this one as silent, so the reason is logged here.
+            // Log the cause here, because the requesting node only lists this node as unresponsive.
             tracing::error!(%error, "a peer's journal request failed");
             Declined("its journal cannot be used".to_owned())
         };
@@ -332,7 +331,7 @@ async fn acquire_permit(semaphore: &Semaphore, deadline: Instant) -> Option<Sema
 
 fn decode<T: DeserializeOwned>(reply: Result<Bytes, CallError>) -> Result<T, CallError> {
     record::decode(JOURNAL_VERSION, &reply?).map_err(|error| CallError::Declined {
-        // The log has the node's name, so the id is not used.
+        // A placeholder id is enough, because `gather` logs the node's name.
         node: NodeId::default(),
         why: error.to_string(),
     })

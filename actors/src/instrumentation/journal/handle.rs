@@ -63,7 +63,7 @@ pub(super) trait Sink: Send + Sync + 'static {
     fn has_grown(&self) -> bool;
     fn prune(&self, before: Timestamp) -> Result<u64, JournalError>;
     fn note_uses(&self, uses: &[(Namespace, UsedResource, Timestamp)]) -> Result<(), JournalError>;
-    /// Whether the records stay on this node. The node that keeps them counts them.
+    /// Whether the records are stored on this node. Only the storing node counts them in its statistics.
     fn is_local(&self) -> bool {
         true
     }
@@ -140,7 +140,7 @@ impl Drop for Inner {
 pub(crate) struct Journal(Arc<Inner>);
 
 impl Journal {
-    /// Starts the journal on `thread`, which ends with it. It writes `uses` too.
+    /// Starts the journal on a dedicated `thread`. The journal also persists the last-use times in `uses`.
     pub(crate) fn start(
         store: JournalStore,
         uses: Arc<LastUses>,

@@ -20,8 +20,8 @@ pub(super) fn trim(found: SearchPage) -> SearchPage {
     newest(found, GATHER_MAX_BYTES)
 }
 
-/// The newest records that together are not larger than `max`, but at least one. Their size in memory is more
-/// than their size on the wire.
+/// Keeps the newest records that fit in `max` bytes, and at least one. The in-memory size is used as an upper bound for
+/// the encoded size.
 fn newest(mut found: SearchPage, max: usize) -> SearchPage {
     let mut bytes = 0;
     let fit = found.records.iter().take_while(|record| {
@@ -80,7 +80,7 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Sear
             .map(|page| (page.records, false, page.next, page.since)),
     };
     let (encoded, is_truncated, next, since) = page.map_err(|error| CallError::Declined {
-        // The log has the node's name, so the id is not used.
+        // A placeholder id is enough, because `gather` logs the name of the node.
         node: NodeId::default(),
         why: error.to_string(),
     })?;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 #[derive(Default)]
 struct State {
     records: Vec<InvocationRecord>,
-    /// Callers that wait until all records before their call are written, so that they can read them.
+    /// Callers of `flush` that wait for all earlier records to be written.
     flushes: Vec<oneshot::Sender<()>>,
     closed: bool,
 }
@@ -112,8 +112,8 @@ impl Queue {
         }
     }
 
-    /// Takes one batch, with the callers that wait for it if it is the last. Further records go into `spare`,
-    /// an empty vector with enough capacity, because growing one under the lock would delay invocations.
+    /// Takes one batch. If that empties the queue, also takes the flush waiters. The preallocated `spare` becomes the
+    /// new buffer, because growing a vector under the lock would delay invocations.
     pub(super) fn take(
         &self,
         spare: Vec<InvocationRecord>,

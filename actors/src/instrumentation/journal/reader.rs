@@ -18,7 +18,7 @@ use crate::metadata::Metadata;
 pub struct Logs {
     /// Newest first.
     pub records: Vec<InvocationRecord>,
-    /// Everything from this record id on was searched. `None` when there is nothing older.
+    /// The cursor for the next page: the oldest record id that was searched. `None` if there is nothing older.
     pub next: Option<String>,
     /// The time of the oldest retained record of the namespace or function.
     pub since: Option<Timestamp>,
@@ -56,7 +56,7 @@ impl LogReader {
     ) -> Result<(HashMap<UsedResource, Timestamp>, Vec<String>), ApiError> {
         let uses = self.gather.uses(&self.cluster, namespace).await;
         let (mut uses, silent) = uses.map_err(|error| errors::journal(&error))?;
-        // An earlier namespace with the same name may have had secrets with these names.
+        // Drop entries of a deleted namespace that had the same name.
         let created_at = self.meta.namespace(namespace).map(|e| e.created_at);
         uses.retain(|_, at| Some(*at) >= created_at);
         Ok((uses, silent))

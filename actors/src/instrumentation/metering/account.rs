@@ -1,4 +1,4 @@
-//! Handles that count for one namespace or function without a lookup.
+//! Handles that record usage for one namespace or function without a table lookup.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +10,7 @@ use orama_proto::limits::MIB;
 use super::Quantity;
 use super::tally::Tally;
 
-/// Counts for one namespace.
+/// Records the usage of one namespace.
 pub struct Account {
     pub(super) namespace: Namespace,
     pub(super) tally: Arc<Tally>,
@@ -32,7 +32,7 @@ impl Account {
     }
 }
 
-/// Counts for one function and its namespace. The counts of a default account are never read.
+/// Records the usage of one function and its namespace. A default account is a dummy that is never read.
 #[derive(Clone, Default)]
 pub(crate) struct FunctionAccount {
     pub(super) namespace: Arc<Tally>,

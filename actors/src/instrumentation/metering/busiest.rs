@@ -16,7 +16,7 @@ pub(super) const REPLACED_MAX: usize = 10;
 const DECAY: f64 = 0.9;
 /// Lower scores are dropped.
 const SCORE_MIN: f64 = 0.1;
-/// Replacing a series takes twice its score plus this margin, which prevents flapping between similar keys.
+/// To replace a series, a key needs twice that series' score plus this margin. This prevents flapping.
 const MARGIN: f64 = 10.0;
 
 pub(super) struct Busiest<K> {

@@ -89,7 +89,7 @@ impl Counts {
         for (at, count) in self.buckets.iter().map(|count| *count as f64).enumerate() {
             let upper = BUCKETS.get(at).map_or(lower, |bound| *bound as f64);
             if count > 0.0 && rank <= count {
-                // No invocation took longer than the sum of all durations.
+                // Cap the estimate: no invocation can have taken longer than the sum of all durations.
                 return Some(
                     (lower + (upper - lower) * rank / count).min(self.duration_micros as f64),
                 );

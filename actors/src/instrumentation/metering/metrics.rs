@@ -12,7 +12,7 @@ use prometheus::proto::{
 use super::tally::{BUCKETS, Durations, Sample};
 use super::{Inner, Metering, Quantity};
 
-/// The label of all namespaces without series of their own. Unlike `other`, it is not a valid name.
+/// The label for all namespaces without their own series. The underscore keeps it from colliding with a real namespace.
 const OTHER_NAMESPACES: &str = "_other";
 /// The same for functions, whose labels are `NAMESPACE/NAME`.
 const OTHER_FUNCTIONS: &str = "other";

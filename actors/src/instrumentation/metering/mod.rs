@@ -45,7 +45,7 @@ struct Inner {
     exists: Exists,
     namespaces: Table<Namespace>,
     functions: Table<FunctionKey>,
-    /// Locked while the tables are drained. Code that counts never locks it.
+    /// Locked while the tables are drained. Recording usage never takes this lock.
     readers: Mutex<Readers>,
 }
 
@@ -111,7 +111,7 @@ impl Metering {
         task.abort_handle()
     }
 
-    /// Counts for a namespace, unless it does not exist.
+    /// Records usage for a namespace. Does nothing if the namespace does not exist.
     pub fn add(&self, namespace: &Namespace, quantity: Quantity, amount: u64) {
         if let Some(account) = self.account(namespace.as_str()) {
             account.add(quantity, amount);

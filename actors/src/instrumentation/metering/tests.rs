@@ -210,7 +210,7 @@ proptest! {
             for (key, sample) in &now {
                 let value = sample.totals[Quantity::Requests];
                 let before = last.get(key).map(|it| it.totals[Quantity::Requests]);
-                // Otherwise the series is new, or starts again.
+                // A new or reset series must start at 0.
                 match before.filter(|before| *before <= value) {
                     Some(before) => increase += value - before,
                     None => prop_assert_eq!(value, 0),

@@ -35,7 +35,7 @@ impl Span {
                 span.text("http.route", route);
             }
             span.status(status, 500);
-            // Load balancers would fill the backend with their probes.
+            // Drop health checks, or load balancer probes would flood the tracing backend.
             if route.ends_with("/health") {
                 span.on_drop = OnDrop::Discard;
             }
@@ -90,7 +90,7 @@ impl Span {
     ) -> Self {
         Self::start(id, SpanKind::Consumer, |span| {
             span.data.name = format!("queue {function}");
-            // The event may have been stamped by a node whose clock is ahead.
+            // Clamp the start to now, because `due` may come from a node whose clock is ahead.
             span.data.start_time_unix_nano = nanos(due.min(Timestamp::now()));
             span.text("messaging.system", "orama");
             span.text("messaging.operation.name", "queue");

@@ -71,10 +71,10 @@ fn client(target: &Target) -> Result<Client, Box<dyn Error>> {
         .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
         .default_headers(headers)
         .no_proxy()
-        // Another host must not get the headers.
+        // Do not follow redirects, which could leak the credentials in the headers to another host.
         .redirect(redirect::Policy::none());
     let builder = match &target.certificate {
-        // Plain HTTP also works on a machine without CA certificates.
+        // Skip loading CA certificates, so that plain HTTP works on a machine that has none.
         _ if target.url.scheme() == "http" => builder.tls_certs_only([]),
         Some(path) => {
             let pem = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
@@ -109,12 +109,12 @@ impl From<reqwest::Error> for Failure {
 impl Exporter {
     async fn run<T: Entry>(self, queue: Arc<Queue<T>>, resource: Resource) {
         let (metrics, limiter, mut logged) = (&queue.metrics, LogLimiter::new(), None);
-        // The other parts of the URL may hold a credential.
+        // Log only the origin, because the rest of the URL may contain a credential.
         let (signal, endpoint) = (metrics.signal, self.target.url.origin());
         let endpoint = endpoint.ascii_serialization();
         loop {
             if !queue.is_closed() {
-                // The delay ends a batch that is not full.
+                // Wait for a full batch, or send a partial batch after the delay.
                 let _ = timeout(self.target.delay, queue.ready.notified()).await;
             }
             let was_closed = queue.is_closed();
@@ -148,7 +148,7 @@ impl Exporter {
                 }
             }
             queue.is_exporting.send_replace(result.is_ok());
-            // A pause that did not fit into the batch's timeout applies to the next batch.
+            // If `Retry-After` exceeded this batch's timeout, honour it before sending the next batch.
             if let Some(pause) = result.err().and_then(|failure| failure.retry_after) {
                 tokio::time::sleep(pause).await;
             }

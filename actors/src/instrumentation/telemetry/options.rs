@@ -13,7 +13,7 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use super::sampler::Sampler;
 
 const DEFAULT_TIMEOUT_MILLIS: u32 = 10_000;
-/// An idle exporter wakes up once per delay.
+/// The minimum batch delay. It prevents a busy loop, since an idle exporter wakes up once per delay.
 const DELAY_MIN_MILLIS: u32 = 10;
 
 /// Where telemetry goes. The default exports nothing. It has no `Debug`, because headers and URLs hold credentials.
@@ -96,7 +96,7 @@ impl Variables<'_> {
         let protocol = self.name(signal, "PROTOCOL");
         match self.word(&protocol).as_deref() {
             None | Some("http/protobuf") => {}
-            // The endpoint is a gRPC port then.
+            // Do not fall back to HTTP, because the endpoint is a gRPC port.
             Some("grpc") => {
                 let problem = "grpc is not supported (use http/protobuf, usually on port 4318)";
                 self.warn(&protocol, &format!("{problem}, so {off}"));
@@ -216,7 +216,8 @@ impl Variables<'_> {
         value
     }
 
-    /// Reads `key=value,key=value` with percent-encoded values. The warning shows no text, which may be a credential.
+    /// Parses `key=value,key=value` with percent-encoded values. The warning omits the text, since it may be a
+    /// credential.
     fn pairs<T>(&mut self, name: &str, parse: impl Fn(&str, &str) -> Option<T>) -> Vec<T> {
         let list = self.get(name).unwrap_or_default();
         let pair = |pair: &str| {
@@ -234,7 +235,7 @@ impl Variables<'_> {
 
     fn warn(&mut self, name: &str, problem: &str) {
         let warning = format!("{name}: {problem}");
-        // Both signals read the general variables.
+        // Avoid duplicate warnings: traces and logs both read the general variables.
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }

@@ -117,7 +117,7 @@ impl<T: Entry> Queue<T> {
         self.closed.store(true, Ordering::Release);
         self.ready.notify_one();
         let mut is_exporting = self.is_exporting.subscribe();
-        // The sender lives as long as the queue.
+        // This cannot fail, because the queue owns the sender.
         let _ = is_exporting.wait_for(|is_exporting| !is_exporting).await;
     }
 }

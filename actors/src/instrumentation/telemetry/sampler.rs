@@ -4,7 +4,7 @@ use orama_proto::RequestId;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Sampler {
-    /// Whether the `traceparent` of a client decides.
+    /// Whether to follow the sampled flag in a client's `traceparent`.
     pub(super) parent_based: bool,
     /// The share of the other traces that is sampled, from 0 to 1.
     pub(super) ratio: f64,
@@ -20,7 +20,7 @@ impl Default for Sampler {
 }
 
 impl Sampler {
-    /// The decision for the request of a client.
+    /// Whether to sample a client's request.
     pub(super) fn samples_request(self, id: &RequestId) -> bool {
         match id.parent() {
             // As OpenTelemetry specifies: the trace id's last 56 bits are random, and the highest values are sampled.
@@ -31,8 +31,8 @@ impl Sampler {
         }
     }
 
-    /// The decision within the cluster. An unsampled request gets no `traceparent`, but all ids that it causes start
-    /// with the same random digits, so every node comes to the same result.
+    /// Whether to sample work inside the cluster. Without a `traceparent`, the decision depends on the id's first
+    /// digits. All ids derived from one request share them, so every node decides the same way.
     pub(super) fn samples(self, id: &RequestId) -> bool {
         if let Some(parent) = id.parent() {
             return parent.is_sampled();

@@ -20,7 +20,7 @@ use super::queue::{Entry, Queue, Size};
 
 pub(super) use opentelemetry_proto::tonic::trace::v1::Span as SpanData;
 
-/// Spans of one request, event or forwarded invocation on this node, including its retries and nested calls.
+/// The maximum spans per request, event or forwarded invocation on this node, including retries and nested calls.
 pub(super) const SPANS_MAX: u32 = 500;
 /// A shorter wait gets no span.
 const WAIT_MIN_NANOS: u64 = 1_000_000;
@@ -36,7 +36,7 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    /// The same id, for which spans are now recorded.
+    /// Returns a copy of `id` with span recording enabled.
     pub(super) fn record(id: &RequestId, queue: &Arc<Queue<SpanData>>) -> RequestId {
         let flags = id.parent().map_or(0, TraceParent::flags);
         let trace = Self {
@@ -49,8 +49,8 @@ impl Trace {
     }
 }
 
-/// The id of a request's trace. Without a `traceparent` it is derived from the bits that all request ids of the trace
-/// share, and ends with them, so that a log search finds the trace by its id.
+/// The trace id of a request. Without a `traceparent`, it is built from the bits that all related request ids share.
+/// These bits form its suffix, so that logs can be searched by trace id.
 pub(super) fn trace_id(id: &RequestId) -> u128 {
     if let Some(parent) = id.parent() {
         return parent.trace_id();
@@ -72,7 +72,7 @@ pub(super) struct OpenSpan {
 }
 
 pub(super) enum OnDrop {
-    /// The operation has not ended, so its future was dropped.
+    /// Exports the span as cancelled: its future was dropped before the operation ended.
     Cancel,
     Export,
     ExportIfLong,

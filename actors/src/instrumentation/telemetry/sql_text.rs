@@ -34,7 +34,7 @@ pub(super) fn without_literals(sql: &str) -> String {
         let (token, after) = rest.split_at(length);
         rest = after;
         match replacement {
-            // A doubled quote reads as two strings in a row.
+            // Collapse repeated marks. For example, a string with an escaped quote is scanned as two adjacent strings.
             Some(mark) if text.ends_with(mark) => {}
             Some(mark) => text.push(mark),
             None => text.push_str(&token[..token.floor_char_boundary(TEXT_MAX_BYTES)]),

@@ -7,9 +7,9 @@ use orama_proto::audit::{AuditRecord, OPERATOR};
 /// The maximum number of buffered records from one tenant, and from all tenants.
 const PER_NAMESPACE: usize = 1_000;
 const FOR_TENANTS: usize = 5_000;
-/// The rest is reserved for the operator.
+/// The total limit. The capacity above `FOR_TENANTS` is reserved for the operator.
 const MAX: usize = 10_000;
-/// Sampled records are accepted only while fewer than this many wait, so that they displace no others.
+/// Sampled records are accepted only while the buffer is smaller than this, which leaves room for unsampled records.
 const SAMPLED_MAX: usize = 500;
 
 #[derive(Default)]
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_and_tenants_leave_room_for_others() {
+    fn buffer_limits_sampled_and_tenant_records_separately() {
         let mut buffer = Buffer::default();
         let mut fill = |namespace: &str, actor: &str, is_sampled| {
             let record = AuditRecord {

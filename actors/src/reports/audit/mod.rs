@@ -144,11 +144,11 @@ impl AuditLog {
         };
         let (sql, args) = table::select(query, &creation_times);
         let mut events: Vec<AuditEvent> = self.db.rows(&sql, args).await.map_err(failed)?;
-        // For a misspelt name, an empty page would look as if nothing had happened.
+        // Return `NOT_FOUND` for an unknown namespace, so that a typo does not look like an empty log.
         if let Some(namespace) = query.namespace.as_ref().filter(|_| events.is_empty())
             && let Err(unknown) = self.meta.existing_namespace(namespace)
         {
-            let (sql, args) = table::any_of(namespace);
+            let (sql, args) = table::select_any_record(namespace);
             let any: Vec<IgnoredAny> = self.db.rows(sql, args).await.map_err(failed)?;
             if any.is_empty() {
                 return Err(unknown);

@@ -26,8 +26,8 @@ const SCHEMA: [&str; 3] = [
     "CREATE INDEX IF NOT EXISTS audit_sequence ON audit (sequence)",
     "CREATE INDEX IF NOT EXISTS audit_pool ON audit (namespace, born, pool, sequence)",
 ];
-/// The sequence grows in the order of storage, so a follower misses no record that arrives late. It also stays near
-/// the time, so restored records sort correctly among the records of a new cluster.
+/// `sequence` increases in insertion order, so a client that tails the log misses no late record. It also tracks the
+/// timestamp, so restored records sort correctly among the records of a new cluster.
 const INSERT: &str = "INSERT OR IGNORE INTO audit VALUES (?1, \
     max(?2, (SELECT coalesce(max(sequence), 0) + 1 FROM audit)), \
     ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14)";
@@ -36,7 +36,7 @@ const TRIM: &str = "DELETE FROM audit WHERE namespace = ?1 AND born = ?2 AND poo
     SELECT sequence FROM audit WHERE namespace = ?1 AND born = ?2 AND pool = ?3 \
     ORDER BY sequence DESC LIMIT 1 OFFSET ?4)";
 const EXPIRE: &str = "DELETE FROM audit WHERE at < ?";
-/// The largest pools. There may be more than a query can return.
+/// Selects only the largest pools, because listing all could exceed a query's row limit.
 pub(super) const POOLS: &str = "SELECT namespace, born, pool, count(*) AS records, \
     (SELECT count(*) FROM audit) AS total FROM audit GROUP BY 1, 2, 3 ORDER BY 4 DESC LIMIT 10000";
 const SELECT: &str = "SELECT id, sequence, namespace, actor, actor_label, action, resource, error, ip, \
@@ -192,7 +192,7 @@ pub(super) fn select(query: &AuditQuery, creation_times: &[Timestamp]) -> (Strin
 }
 
 /// Selects one row if any namespace of this name has a record.
-pub(super) fn any_of(namespace: &Namespace) -> Statement {
+pub(super) fn select_any_record(namespace: &Namespace) -> Statement {
     let sql = "SELECT born FROM audit WHERE namespace = ? LIMIT 1";
     (sql, vec![text(namespace.as_str())])
 }

@@ -11,7 +11,7 @@ use orama_proto::{RequestId, Timestamp};
 
 use super::{AuditLog, table};
 
-/// Records per transaction, so that the largest ones fit into a log entry.
+/// Records per transaction. A batch of maximum-size records must fit in one Raft log entry.
 const BATCH: usize = 100;
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 const FIRST_PRUNE_DELAY: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ impl AuditLog {
     pub(crate) async fn run(self: Arc<Self>) {
         let mut next_prune = Instant::now() + FIRST_PRUNE_DELAY;
         loop {
-            let _ = tokio::time::timeout(WRITE_INTERVAL, self.burst()).await;
+            let _ = tokio::time::timeout(WRITE_INTERVAL, self.wait_for_full_batch()).await;
             let (in_outbox, buffered) = (self.meta.audit_outbox_len(), self.buffer.lock().len());
             self.metrics.waiting(in_outbox, buffered);
             if !self.db.is_available() {
@@ -48,8 +48,8 @@ impl AuditLog {
         }
     }
 
-    /// Returns when a change leaves a whole batch in the outbox, so that a burst does not fill it between two rounds.
-    async fn burst(&self) {
+    /// Waits until the outbox holds a full batch. This wakes the writer early, so that a burst cannot fill the outbox.
+    async fn wait_for_full_batch(&self) {
         let mut changes = self.meta.changes();
         changes.mark_unchanged();
         while changes.changed().await.is_ok() {

@@ -42,14 +42,15 @@ impl PlatformDb {
         Self { cluster, id }
     }
 
-    /// False while an older member exists, which would drop the database like that of a deleted namespace.
+    /// False until all members are upgraded. An older member would mistake this database for a deleted namespace's, and
+    /// drop it.
     pub(crate) fn is_available(&self) -> bool {
         self.cluster
             .topology()
             .members_support(Release::PLATFORM_DATABASE)
     }
 
-    /// Whether this node leads the database's group. Work that one node does for the cluster runs there.
+    /// Whether this node leads the database's group. Cluster-wide background jobs run on that leader.
     pub(crate) fn is_led_here(&self) -> bool {
         let data = self.cluster.data();
         data.group_of(&self.id)

@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use super::PlatformDb;
 
-/// Rows name a namespace by its name and creation time (`born`), and a restore gives it a new creation time. This
-/// table maps that to the time when the original was created.
+/// Rows identify a namespace by name and creation time (`born`). A restored namespace gets a new creation time, which
+/// this table maps to the original one.
 pub(crate) const CREATE_RESTORED_NAMESPACES: &str = "CREATE TABLE IF NOT EXISTS restored_namespaces (\
     born INTEGER, namespace TEXT, first_born INTEGER NOT NULL, PRIMARY KEY (born, namespace)) WITHOUT ROWID";
 const LINK: &str = "INSERT OR IGNORE INTO restored_namespaces VALUES (?1, ?2, \

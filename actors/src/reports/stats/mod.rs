@@ -126,7 +126,7 @@ impl Statistics {
         }
         let (meta, now) = (self.cluster.meta(), minute_of(Timestamp::now()));
         let first = (now + 1).saturating_sub(minutes);
-        // Earlier samples belong to a deleted namespace with the same name.
+        // Skip samples from before the namespace was created: they belong to a deleted namespace with the same name.
         let entry = query.namespace.as_ref().and_then(|it| meta.namespace(it));
         let created = entry.map_or(0, |entry| minute_of(entry.created_at));
         let selection = &Selection {

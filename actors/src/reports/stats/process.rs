@@ -60,7 +60,7 @@ impl Readings {
         for chunk in readings.chunk_by(|a, b| minute_of(a.at) == minute_of(b.at)) {
             let last = chunk[chunk.len() - 1];
             let seconds = last.at.0.saturating_sub(before.at.0) as f64 / 1e6;
-            // Over less than a second, the statistics request itself would look like full load.
+            // Average over at least a second, or the statistics request itself could look like full load.
             let cores = last.cpu.saturating_sub(before.cpu).as_secs_f64() / seconds.max(1.0);
             if minute_of(last.at) >= first_minute {
                 points.push(NodePoint {

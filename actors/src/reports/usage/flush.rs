@@ -13,7 +13,7 @@ use super::Usage;
 use super::tables::{current_hour, integer, month_of};
 use crate::instrumentation::metering::Quantity;
 
-/// A crash loses the counts of this much time.
+/// A crash loses up to one interval of counts.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(10);
 /// The minimum time between two flushes that write, however many reports request a flush.
 const FLUSH_SPACING: Duration = Duration::from_millis(200);
@@ -145,14 +145,14 @@ impl Usage {
         timeout(limit, flushed).await.is_ok()
     }
 
-    /// Flushes at the start of a stop. If the whole cluster is stopping, there may be no quorum at its end.
+    /// Flushes when shutdown begins, because the quorum may be gone later if the whole cluster is stopping.
     pub(crate) async fn flush_before_stop(&self) {
         if !self.cluster.linked().is_empty() {
             self.flush_within(BRIEF_TIMEOUT).await;
         }
     }
 
-    /// Flushes at the end of a stop.
+    /// The final flush, at the end of shutdown.
     pub(crate) async fn flush_at_stop(&self) {
         let is_cut_off = !self.cluster.others().is_empty() && self.cluster.linked().is_empty();
         let limit = if is_cut_off {

@@ -15,7 +15,7 @@ pub(super) const ROWS_MAX: u64 = 10_000_000;
 const EXTENT: &str = "SELECT sum(n) AS total, min(month) AS oldest FROM (\
     SELECT (SELECT count(*) FROM usage_counts) AS n, (SELECT min(month) FROM usage_counts) AS month UNION ALL \
     SELECT (SELECT count(*) FROM usage_storage), (SELECT min(month) FROM usage_storage))";
-/// Each deletes a part of a month, so that other writes of the data group are not held up.
+/// These statements delete in small batches, so that they do not block other writes of the data group.
 const DELETE: [&str; 3] = [
     "DELETE FROM usage_counts WHERE month = ?1 AND (namespace, born, hour) IN \
      (SELECT namespace, born, hour FROM usage_counts WHERE month = ?1 LIMIT 2000)",

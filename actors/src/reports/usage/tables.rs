@@ -16,12 +16,12 @@ const SCHEMA: [&str; 4] = [
      first_hour, database_bytes, file_bytes, module_bytes, PRIMARY KEY (month, namespace, born, last_hour)) \
      WITHOUT ROWID",
     "CREATE TABLE IF NOT EXISTS usage_writers (writer INTEGER PRIMARY KEY, batch NOT NULL, month) WITHOUT ROWID",
-    // Reports join it.
+    // Reports join this table, so it must exist even if nothing was restored.
     CREATE_RESTORED_NAMESPACES,
 ];
 
 impl Usage {
-    /// Commits statements, after those that create missing tables.
+    /// Creates any missing tables and runs the statements, in one transaction.
     pub(super) async fn write<const N: usize>(
         &self,
         statements: [(&'static str, Vec<SqlValue>); N],

@@ -16,7 +16,7 @@ use super::{Base64, check_limit, failed, is_equal, unknown_algorithm, unsupporte
 use crate::call::{Error, Request};
 
 const BLOCK: usize = 16;
-/// AES-KW encrypts twelve times as many blocks as other modes, one after the other.
+/// AES-KW input is limited, because it needs twelve times as many block encryptions as other modes, all sequential.
 const WRAPPED_MAX_BYTES: u64 = 64 * 1024;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -120,8 +120,8 @@ impl Job<'_> {
                 .map_err(not_decrypted)?;
             return Ok(plain);
         }
-        // The library needs a type for each tag length, and has none for the shortest. GCM encrypts with a key
-        // stream, so encrypting the ciphertext gives the plaintext, and encrypting that gives the right tag.
+        // Verify a truncated tag manually, because the library does not support all tag lengths. GCM is a stream
+        // cipher: encrypting the ciphertext gives the plaintext, and encrypting the plaintext gives the expected tag.
         let mut plain = seal(encrypted)?;
         plain.truncate(encrypted.len());
         match is_equal(&seal(&plain)?[encrypted.len()..], tag) {

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::{Base64, check_limit, failed, unknown_algorithm};
 use crate::call::Error;
 
-/// HKDF hashes its `info` again for each of up to 255 blocks.
+/// `info` is limited, because HKDF hashes it again for each of up to 255 blocks.
 const INFO_MAX_BYTES: u64 = 16 * 1024;
 
 #[derive(Clone, Copy, Deserialize)]

@@ -1,7 +1,7 @@
 //! The algorithms of `crypto.subtle` and `node:crypto`. Key formats and usages are checked in JavaScript.
 //!
-//! An operation gets its key in `first` and its data in `second`. Other bytes are Base64 in the options. Top-level code
-//! may call every operation, so none of them uses random numbers. No error contains a key or data.
+//! An operation gets its key in `first` and its data in `second`. Other bytes are Base64 in the options. No operation
+//! uses random numbers, because results of top-level code end up in the snapshot. No error contains a key or data.
 
 mod agreement;
 mod cipher;

@@ -1,4 +1,5 @@
-//! PBKDF2, scrypt and bcrypt. They are slow on purpose, so they are checked here and computed on another thread.
+//! PBKDF2, scrypt and bcrypt. They are slow by design, so validation is separate from computation, which runs on
+//! another thread.
 //!
 //! The limits admit OWASP's recommendations, and keep one hash within a few seconds.
 
@@ -108,7 +109,7 @@ impl PasswordHash {
                 );
             }
             Algorithm::Scrypt(params) => {
-                // It fails only for an empty output, which is then complete.
+                // The only possible error is an empty output buffer, which needs no filling.
                 let _ = scrypt::scrypt(&self.password, &self.salt, &params, &mut output);
             }
             Algorithm::Bcrypt(cost, salt) => {

@@ -1,4 +1,4 @@
-//! The formatters that a thread used last. They hold only locale data, so all functions share them.
+//! A per-thread LRU cache of formatters. They hold only locale data, so all functions can share them.
 
 use std::any::Any;
 use std::cell::RefCell;

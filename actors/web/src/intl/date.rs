@@ -21,7 +21,7 @@ use crate::call::{Error, Request, text};
 
 /// The range of a JavaScript `Date`, in milliseconds before and after 1970.
 const TIME_MAX: u64 = 8_640_000_000_000_000;
-/// An instant in 2020. ICU4X picks patterns with a century or an era for distant years.
+/// The sample instant for choosing a pattern. It is in 2020, because ICU4X adds a century or an era for distant years.
 const RECENT_TIME: i64 = 1_600_000_000_000;
 
 /// An IANA time zone or a fixed offset.
@@ -64,7 +64,7 @@ impl Zone {
 
     fn at(&self, time: i64) -> Result<ZonedDateTime<Gregorian, TimeZoneInfo<AtTime>>, Error> {
         let second = time.div_euclid(1000);
-        // Jiff's years have four digits. Beyond them, the offset of the closest instant applies.
+        // Jiff supports only four-digit years. Outside that range, use the offset of the closest supported instant.
         let closest = if time < 0 {
             Timestamp::MIN
         } else {

@@ -37,7 +37,7 @@ pub(crate) fn call(name: &str, request: &Request<'_>) -> Result<Vec<u8>, Error> 
     }
 }
 
-/// For ICU4X's errors, which say what its data or the options lack.
+/// Converts an ICU4X error about missing data or unsupported options.
 fn unsupported(error: impl std::fmt::Display) -> Error {
     Error::range_error(format!("Intl does not support these options: {error}"))
 }

@@ -46,7 +46,7 @@ impl Options {
     }
 }
 
-/// Provides a locale's separators, as the options change them.
+/// A data provider for the locale's separators, adjusted by the options.
 struct Symbols(DataPayload<DecimalSymbolsV1>);
 
 impl Symbols {
@@ -60,7 +60,7 @@ impl Symbols {
             with(system.unwrap_or_default()).or_else(|_| with(DataMarkerAttributes::empty()));
         let mut symbols = symbols.map_err(unsupported)?.payload;
         if options.use_grouping == "always" {
-            // `GroupingStrategy::Always` would still follow the locale's minimum.
+            // Override the minimum here, because `GroupingStrategy::Always` still follows the locale's minimum.
             symbols.with_mut(|symbols| symbols.grouping_sizes.min_grouping = 1);
         }
         Ok(Self(symbols))

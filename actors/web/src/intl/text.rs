@@ -29,7 +29,7 @@ struct Options {
     digits: Digits,
 }
 
-/// A text that sorts by code points as the text in `first` sorts in the locale.
+/// The sort key of the text in `first`. Comparing keys by code point gives the locale's collation order.
 pub(super) fn sort_key(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     let collator = cached(request, |given: Options| {
         let mut options = CollatorOptions::default();

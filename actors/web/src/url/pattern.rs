@@ -11,7 +11,7 @@ use urlpattern::{RegexSyntax, UrlPatternInit, UrlPatternOptions};
 use crate::call::json;
 use crate::{Error, Request};
 
-/// The limit of a pattern as JSON. The parser compares each group's name with all others.
+/// The size limit of a pattern as JSON. It is small, because parsing is quadratic in the number of groups.
 const PATTERN_MAX_BYTES: usize = 4 * 1024;
 /// The limit of the components that are matched, as JSON.
 const INPUT_MAX_BYTES: usize = 64 * 1024;
@@ -79,7 +79,8 @@ pub(super) fn compile(request: &Request<'_>) -> Result<Vec<u8>, Error> {
 fn parse<R: RegExp>(options: Options) -> Result<quirks::UrlPattern, urlpattern::Error> {
     let base = options.base.as_deref();
     let init = match options.input {
-        // For a string, the function below would compile the protocol.
+        // Parse strings here, because `process_construct_pattern_input` would compile the protocol's regular
+        // expression.
         StringOrInit::String(pattern) => {
             let base = base.map(Url::parse).transpose();
             let base = base.map_err(urlpattern::Error::Url)?;
@@ -119,7 +120,8 @@ pub(super) fn canonical_input(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     }))
 }
 
-/// The crate asserts invariants that depend on its input. No state outlives a call, so unwinding is safe.
+/// Catches panics of `urlpattern`, whose assertions can fail on bad input. Unwinding is safe, because no state outlives
+/// a call.
 fn catch_panic<T>(work: impl FnOnce() -> T + UnwindSafe) -> Result<T, Error> {
     catch_unwind(work).map_err(|_| Error::type_error("the URL pattern cannot be processed"))
 }

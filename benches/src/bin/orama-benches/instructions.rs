@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use orama_benches::in_process::{StartMode, calls};
 use orama_tests::guests;
 
-/// The invocations of two runs. Subtracting their instruction counts removes the cost of startup.
+/// The invocation counts of two runs. Subtracting one run's instructions from the other's removes the cost of startup.
 const CALLS: [u64; 2] = [1_000, 3_000];
 const INPUT: &[u8] = br#"{"name":"World"}"#;
 const GUESTS: [&str; 2] = ["WAT", "C"];
@@ -37,7 +37,7 @@ fn count() -> anyhow::Result<String> {
     );
     for guest in GUESTS {
         let [few, many] = CALLS.map(|calls| count_run(guest, calls));
-        // Each run adds a tenth as a warm-up.
+        // Each run makes 10% more invocations as a warm-up.
         let calls = (CALLS[1] - CALLS[0]) * 11 / 10;
         writeln!(text, "| {guest} | {} |", (many? - few?) / calls)?;
     }

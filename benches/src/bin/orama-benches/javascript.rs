@@ -95,7 +95,7 @@ async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
 
 async fn many_scripts(node: &Node, first_deploy: &str) -> anyhow::Result<String> {
     let count = setting("JAVASCRIPT_SCRIPTS", 200);
-    // A namespace has at most 1,000 functions.
+    // Use a fresh namespace, because each is limited to 1,000 functions.
     let tenant = node.tenant("many").await;
     let call = async |n: u64| {
         let started_at = Instant::now();

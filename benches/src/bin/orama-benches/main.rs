@@ -1,7 +1,7 @@
 //! Runs benchmarks. `benches/run` installs the baselines, builds the binaries and starts this program.
 //!
-//! `orama-benches NAME...` prints the named benchmarks, and a group such as `sql` stands for all of its benchmarks on
-//! the page. Without a name, it runs the whole page and writes `benches/RESULTS.md`. Each module lists the environment
+//! `orama-benches NAME...` runs and prints the named benchmarks. A group such as `sql` selects its benchmarks in
+//! `PAGE`. Without a name, it runs all of `PAGE` and writes `benches/RESULTS.md`. Each module lists the environment
 //! variables for longer runs. `BENCHES_TIMEOUT_SECONDS` (1800) limits each benchmark.
 
 mod cache;
@@ -40,7 +40,7 @@ type Benchmark = (
     fn() -> LocalBoxFuture<'static, anyhow::Result<String>>,
 );
 
-/// The benchmarks of the page, in its order.
+/// The benchmarks in `benches/RESULTS.md`, in order.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
     ("invocation/http", || {
@@ -129,7 +129,7 @@ fn main() -> ExitCode {
 fn dispatch(args: &[&str]) -> anyhow::Result<()> {
     match args {
         [] => write_page(),
-        // The options are the roles in which this program starts itself.
+        // These internal options are used when the binary starts itself as a child process.
         ["--measure", name, file] => measure(name, file),
         ["--load", address, path, seconds] => {
             runtime()?.block_on(invocation::generate(address, path, seconds))
@@ -206,7 +206,7 @@ fn run_isolated(name: &str) -> anyhow::Result<String> {
     let status = Command::new(std::env::current_exe()?)
         .args(["--measure", name])
         .arg(file.path())
-        // A node captures no backtraces of errors either.
+        // Disable error backtraces, as a real node does.
         .env("RUST_LIB_BACKTRACE", "0")
         .status()?;
     ensure!(status.success(), "{status}");

@@ -73,7 +73,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         usize::try_from(setting("OVERHEAD_ROUNDS", 100))?,
         variants.len(),
     );
-    // Each node is the first of a round equally often.
+    // Rotate the order, so that each node goes first equally often.
     for turn in (0..rounds).flat_map(|round| round..round + count) {
         let variant = &mut variants[turn % count];
         let measured = measure(variant.node.addr(), &variant.request, CONNECTIONS, ROUND).await?;

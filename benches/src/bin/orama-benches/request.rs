@@ -12,7 +12,7 @@ const BODY: &[u8] = br#"{"name":"World"}"#;
 const CONNECTIONS: usize = 32;
 /// There are many short rounds, because a machine's speed drifts by more than the measured overhead.
 const ROUND: Duration = Duration::from_millis(250);
-/// The functions, and whether each reads its request. The third is the first again, and shows the noise.
+/// The functions, and whether each reads its request. The third duplicates the first to measure noise.
 const FUNCTIONS: [(&str, bool); 3] = [("plain", false), ("reads", true), ("again", false)];
 
 pub(crate) async fn section() -> anyhow::Result<String> {
@@ -28,7 +28,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     }
     let rounds = usize::try_from(setting("REQUEST_ROUNDS", 20))?;
     let mut rates = Vec::new();
-    // The first round warms up. Each function is the first of a round equally often.
+    // The first round is a warm-up. The order rotates, so that each function goes first equally often.
     for round in 0..=rounds {
         let mut round_rates = [0.0; FUNCTIONS.len()];
         for turn in 0..FUNCTIONS.len() {

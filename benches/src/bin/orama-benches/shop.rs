@@ -62,7 +62,8 @@ async fn on_cluster(
     baselines: &[Server; 2],
     rounds: &Rounds,
 ) -> anyhow::Result<String> {
-    // Separate nodes show each function's memory, but separate clusters would take CPU time from each other.
+    // With one node, each function gets its own, so that its memory can be measured. Larger clusters are shared,
+    // because several would compete for CPU.
     let (per_cluster, heading) = match size {
         1 => (1, "One node\n\nEach function has its own node.".into()),
         _ => (
@@ -139,7 +140,7 @@ fn throughput(servers: &[Server], results: &[(Route, Measurements)]) -> anyhow::
                 table,
                 " {rate:.0} (**{workerd_ratio:.2}**, {node_ratio:.2}) |"
             )?;
-            // The goals compare one process with one process.
+            // Goals apply only to a single node, because the baselines are single processes.
             if server.has_goals && server.addrs.len() == 1 {
                 let (name, least) = (server.name, route.goal);
                 let text = format!("{}, {name}, at least {least} of workerd", route.name);

@@ -78,7 +78,7 @@ impl WorkflowNode {
         Ok(())
     }
 
-    /// Fills the caches that any traffic fills, such as those of the Raft log and of the functions' logs.
+    /// Warms the caches that grow under any traffic, such as those of the Raft log and the function logs.
     async fn warm_caches(&self, count: u64) -> anyhow::Result<()> {
         let input = r#"{"task": "write", "count": 2}"#;
         let replies = stream::iter(0..count).map(|_| self.tenant.invoke("app", input));

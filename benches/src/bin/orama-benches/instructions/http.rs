@@ -47,7 +47,7 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
         .wrapper(wrapper.map(str::to_owned).into())
         .env("ORAMA_LOG", "warn")
         .env("ORAMA_WORKERS", "1")
-        // Each instance reserves gigabytes of address space, of which Valgrind has little.
+        // Use a small pool: each instance reserves gigabytes of address space, which is scarce under Valgrind.
         .env("TEST_ORAMA_INSTANCES", "8")
         .start()
         .await;
@@ -68,7 +68,7 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
             }
             runs.push(since_last_dump(&node, dumps.path()).await? / f64::from(REQUESTS));
         }
-        // The first run includes the deploy.
+        // Discard the first run, which includes the deploy.
         medians.push(median(runs.split_off(1)));
     }
     Ok(medians)

@@ -43,7 +43,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             let peak = async || closed_loop(nodes, &request, connections, length / 3).await;
             let before = peak().await?.per_second;
             let (done, rejected) = open_loop(nodes, &request, 3.0 * before, length).await?;
-            // The clients have disconnected, which cancels the remaining invocations.
+            // Wait until the nodes have cancelled the invocations of the disconnected clients.
             for node in 0..QUOTAS.len() {
                 while cluster
                     .nodes
@@ -55,7 +55,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                     tokio::time::sleep(Duration::from_millis(250)).await;
                 }
             }
-            // The speed of a shared machine drifts.
+            // Average the peaks before and after, because the speed of a shared machine drifts.
             let peak = (before + peak().await?.per_second) / 2.0;
             let per_second = |count: usize| count as f64 / length.as_secs_f64();
             worst = worst.min(per_second(done.len()) / peak);

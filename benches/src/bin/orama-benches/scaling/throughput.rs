@@ -31,7 +31,7 @@ const TABLE_HEADER: &str = "| Nodes | CPU time | Balanced, requests/s | p99 | On
 pub(crate) async fn sizes() -> anyhow::Result<String> {
     let speed = calibrate().await;
     let cores = std::thread::available_parallelism()?.get() as u64;
-    // Eight nodes leave a fifth of the machine to the load generator.
+    // Each node gets a tenth of the machine, so that eight nodes leave a fifth for the load generator.
     let percent = setting("SCALING_PERCENT", (cores * 10).min(100));
     let mut text = format!(
         "## Horizontal scaling\n\n\
@@ -98,7 +98,7 @@ async fn row(
 ) -> anyhow::Result<(String, f64)> {
     let name = format!("f{micros}");
     let request = cluster.deploy(&name, speed, micros, wait_ms).await;
-    // A slow function needs longer for enough invocations.
+    // Measure slow functions for longer, to get enough samples.
     let length = length() * if micros > 10_000 { 3 } else { 1 };
     // Measure the single entry node first, while the workers have not loaded the function.
     let entry = closed_loop(&spread[..1], &request, connections, length).await?;
@@ -120,7 +120,7 @@ async fn row(
     Ok((row, entry.per_second.min(events) / spread.per_second))
 }
 
-/// Connections, spread over the nodes, repeat a request. Responses count for `length` after a warm-up.
+/// Repeats a request on connections spread over the nodes, and measures for `length` after a warm-up.
 pub(crate) async fn closed_loop(
     nodes: &[SocketAddr],
     request: &Request,

@@ -20,12 +20,12 @@ use super::{exec, query, run, tenant_with_table};
 const BATCH: u64 = 200_000;
 /// The time between two reads, and between two writes.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// The connections take turns, so that requests which meet the goal never wait for each other.
+/// Requests rotate over this many connections, so that none waits for a connection while latency meets the goal.
 const CONNECTIONS: u32 = 10;
 const GOAL: Duration = Duration::from_millis(50);
 
-/// Repeats a request at a fixed rate until `end`. A request that has to wait for its connection counts from the time
-/// when it was due. Otherwise a stall of seconds would be a few samples, and would not show in the p99.
+/// Repeats a request at a fixed rate until `end`. A delayed request is timed from when it was due, which avoids
+/// coordinated omission: a long stall would otherwise yield too few samples to show in the p99.
 async fn send_at_fixed_rate(
     to: SocketAddr,
     request: &Request,
