@@ -149,7 +149,7 @@ impl Tab {
                 Some("Log.entryAdded") if event["entry"]["level"] == "error" => &event["entry"],
                 _ => continue,
             };
-            // Times and line numbers are left out, so that a test can look for a status.
+            // Timestamps and line numbers are omitted, because they could match a status code that a test looks for.
             self.errors.push(match error["text"].as_str() {
                 Some(text) => format!(
                     "{text} {} {}",

@@ -67,7 +67,7 @@ impl Orama {
         let dirs = [("RUSTUP_HOME", ".rustup"), ("CARGO_HOME", ".cargo")];
         let mut orama = self;
         if size(true, false) {
-            // Optimising a function takes longer than its test.
+            // Disable optimisation, which would take longer than the rest of the test.
             orama = orama.env("CARGO_PROFILE_RELEASE_LTO", "off");
             orama = orama.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
         }

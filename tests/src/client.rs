@@ -26,7 +26,7 @@ pub fn http_client() -> reqwest::Client {
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
         .no_proxy()
-        // Reading the system's certificates would take longer than many tests.
+        // Skip the system's certificates: loading them takes longer than many tests.
         .tls_certs_only([])
         .redirect(reqwest::redirect::Policy::none())
         .pool_max_idle_per_host(256)

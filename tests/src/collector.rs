@@ -86,8 +86,8 @@ impl Collector {
         self.spans.iter().filter(matches).collect()
     }
 
-    /// The sorted paths from the root of a trace to each span, such as `a > b`. Waits are left out, because they depend
-    /// on the load of the machine.
+    /// The sorted paths from the root of a trace to each span, such as `a > b`. `wait for` spans are omitted, because
+    /// they depend on the load of the machine.
     pub fn tree(&self, trace: &str) -> Vec<String> {
         let is_shown = |span: &&Span| span.trace == trace && !span.name.starts_with("wait for");
         let spans = self.spans.iter().filter(is_shown);

@@ -11,11 +11,11 @@ use crate::browser::{Browser, POLL_INTERVAL, Tab};
 use crate::{Node, NodeBuilder};
 
 const AXE: &str = "../.build/npm/node_modules/axe-core/axe.min.js";
-/// `preload` would fetch the style sheets again, only for experimental rules.
+/// `preload` is off: it fetches the style sheets again, and only experimental rules need it.
 const RUN_AXE: &str = "axe.run({ preload: false, resultTypes: ['violations'] }).then(({ violations }) => \
     violations.flatMap(({ id, nodes }) => \
     nodes.map(node => `${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`)))";
-/// An open dialog makes the rest of the page inert.
+/// Selects the last open dialog, or else the document. An open dialog makes the rest of the page inert.
 const ACTIVE: &str = "([...document.querySelectorAll('dialog[open]')].at(-1) ?? document)";
 
 /// The settings of a node that serves the console.
@@ -78,7 +78,7 @@ impl Console {
         self.settled().await;
     }
 
-    /// Signs in with an API key or the admin token. The tab keeps a credential of the other kind.
+    /// Signs in with an API key or the admin token. A tab can be signed in with both at once.
     pub async fn sign_in(&mut self, credential: &str) {
         let is_shown = "!!document.querySelector('main.sign-in')";
         if self.value(is_shown).await != json!(true) {
@@ -106,7 +106,7 @@ impl Console {
         self.until(&shown, json!(expected)).await;
     }
 
-    /// Clicks the first visible button or link with this label or text. The page's content precedes the sidebar.
+    /// Clicks the first visible button or link with this label or text. Searches the main content before the sidebar.
     pub async fn press(&mut self, label: &str) {
         let press = format!(
             "{{ const all = within => [...{ACTIVE}.querySelectorAll(`${{within}} :is(a, button, summary, label)`)]; \

@@ -48,11 +48,11 @@ pub use socket::Socket;
 pub use subscriber::{Subscriber, SubscriberEvent};
 pub use upstream::{RecordedRequest, Upstream};
 
-/// How long a test waits for a condition, such as an election or a compilation. It only ends a test that would hang, so
-/// it is far longer than a busy machine needs, and shorter than the five minutes of a node's periodic sweeps.
+/// The timeout for a condition, such as an election or a compilation. It only catches hangs, so it is generous. It
+/// stays below five minutes, so that a test cannot rely on a node's periodic sweeps.
 pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(240);
 
-/// A size of a test: `quick` in `./check`, and `full` with `ORAMA_TEST_FULL=1` (`./check --full`) or in a release
+/// Picks a test size: `quick` in `./check`, and `full` with `ORAMA_TEST_FULL=1` (`./check --full`) or in a release
 /// build (the benchmarks).
 pub fn size<T>(quick: T, full: T) -> T {
     match setting("ORAMA_TEST_FULL", 0) == 1 || !cfg!(debug_assertions) {

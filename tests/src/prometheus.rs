@@ -69,7 +69,7 @@ impl Prometheus {
         }
     }
 
-    /// Sets the targets. A node has another port after a restart.
+    /// Sets the scrape targets. Call it again after a node restarts, because the node's port changes.
     pub fn scrape(&self, nodes: &[&Node]) {
         let targets = (1..).zip(nodes).map(|(n, node)| {
             let address = node.metrics_url().trim_start_matches("http://");

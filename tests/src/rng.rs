@@ -1,6 +1,6 @@
 //! A small generator whose sequence depends on its seed alone (SplitMix64).
 
-/// Not for secrets.
+/// A seeded random number generator. It is not cryptographically secure.
 #[derive(Debug, Clone)]
 pub struct Rng(u64);
 

@@ -69,13 +69,13 @@ impl Socket {
         sent.expect("sending a frame");
     }
 
-    /// Sends a binary frame, and waits for the next one of either kind.
+    /// Sends a binary frame, and waits for the next frame, text or binary.
     pub async fn exchange_binary(&mut self, frame: &[u8]) -> Message {
         self.send_binary(frame).await;
         self.next_message().await
     }
 
-    /// Waits for the next frame with its kind.
+    /// Waits for the next frame of any type.
     pub async fn next_message(&mut self) -> Message {
         let next = timeout(PATIENCE, self.0.next()).await;
         let message = next.expect("a frame in time");

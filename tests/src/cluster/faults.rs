@@ -22,7 +22,7 @@ impl Drop for Flapping {
 /// The faults of all links.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Faults {
-    /// Packets from the first to the second are dropped.
+    /// `(from, to)` pairs of nodes whose packets are dropped.
     pub cut: BTreeSet<(usize, usize)>,
     /// The percentage of incoming packets that every node drops.
     pub loss: u32,
@@ -55,14 +55,14 @@ impl Cluster {
         self.faults.loss = percent;
         self.apply_faults();
     }
-    /// This many percent of the packets from and to one node are lost.
+    /// Drops this percentage of the packets from and to one node.
     pub fn lossy(&mut self, i: usize, percent: u32) {
         self.faults
             .dropped
             .push((i, format!("numgen random mod 100 < {percent}")));
         self.apply_faults();
     }
-    /// Packets of over 1,000 bytes from and to one node are lost, as behind a wrong MTU.
+    /// Drops packets of over 1,000 bytes from and to one node, to simulate a misconfigured MTU.
     pub fn drop_large_packets(&mut self, i: usize) {
         self.faults.dropped.push((i, "meta length > 1000".into()));
         self.apply_faults();

@@ -1,4 +1,4 @@
-//! Latency between nodes, from a proxy in front of each. Not every kernel has `netem`.
+//! Adds latency between nodes with a proxy in front of each node, because not every kernel has `netem`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ impl Latency {
         *self.0.lock() = one_way;
     }
 
-    /// Starts a proxy on a free port of `host`. It ends with the runtime.
+    /// Starts a proxy on a free port of `host`. The proxy runs until the tokio runtime shuts down.
     pub(super) fn proxy(&self, host: IpAddr, target: SocketAddr) -> SocketAddr {
         let listener = std::net::TcpListener::bind((host, 0)).expect("a free port");
         listener.set_nonblocking(true).expect("a socket option");

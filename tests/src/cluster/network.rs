@@ -348,7 +348,7 @@ impl Drop for Links {
     }
 }
 
-/// Connects a node to the mesh's bridge, or disconnects it without its noticing.
+/// Connects or disconnects a node at the mesh's bridge. The node's own interface stays up.
 pub(super) fn attach(i: usize, is_attached: bool) {
     let bridge: &[&str] = if is_attached {
         &["master", "mesh"]
@@ -381,8 +381,8 @@ pub fn free_port() -> SocketAddr {
     for _ in 0..1_000 {
         let port = 10_000 + (getrandom::u32().expect("the system's random source") % 22_000) as u16;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        // A node may not be listening yet, or be restarting. An abstract socket reserves its port against other test
-        // processes until this one exits.
+        // Reserve the port with an abstract socket until this process exits. Otherwise another test could take the port
+        // while its node is starting or restarting.
         let name = UnixAddr::from_abstract_name(format!("orama-test-port-{port}"));
         if let Ok(reservation) = name.and_then(|name| UnixDatagram::bind_addr(&name))
             && TcpListener::bind(address).is_ok()

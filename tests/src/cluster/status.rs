@@ -85,7 +85,7 @@ impl Cluster {
         self.wait_at_most(PATIENCE, via, condition).await
     }
 
-    /// As [`Self::wait_until`], for a state that a timer of the node would also bring about, but later.
+    /// Like [`Self::wait_until`], with a time limit. Use it when the state must be reached promptly.
     pub async fn wait_at_most(
         &self,
         limit: Duration,

@@ -47,7 +47,7 @@ fn written(action: &Action) -> Option<&str> {
     }
 }
 
-/// The value whose presence an event proves.
+/// The value that an event observed in the register.
 fn observed(event: &Event) -> Option<&str> {
     match (&event.action, &event.outcome) {
         (_, Outcome::Value(value)) => value.as_deref(),
@@ -86,7 +86,8 @@ fn provenances<'a>(events: &[&'a Event]) -> Result<HashMap<&'a str, Provenance<'
     Ok(provenances)
 }
 
-/// If the new value of an unacknowledged swap was observed, the swap succeeded. That proves its expected value too.
+/// If the new value of an unacknowledged swap was observed, the swap succeeded, so its expected value counts as
+/// observed too.
 fn prove_chains(events: &[&Event], provenances: &mut HashMap<&str, Provenance<'_>>) {
     loop {
         let mut changed = false;

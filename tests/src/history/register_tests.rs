@@ -293,7 +293,7 @@ proptest! {
     #[test]
     fn a_read_of_a_later_value_is_rejected(choices in choices(2..80)) {
         let mut events = simulate(&choices, "k");
-        // The first read that ended before some write began sees that write.
+        // Make the first read return a value that was written only after the read ended.
         let read = events.iter().position(|e| e.action == Action::Read);
         let Some(read) = read else { return Ok(()) };
         let later = events.iter().find(|e| {

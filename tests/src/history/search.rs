@@ -9,13 +9,13 @@ const STEPS_MAX: u64 = 20_000_000;
 /// What an operation does to the register. Values are numbers; 0 is no value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// Possible only on this value.
+    /// Requires the register to hold this value.
     Is(u32),
-    /// Possible only on any other value.
+    /// Requires the register to hold any other value.
     IsNot(u32),
-    /// Always possible; leaves this value.
+    /// Writes this value unconditionally.
     Set(u32),
-    /// Possible only on the first value; leaves the second.
+    /// Requires the first value, and writes the second.
     Swap(u32, u32),
 }
 
@@ -33,12 +33,12 @@ impl Effect {
     }
 }
 
-/// An operation with the time in which it took effect.
+/// An operation, and the time interval in which it took effect.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     pub effect: Effect,
     pub start: u64,
-    /// `u64::MAX`: it may also never have taken effect.
+    /// `u64::MAX` if the operation may never have taken effect.
     pub end: u64,
 }
 
@@ -59,8 +59,8 @@ pub(super) enum Verdict {
     GaveUp,
 }
 
-/// The memoization key. The operations in the order are all those below `low`, and those in the bitset `bits`, which
-/// starts at `low` and has no trailing zeros.
+/// The memoization key. The operations placed so far are all indexes below `low`, plus the bitset `bits`, which starts
+/// at `low` and has no trailing zeros.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Config {
     low: u32,

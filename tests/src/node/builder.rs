@@ -45,7 +45,7 @@ impl Default for NodeBuilder {
                 ("ORAMA_LOG_FORMAT".into(), Some("json".into())),
                 // Test nodes have no load balancer to wait for.
                 ("ORAMA_DRAIN_DELAY".into(), Some("0s".into())),
-                // Each group costs heartbeats and an election.
+                // Quick runs use one data group, because each group costs heartbeats and an election.
                 ("ORAMA_DATA_GROUPS".into(), size(Some("1".into()), None)),
             ],
             args: Vec::new(),
@@ -78,7 +78,7 @@ impl NodeBuilder {
         self.env.push((name.into(), Some(value.into())));
         self
     }
-    /// Compiles every module itself, and shares no machine code with other test nodes.
+    /// Makes the node compile every module itself, instead of sharing machine code with other test nodes.
     pub fn own_compiler(self) -> Self {
         self.without_env(COMPILER_VARIABLE)
     }

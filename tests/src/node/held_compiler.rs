@@ -1,5 +1,5 @@
-//! Makes compilations last until the test releases them. A module that is slow to compile would take too little time
-//! on one machine and too much on another.
+//! Blocks compilations until the test releases them. Unlike a module that is slow to compile, this does not depend on
+//! the machine's speed.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::{COMPILER_VARIABLE, orama_binary};
 
-/// A compiler for test nodes. It works at once until [`Self::hold`] is called.
+/// A compiler for test nodes. It compiles normally until [`Self::hold`] is called.
 pub struct HeldCompiler(TempDir);
 
 impl Default for HeldCompiler {
@@ -31,7 +31,7 @@ impl HeldCompiler {
         (COMPILER_VARIABLE.into(), program.display().to_string())
     }
 
-    /// Makes each later compilation wait for its release.
+    /// Blocks each later compilation until [`Compilation::release`] is called.
     pub fn hold(&self) {
         fs::write(self.0.path().join("holding"), "").expect("a file");
     }
@@ -48,11 +48,11 @@ impl HeldCompiler {
     }
 }
 
-/// A compilation that waits.
+/// A blocked compilation.
 pub struct Compilation(PathBuf);
 
 impl Compilation {
-    /// Lets it run.
+    /// Unblocks the compilation.
     pub fn release(self) {
         fs::remove_file(self.0).expect("the file of a held compilation");
     }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A node's compiler that waits for its test. `orama`, the binary under test, is a link beside this file.
+# A compiler that blocks until the test releases it. `orama`, the binary under test, is a link beside this file.
 set -eu
 cd "${0%/*}"
 if [ -e holding ]; then

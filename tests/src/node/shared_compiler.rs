@@ -29,7 +29,7 @@ pub fn shared_compiler(binary: &Path) -> String {
     let lock = File::create(root.join("lock")).expect("the lock of machine code");
     lock.lock().expect("locking the directory of machine code");
     if fs::read_to_string(dir.join("stamp")).ok().as_ref() != Some(&stamp) {
-        // It is missing at first, and otherwise holds the results of an earlier build.
+        // Discard the machine code of an earlier build. On the first run, the directory does not exist.
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir_all(&dir).expect("the directory of machine code");
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/node/shared_compiler.sh");

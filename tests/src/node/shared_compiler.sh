@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stands between a test node and its compiler, and remembers each result for the other test nodes.
+# Wraps a test node's compiler, and caches each result for the other test nodes.
 # `orama`, the binary under test, is a link beside this file. Arguments: compile-module MEMORY_LIMIT TASK.
 set -eu
 cd "${0%/*}"
@@ -12,7 +12,7 @@ flock 9
 if [ ! -f "$key" ]; then
     status=0
     ./orama "$@" >"$key.partial" || status=$?
-    # The node tells a compiler that ran out of memory from other failures by the signal.
+    # Re-raise the compiler's signal, because the node uses it to detect out-of-memory failures.
     [ "$status" -le 128 ] || kill "-$((status - 128))" $$
     [ "$status" -eq 0 ] || exit "$status"
     mv "$key.partial" "$key"

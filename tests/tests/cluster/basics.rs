@@ -68,7 +68,7 @@ async fn changes_through_one_node_are_visible_on_all_nodes() {
     let cluster = three().await;
     let tenant = cluster.node(0).tenant("everywhere").await;
     let tenants = client_per_node(&cluster, &tenant);
-    // The key was made on another node a moment ago.
+    // Every node accepts the new API key immediately.
     for via in &tenants {
         assert_eq!(via.whoami().await.namespace.as_deref(), Some("everywhere"));
     }

@@ -47,7 +47,7 @@ async fn verify(node: &Node, tenants: &[Tenant]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn added_groups_get_new_namespaces_and_support_erasure_backup_and_recovery() {
+async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
     let env = [("ORAMA_DATA_GROUPS", "2"), ("ORAMA_ERASURE_DEADLINE", "5s")];
     let env = env.map(|(name, value)| (name.into(), value.into())).into();
     let mut cluster = Cluster::start(
@@ -230,7 +230,7 @@ async fn nine_members_share_the_writes_of_thirty_namespaces() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.14; `./check --full` runs it"]
-async fn groups_are_added_only_without_older_nodes() {
+async fn adding_data_groups_requires_all_nodes_to_be_upgraded() {
     let options = Options {
         program: Some(older_release("0.2.14")),
         ..Options::default()

@@ -102,7 +102,7 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     let (cluster, tenants) = three(&compiler).await;
     let version = |number: u64| {
         let module = guests::constant(&number.to_string());
-        // On a busy machine, the module could seem slow to start and get a snapshot.
+        // Disable snapshots: on a busy machine, the module could seem slow enough to get one.
         Deploy::new("greeting", &module).metadata("snapshot", json!(false))
     };
     assert_ready_everywhere(&tenants[0].try_deploy(version(1)).await.expect(201), None);
@@ -123,7 +123,7 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     compiler.hold();
     for number in 2..2 + deploys {
         let via = usize::try_from(number).unwrap() % NODES;
-        // Calls are served during the compilation of each node.
+        // Calls must be served while each node compiles.
         let compile = async {
             loop {
                 let compilation = compiler.next().await;
@@ -149,7 +149,7 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     let (mut calls, mut longest) = (0, Duration::ZERO);
     for (node, caller) in callers.into_iter().enumerate() {
         let seen = caller.await.unwrap();
-        // A node that had to compile first would have forwarded for that reason. A busy CPU may cause it too.
+        // Only CPU load may cause forwarding. Any other forwarded call would mean that the module was not ready.
         let name = cluster.name(node);
         let forwarded = seen.iter().filter(|s| s.response.header(RAN_ON) != name);
         let for_cpu = r#"orama_forwarded_total{reason="cpu"}"#;
@@ -257,7 +257,7 @@ async fn every_node_has_the_snapshot_before_the_first_call() {
     assert_eq!(tenants[2].invoke("f", "").await.expect(200).text(), "1");
 }
 
-/// Nodes of release 0.2.3 cannot prepare a version. They are named, and not waited for.
+/// Nodes of release 0.2.3 cannot prepare a version, so the deploy response lists them in `late_nodes`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.3; `./check --full` runs it"]
 async fn deploy_reports_older_nodes_without_waiting_for_them() {

@@ -19,8 +19,8 @@ use tokio::net::TcpListener;
 const DELETED: &str = "marker_of_the_deleted_tenant";
 const NEIGHBOUR: &str = "marker_of_the_neighbour";
 
-/// Which kinds of data each store of a member has. They must be found before the deletion, so the test fails if a store
-/// begins to compress or encode them, which would hide them from the search.
+/// The kinds of data in each store of a member. The test first checks that it can find each kind, because compression
+/// or encoding would hide leftover data from the search.
 const ON_MEMBERS: [(&str, &[&str]); 8] = [
     ("raft", &["env", "table", "row", "name", "event"]),
     ("state", &["env"]),
@@ -37,8 +37,8 @@ const ON_WORKERS: [(&str, &[&str]); 3] = [
     ("compiled", &["code"]),
 ];
 
-/// Puts `MARKER` everywhere. The function creates the table, because DDL through the API leaves its name in the audit
-/// log, which stays.
+/// Writes `MARKER` to every store. The function creates the table itself, because DDL through the API would leave the
+/// table's name in the audit log, which is not erased.
 const FUNCTION: &str = r#"
 import { cache, db, env, invokeAsync, publish, secret, storage } from "orama";
 
@@ -82,7 +82,7 @@ async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, St
     let topic = json!({ "topic": "news" });
     let trigger = tenant.json(Method::POST, "/v1/functions/spread/triggers", &topic);
     trigger.await.expect(201);
-    // Its events stay queued.
+    // Pause the namespace, so that its events stay queued.
     let pause = format!("/v1/admin/namespaces/{name}/pause");
     node.admin(Method::POST, &pause, None).await.expect(200);
     let mut file = String::new();
@@ -99,7 +99,7 @@ async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, St
 fn search(path: &Path, texts: &[String]) -> BTreeSet<String> {
     let mut grep = Command::new("grep");
     grep.env("LC_ALL", "C").arg("-rlaiF").arg(texts.join("\n"));
-    // Its exit code is ignored, because the node may delete files meanwhile.
+    // Ignore grep's exit code, because the node may delete files during the search.
     let found = String::from_utf8(grep.arg(path).output().unwrap().stdout).unwrap();
     found.lines().map(str::to_owned).collect()
 }
@@ -122,7 +122,8 @@ async fn until(missing: impl Fn() -> Option<String>) {
     }
 }
 
-/// The files of running nodes that have the deleted tenant's marker, or its secret's name and no audit record.
+/// Lists the files of running nodes that contain the deleted tenant's marker or its secret's name. Files with audit
+/// records may keep the secret's name.
 fn leftover_files(cluster: &Cluster) -> Option<String> {
     let mut found = BTreeSet::new();
     for i in cluster.running() {

@@ -1,4 +1,5 @@
-//! A leader dies: writes resume, and invocations on the other nodes do not notice. The benchmarks measure how soon.
+//! When a leader is killed, writes resume and invocations on the other nodes keep working. The benchmarks measure the
+//! failover time.
 
 use std::time::{Duration, Instant};
 
@@ -70,7 +71,7 @@ async fn failover_resumes_writes_and_does_not_fail_invocations() {
             leader + 1
         );
         let mut outcomes = load.finish(200).await;
-        // A busy node may have forwarded an invocation to the one that was killed, and must not repeat it.
+        // Ignore failed invocations that a busy node had forwarded to the killed node. They cannot be retried safely.
         let was_forwarded = |reply: &str| {
             reply.contains("stopped responding while it ran")
                 && reply.contains(&cluster.name(leader))

@@ -16,7 +16,7 @@ async fn set(node: &Node, path: &str, limits: Value) -> Reply {
         .await
 }
 
-/// Waits until every node shows this use of a limit.
+/// Waits until every node reports the usage `used` for the limit `name`.
 async fn until_used(cluster: &Cluster, name: &str, used: &str) {
     let began = Instant::now();
     for node in cluster.running() {
@@ -84,7 +84,7 @@ async fn members_and_workers_share_one_limit() {
         .await
         .expect(200);
     for (node, shop) in shops.iter().enumerate() {
-        // A loaded node may apply the change late. This read waits for it.
+        // A busy node may apply the suspension late, so make it catch up with a read.
         let caught_up = cluster.node(node).admin(Method::GET, LIMITS, None).await;
         assert_eq!(caught_up.json()["suspended"], true);
         shop.invoke("echo", "1")

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 const INVOKE: &str = "POST /v1/functions/{function}/invoke";
 
-/// A module that publishes on `orders`. Each round has a module of its own.
+/// A module that publishes on `orders`. Each `round` gives a different module.
 fn order(round: u32) -> Deploy {
     let module = guests::wat(&format!(
         r#"(module
@@ -98,7 +98,7 @@ async fn forwarded_order() -> Vec<Span> {
     ];
     let is_complete = |collector: &Collector| {
         let paths = collector.tree(&trace).into_iter();
-        // A busy member may decline first, and may forward the event.
+        // Ignore optional spans: a busy member may first decline the call, and may forward the event.
         let paths =
             paths.filter(|path| !path.ends_with("declined)") && !path.ends_with("forward mailer"));
         let mut paths: Vec<String> = paths
@@ -132,7 +132,7 @@ async fn a_request_across_two_nodes_with_an_event_and_a_fetch_is_one_trace() {
     forwarded_order().await;
 }
 
-/// An older member exports nothing, and passes the parent on.
+/// An older member exports no spans, but propagates the `traceparent`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
 async fn a_trace_continues_through_an_older_member() {
@@ -194,7 +194,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
         ))
         .arg(format!("--query.http-server.host-port={query}"))
         .arg(format!("--query.grpc-server.host-port={query_grpc}"))
-        // Otherwise it sends its own traces to a fixed port.
+        // Disable Jaeger's self-tracing, which would send to a fixed port.
         .env_clear()
         .env("JAEGER_DISABLED", "true")
         .stdin(Stdio::null())

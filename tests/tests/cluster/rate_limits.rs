@@ -27,7 +27,7 @@ async fn admitted(http: &reqwest::Client, nodes: &[&Node], client: u32) -> u32 {
     admitted
 }
 
-/// A node's calls to the owners of counters whose outcome starts with this text.
+/// Counts a node's mesh calls to rate-limit counter owners, filtered by a prefix of the outcome label.
 async fn calls(node: &Node, outcome: &str) -> f64 {
     let (metrics, outcome) = (node.metrics_text().await, format!("outcome=\"{outcome}"));
     let lines = metrics.lines().filter(|line| {
@@ -59,7 +59,7 @@ async fn nodes_share_counters_and_fall_back_to_local_counts_if_the_owner_hangs()
     shop.deploy(two_a_day()).await;
     let (http, nodes) = (http_client(), [0, 1, 2, 3].map(|i| cluster.node(i)));
 
-    // On a busy machine an owner can miss its deadline, so only clients without a fallback are checked.
+    // On a busy machine, a counter's owner can time out. Check only clients for which no node counted locally.
     let (mut checked, mut fallbacks, mut client) = (0, 0.0, 0);
     while checked < 4 {
         client += 1;

@@ -7,7 +7,7 @@ use orama_tests::{Deploy, Node, guests, size};
 use reqwest::Method;
 use serde_json::json;
 
-/// The node's default.
+/// The default number of data groups.
 const DATA_GROUPS: u32 = 4;
 
 /// Sends a node its first requests, which must all succeed. `name` must be unused.

@@ -165,7 +165,7 @@ fn restore_copy(cluster: &Cluster, i: usize, from: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_newer_metadata_does_not_follow_two_old_copies() {
+async fn node_with_newer_metadata_does_not_join_a_quorum_restored_from_old_copies() {
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;
     let old = tempfile::tempdir().unwrap();

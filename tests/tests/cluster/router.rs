@@ -63,7 +63,7 @@ async fn invocation_without_a_free_slot_is_forwarded() {
     });
     // Wait until `held` has the slot. If `echo` got it first, `held` would be forwarded.
     gate::await_guests(&tenants[0], 1).await;
-    // An invocation that finds no fresh report of an idle peer waits here, and gets 429 if the slot stays taken.
+    // Retry on 429: without a fresh load report from an idle peer, the invocation queues locally and times out.
     let began = Instant::now();
     let last = loop {
         let reply = tenants[0].invoke("echo", "3").await;

@@ -36,7 +36,7 @@ async fn burst(tenant: &Tenant, function: &str, count: usize) -> Vec<Reply> {
     join_all((0..count).map(|_| tenant.invoke(function, ""))).await
 }
 
-/// Sends bursts, all of which must succeed, until one response is as wanted.
+/// Sends bursts of invocations until a response meets `condition`. Every invocation must succeed.
 async fn until_response(tenant: &Tenant, function: &str, condition: impl Fn(&Reply) -> bool) {
     let began = Instant::now();
     loop {
@@ -57,7 +57,7 @@ async fn until_metric(node: &Node, name: &str, at_least: f64) {
     }
 }
 
-/// Gives a function a trigger on the topic of its own name.
+/// Adds a trigger on the topic that is named after the function.
 fn triggered(deploy: Deploy, name: &str) -> Deploy {
     deploy.metadata("pubsub_topics", json!([name]))
 }
@@ -69,7 +69,7 @@ async fn publish(tenant: &Tenant, topic: &str, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_busy_node_forwards_to_a_new_worker_and_an_idle_one_does_not() {
+async fn node_forwards_to_a_new_worker_only_when_busy() {
     let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
     tenant.deploy(work()).await;
     until_response(&tenant, "work", |reply| reply.header(RAN_ON) == "n2").await;
@@ -124,7 +124,7 @@ async fn a_backlog_of_events_reaches_a_new_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn concurrency_limits_the_events_of_one_function_in_the_whole_cluster() {
+async fn function_concurrency_limit_applies_to_events_cluster_wide() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
     let mail = triggered(gate::function("mail", ""), "mail").metadata("concurrency", json!(3));
@@ -225,7 +225,7 @@ async fn shedding_bounds_the_wait_of_a_function_whose_cost_is_unknown() {
     let tenant = node.tenant("shop").await;
     let slow = Deploy::new("slow", &guests::computes(300_000_000, 0)).timeout(120);
     tenant.deploy(slow).await;
-    // All arrive before the first has finished, and together they are estimated at 30 ms.
+    // All calls arrive before the first finishes, so the node underestimates their total cost as 30 ms.
     let replies = burst(&tenant, "slow", 30).await;
     let count = |status| replies.iter().filter(|r| r.status == status).count();
     assert!(count(200) > 0 && count(503) > 15, "{replies:?}");

@@ -222,7 +222,7 @@ async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
         }
         cluster.replicas_equal(upgraded, "shop", 3, false).await;
     }
-    // The history replays the older entries under their own rules.
+    // A point-in-time query replays entries from before the upgrade with the older release's semantics.
     let query = "SELECT rowid FROM words('fox')";
     let orama = orama_tests::Orama::for_tenant(&cluster.node(0).client_for(&shop));
     let at = orama_proto::Timestamp::now().to_string();

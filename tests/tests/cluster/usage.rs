@@ -53,7 +53,7 @@ async fn invocations(tenant: &Tenant, first: Month) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_worker() {
+async fn usage_stays_exact_when_nodes_restart_and_a_worker_leaves() {
     let first = Month::containing(Timestamp::now());
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;

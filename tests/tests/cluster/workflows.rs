@@ -19,7 +19,7 @@ const TRANSACTIONS: [&str; 3] = ["reserve", "record", "ship"];
 struct Client(Vec<Tenant>);
 
 impl Client {
-    /// Repeats a request that has an id, until a node accepts it.
+    /// Retries an idempotent request until a node accepts it.
     async fn submit(&self, first: u64, path: &str, headers: &[(&str, &str)], input: Value) {
         let began = Instant::now();
         for tenant in self.0.iter().cycle().skip(first as usize % self.0.len()) {
@@ -92,7 +92,7 @@ async fn survives_kills(runs: u64, kills: u64) {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let shop = cluster.node(0).tenant("shop").await;
     let database = Database::for_tenant(&shop);
-    // Without unique constraints, which would hide a repeated step.
+    // The tables have no unique constraints, because those would hide a repeated step.
     for table in ["effects (run, step, value)", "seen (key, n)"] {
         let sql = format!("CREATE TABLE {table}");
         database.exec(&sql, Vec::new()).await.done();
@@ -162,18 +162,18 @@ async fn survives_kills(runs: u64, kills: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_and_the_order_of_keys_survive_killed_leaders() {
+async fn workflow_runs_and_per_key_ordering_survive_failovers() {
     survives_kills(size(40, 100), size(2, 4)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes; `./check --full` runs it"]
-async fn a_thousand_runs_and_the_order_of_keys_survive_killed_leaders() {
+async fn a_thousand_runs_and_per_key_ordering_survive_failovers() {
     survives_kills(1_000, 10).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_runs_complete_through_a_killed_leader() {
+async fn large_runs_complete_despite_a_failover() {
     let count = size(150, 5_000);
     let mut cluster = Cluster::start(3, Options::default()).await;
     let shop = cluster.node(0).tenant("shop").await;
@@ -251,7 +251,7 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
     assert!(deployed.status.success(), "{deployed:?}");
     shop.deploy(Deploy::new("new", &guests::script(FLOW))).await;
 
-    // The new module waits for a new node. Each old run continues at another stage of the upgrade.
+    // The run of the new module waits for an upgraded node. One run of the old module is resumed after each upgrade.
     let client = Client((0..3).map(|i| cluster.node(i).client_for(&shop)).collect());
     for (run, function) in ["old", "old", "old", "new"].into_iter().enumerate() {
         let path = format!("/v1/functions/{function}/runs?id=run-{run}");
@@ -272,7 +272,7 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
         complete(upgraded as u64).await;
     }
     complete(3).await;
-    // A restart may interrupt the steps of the new module.
+    // Exclude the new module's run, because a restart may interrupt and repeat its steps.
     let sql = "SELECT count(*) FROM effects WHERE run <> 'run-3'";
     assert_eq!(client.await_count(sql, 0).await, 3 * 60);
 }

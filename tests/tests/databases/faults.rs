@@ -23,7 +23,7 @@ const THREE_NODES: Convergence = Convergence {
 };
 /// Their names put them into three different data groups.
 const NAMESPACES: [&str; 3] = ["fault-a", "fault-c", "fault-d"];
-/// Low enough for several snapshots in a run. Data groups use twenty times this number of entries.
+/// Low enough for several snapshots in a run. Data groups take a snapshot after twenty times as many entries.
 const SNAPSHOT_EVERY: &str = "10";
 
 /// The workloads of one namespace.

@@ -46,7 +46,7 @@ async fn large_tables_get_indexes_and_are_sorted() {
     };
     assert_eq!(built.status, 200, "{built:?}");
     assert!(reads > 1, "{reads} reads were served meanwhile");
-    // More than 64 MiB to sort, in few rows, so that a busy machine stays within the time limit of a query.
+    // Sort more than 64 MiB. The rows are few and wide, so that a busy machine stays within the query timeout.
     let ranked = "SELECT max(place) AS last, count(DISTINCT length(wide)) AS lengths FROM (\
         SELECT row_number() OVER (ORDER BY wide) AS place, wide FROM (\
         SELECT hex(zeroblob(2400)) || printf('%06d', n) AS wide FROM t WHERE id <= 20000))";

@@ -59,7 +59,7 @@ impl Load {
                     let result = match response {
                         SqlOutcome::Done(()) => Ok(()),
                         SqlOutcome::Failed(status, body) => Err(format!("{status} {body}")),
-                        // A slow election must not use up the statements.
+                        // Do not count these as completed, or a slow election would use up the statement budget.
                         SqlOutcome::Rejected(_) | SqlOutcome::Unknown(_) => {
                             tally.inconclusive += 1;
                             tokio::time::sleep(Duration::from_millis(50)).await;

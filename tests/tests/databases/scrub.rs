@@ -1,5 +1,5 @@
-//! `orama db scrub` erases deleted rows from all files of a node, and erasure keeps them readable by the
-//! previous release.
+//! `orama db scrub` erases deleted rows from all files of a node. After an erasure, the previous release can still read
+//! the node's files.
 
 use std::path::Path;
 use std::process::Command;
@@ -19,7 +19,7 @@ async fn exec(tenant: &Tenant, sql: &str) {
     reply.expect(200);
 }
 
-/// The files with the marker. The exit code is ignored, because the node may delete files meanwhile.
+/// Lists the files that contain the marker. Ignores grep's exit code, because the node may delete files meanwhile.
 fn files_with_marker(dir: &Path) -> String {
     let mut grep = Command::new("grep");
     let found = grep.args(["-rlaF", MARKER]).arg(dir).output();
@@ -83,7 +83,7 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn a_node_erases_among_older_members_and_can_be_downgraded_afterwards() {
+async fn erasure_works_in_a_mixed_version_cluster_and_allows_a_downgrade() {
     let options = Options {
         program: Some(older_release("0.2.9")),
         ..Options::default()

@@ -37,7 +37,7 @@ async fn scenarios(language: &str) {
     let app = App::create(node.tenant("club").await, language).await;
     codes_are_logged_only_on_request(&app).await;
     app.connect_services().await;
-    // The retry of its email is due while the other scenarios run.
+    // Run this scenario early, so that its email's retry delay elapses during the other scenarios.
     mail_outage_does_not_change_responses(&app).await;
     users_sign_up_and_confirm(&app).await;
     bad_input_is_rejected(&app).await;
@@ -47,7 +47,7 @@ async fn scenarios(language: &str) {
     new_user_inherits_nothing_from_a_deleted_user(&app).await;
     restore_does_not_reuse_user_ids(&app).await;
     oauth::providers_sign_users_in(&app).await;
-    oauth::only_the_starting_browser_finishes(&app).await;
+    oauth::sign_in_must_finish_in_the_same_browser(&app).await;
     oauth::linking_needs_a_verified_address(&app).await;
     oauth::a_reset_locks_out_an_earlier_owner_of_the_address(&app).await;
     let code = app.code("outage@example.com", "confirm").await;

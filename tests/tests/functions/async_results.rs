@@ -50,7 +50,7 @@ async fn anonymous_callers_cannot_fill_the_database() {
     rejected.expect_error(ErrorCode::RateLimited, &["anonymous"]);
     assert!(node.metric("orama_async_over_quota_total").await >= 1.0);
 
-    // The tenant has its space, and callers with a key have their own quota.
+    // The tenant can still fill its database, and callers with an API key have a separate quota.
     let fill = "CREATE TABLE filled AS SELECT zeroblob(900000) FROM json_each('[1,2,3,4,5,6,7]')";
     Database::for_tenant(&tenant)
         .exec(fill, Vec::new())
@@ -103,7 +103,7 @@ async fn dead_letters_of_anonymous_callers_count_until_they_are_discarded() {
 }
 
 #[tokio::test]
-async fn a_trigger_learns_which_end_user_published() {
+async fn trigger_event_names_the_end_user_who_published() {
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
     let database = Database::for_tenant(&tenant);
@@ -143,7 +143,7 @@ async fn a_trigger_learns_which_end_user_published() {
     );
 }
 
-/// An older member would serve a copy that must stay offline.
+/// Asserts that `restore --as` is rejected, because an older member would not keep the copy offline.
 async fn a_restored_copy_is_rejected(node: &Node) {
     let key = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
     let operator = Orama::new()
@@ -174,7 +174,7 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
         .await;
     let mut accepted = Vec::new();
     for upgraded in 0..3 {
-        // Through old and new nodes, with results that the new rules must count later.
+        // Store results through old and new nodes. The quota must count them after the upgrade.
         for node in 0..3 {
             let reply = cluster
                 .node(node)
@@ -222,7 +222,7 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
 }
 
 #[tokio::test]
-async fn results_stay_within_a_share_of_the_namespaces_own_limit() {
+async fn result_quota_follows_the_namespace_database_limit() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let limits = Some(json!({"limits": {"database_bytes": "8MiB"}}));

@@ -71,7 +71,7 @@ async fn functions_can_share_a_cargo_target_directory() {
             "the second build must be up to date"
         );
     }
-    // The directory may also be in the settings of the function.
+    // The target directory can also be set in function.yaml.
     for dir in [&a, &b] {
         let yaml = fs::read_to_string(dir.join("function.yaml")).unwrap();
         let flags = "build: {flags: --target-dir ../other}\n";
@@ -294,7 +294,7 @@ async fn concurrent_builds_of_one_project_are_serialized() {
 async fn build_works_without_a_writable_home() {
     let orama = Orama::new();
     let dir = project(&orama, "homeless", "go").await;
-    // Without imports, because Go starts with an empty cache.
+    // The program has no imports, so that it builds quickly with an empty Go cache.
     let code = "package main\n\nfunc main() { println(\"Hello\") }\n";
     fs::write(dir.join("function.go"), code).unwrap();
     for expected in ["Built ", "up to date"] {

@@ -32,7 +32,7 @@ fn jobs() -> Deploy {
     function.metadata("retry_delay_seconds", json!(1))
 }
 
-/// Reads a value until it is accepted.
+/// Polls `read` until `accept` returns true for its value.
 async fn until(read: impl AsyncFn() -> Value, accept: impl Fn(&Value) -> bool) -> Value {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -86,7 +86,7 @@ impl Shop {
             .json()
     }
 
-    /// Invokes `jobs` asynchronously. The options are the headers without their prefix.
+    /// Invokes `jobs` asynchronously. Each option is sent as a header with the prefix `orama-`.
     async fn queue(&self, options: &[(&str, &str)], input: Value) -> Reply {
         let mut request = self
             .0
@@ -141,7 +141,7 @@ impl Shop {
     }
 
     /// Waits until a run has this status, and returns its details. Fails if it finishes with another one.
-    async fn reaches(&self, id: &str, status: &str) -> Value {
+    async fn await_status(&self, id: &str, status: &str) -> Value {
         let path = format!("/v1/runs/{id}");
         let has_arrived = |found: &Value| {
             found["run"]["status"] == status || found["run"]["ended_at"].is_string()
@@ -152,11 +152,11 @@ impl Shop {
     }
 
     async fn output(&self, id: &str) -> Value {
-        self.reaches(id, "completed").await["output"].clone()
+        self.await_status(id, "completed").await["output"].clone()
     }
 
     async fn expect_failure(&self, id: &str, words: &[&str]) {
-        let error = self.reaches(id, "failed").await["run"]["error"].clone();
+        let error = self.await_status(id, "failed").await["run"]["error"].clone();
         let mentions = |word: &&str| error.as_str().unwrap().contains(*word);
         assert!(
             words.iter().all(mentions),

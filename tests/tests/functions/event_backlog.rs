@@ -31,7 +31,7 @@ async fn publish(tenant: &Tenant, topic: &str, numbers: std::ops::Range<u64>) {
     }
 }
 
-/// Deploys a function that records its events in the table `delivered`, and fails while the table is missing.
+/// Deploys a function that records its events in the table `seen`, and fails while the table is missing.
 async fn deploy(tenant: &Tenant, name: &str, topic: &str, retries: u32) {
     let retries = json!(retries);
     let function = Deploy::new(name, &guests::c("event")).metadata("retry_count", retries);
@@ -75,7 +75,7 @@ async fn events_of_a_disabled_function_stay_queued_through_failovers() {
         "{output}"
     );
     publish(&tenant, "orders:new", 0..200).await;
-    // The events wait whichever node leads their database.
+    // The events stay queued when the database's leader changes.
     for node in [1, 2] {
         cluster.kill(node);
         let via = cluster.node(3 - node).client_for(&tenant);
@@ -118,7 +118,7 @@ async fn failing_function_loses_no_events_and_blocks_no_other_function() {
     let events = setting("ORAMA_OUTAGE_EVENTS", size(1_000, 3_000));
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
-    // The service that the function needs is the table `delivered`, which is missing.
+    // Simulate an outage: the function fails until the table `seen` is created.
     deploy(&tenant, "mailer", "orders", 3).await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let source = json!({"topic": "other"});
@@ -175,7 +175,7 @@ async fn counts(node: &Node, tenant: &Tenant) -> (u64, u64, u64) {
 
 #[tokio::test]
 async fn backlog_of_a_disabled_function_does_not_block_publishing() {
-    // A function has a share of 16 MiB.
+    // With this database size, each function may queue about 16 MiB of events.
     let small = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "128000000");
     let node = small.start().await;
     let tenant = node.tenant("shop").await;
@@ -192,7 +192,7 @@ async fn backlog_of_a_disabled_function_does_not_block_publishing() {
             async || {
                 let published = tenant.json(Method::POST, "/v1/pubsub/publish", &body);
                 let status = published.await.status;
-                // Large writes may have to wait for their turn.
+                // Large writes may be throttled with 503.
                 assert!([200, 503].contains(&status), "{status}");
                 status == 200
             },
@@ -309,10 +309,10 @@ async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
     assert_eq!(total().await, 0);
 }
 
-/// Release 0.2.5 drops the events of a disabled function, so all nodes do until the last is upgraded.
+/// Release 0.2.5 drops the events of a disabled function. Upgraded nodes drop them too, until no older node is left.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn events_wait_once_all_older_nodes_are_upgraded() {
+async fn disabled_function_queues_events_once_all_nodes_are_upgraded() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),

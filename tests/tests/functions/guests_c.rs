@@ -155,7 +155,7 @@ async fn an_infinite_loop_is_stopped() {
     )
     .await;
     assert!((1_000..=3_000).contains(&record.duration_ms), "{record:?}");
-    // Sleeping over the limit ends the same way.
+    // A guest that sleeps past its timeout is stopped too.
     let (_, record) = expect_failure(
         &tenant,
         "looping",

@@ -90,7 +90,8 @@ async fn data_passes_unchanged() {
         1225
     );
 
-    // The only argument is the function's name. Without a snapshot, which sets one variable, the environment is empty.
+    // The only argument is the function's name, and the environment is empty. Snapshots are disabled here, because they
+    // set one variable.
     let deploy = Deploy::new("nostdin", &guests::go("ops")).env("SHOWN", "only through get_env");
     tenant
         .deploy(deploy.metadata("snapshot", json!(false)))

@@ -104,7 +104,7 @@ async fn only_listed_functions_invoke_a_function_and_errors_have_codes() {
     persistent.send("hi").await;
     assert_eq!(persistent.next().await, Err(Some(1008)));
 
-    // The developer's key is exempt, and the router passes on its caller.
+    // The developer's API key is exempt. A call through `router` keeps the original caller's identity.
     assert_eq!(relay(&shop, "inner", json!({})).await, "no user");
     let trap = r#"(module (memory (export "memory") 1) (func (export "_start") unreachable))"#;
     shop.deploy(Deploy::new("broken", &guests::wat(trap))).await;

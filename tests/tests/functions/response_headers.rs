@@ -155,7 +155,7 @@ async fn redirects_of_a_script_keep_the_prefix() {
         );
     }
 
-    // The engine finds the method and the URL in the head's JSON without parsing it.
+    // The engine scans the request's JSON for the method and URL without parsing it. Decoy headers must not confuse it.
     let echo = "export default { fetch: ({ method, url }) => new Response(method + ' ' + url) };";
     let echo = Deploy::new("url", &guests::script(echo)).public();
     tenant.deploy(echo).await;

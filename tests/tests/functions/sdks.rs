@@ -178,7 +178,7 @@ async fn a_rust_instance_is_reused_after_an_expected_failure() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "compiling net/http takes half a minute; `./check --full` runs it"]
-async fn a_go_instance_is_reused_until_it_leaves_a_goroutine() {
+async fn a_go_instance_is_reused_until_it_leaks_a_goroutine() {
     guests::prepare_go_for_http();
     let code = include_str!("../../guests/packages/reuse.go");
     let last = reused(GO, code, "goroutine", 200).await;
@@ -302,7 +302,7 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     let declined = "step card: attempt 1: declined";
     let output = json!(["order", 2, declined, "INVALID_ARGUMENT", "parcel 9", false]);
     assert_eq!(order["output"], output, "{order}");
-    // The cancelled run may have inserted 7.
+    // Ignore order 7, which the cancelled run may have inserted.
     let orders = "SELECT group_concat(id) FROM orders WHERE id != 7";
     await_value(tenant, orders, "5").await;
     let hung = finished_run(tenant, "hang").await;

@@ -36,7 +36,7 @@ const REDIRECT: &str = r#"fn main() {
 }
 "#;
 
-/// The page's blocks in a language.
+/// The guide's code blocks in the given language.
 fn blocks(language: &str) -> Vec<&'static str> {
     let fence = format!("```{language}\n");
     let starts = GUIDE.split(&fence).skip(1);
@@ -45,7 +45,7 @@ fn blocks(language: &str) -> Vec<&'static str> {
         .collect()
 }
 
-/// Runs the commands that the page shows for the function at `$SHOP`, and compares what they print.
+/// Runs the guide's commands that use `$SHOP`, and compares their output with the guide.
 async fn check_transcripts(tenant: &Tenant, orama: &Orama) {
     let mut transcripts = blocks("text");
     transcripts.retain(|block| block.contains("$SHOP"));
@@ -168,7 +168,7 @@ async fn go_net_http_program_serves_a_site() {
         let events = fetch(Method::GET, "/countdown").await;
         assert_eq!(events.body, "data: 3\n\ndata: 2\n\ndata: 1\n\n");
         assert_eq!(events.headers["transfer-encoding"], "chunked");
-        // The function names no origin here, and the platform adds none.
+        // With `own_cors`, the platform adds no Access-Control-Allow-Origin if the function omits it.
         let preflight = fetch(Method::OPTIONS, "/basket").await;
         assert_eq!(
             (preflight.status, &preflight.headers["vary"]),

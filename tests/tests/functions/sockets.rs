@@ -268,8 +268,8 @@ async fn listener(tenant: &Tenant, topic: &str) -> Socket {
     socket
 }
 
-/// The next event that is not `last` again. Each new leader repeats the last event, since the one before it may not
-/// have sent it.
+/// Returns the next event, skipping duplicates of `last`. A new leader resends the last event, in case the previous
+/// leader had not sent it.
 async fn after(listener: &mut Socket, last: &Value) -> Value {
     loop {
         let event = listener.json().await;

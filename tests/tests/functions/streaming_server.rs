@@ -52,7 +52,7 @@ impl StreamingServer {
         Self { url, state }
     }
 
-    /// Lets `/tokens` send one more, as a request to `/next` does.
+    /// Lets `/tokens` send its next token. A request to `/next` has the same effect.
     pub fn next_token(&self) {
         self.state.tokens.add_permits(1);
     }
@@ -69,7 +69,7 @@ impl State {
         events.wait_for(|all| all.contains(event)).await.unwrap();
     }
 
-    fn note(&self, event: String) {
+    fn record(&self, event: String) {
         self.events.send_modify(|all| all.extend([event]));
     }
 }
@@ -77,7 +77,7 @@ impl State {
 async fn serve(mut socket: TcpStream, state: Arc<State>) -> io::Result<()> {
     let mut bytes = Vec::new();
     let (head, body) = loop {
-        // The server speaks no TLS.
+        // Close on EOF or on a TLS handshake, which this server does not support.
         if socket.read_buf(&mut bytes).await? == 0 || !bytes[0].is_ascii_uppercase() {
             return Ok(());
         }
@@ -89,10 +89,10 @@ async fn serve(mut socket: TcpStream, state: Arc<State>) -> io::Result<()> {
     };
     let target = head.split(' ').nth(1).unwrap();
     let (path, name) = target.split_once('?').unwrap_or((target, ""));
-    state.note(format!("open {name}"));
+    state.record(format!("open {name}"));
     // Clients may disconnect early.
     let _ = respond(&mut socket, &state, path, &head, &body).await;
-    state.note(format!("closed {name}"));
+    state.record(format!("closed {name}"));
     Ok(())
 }
 
@@ -169,7 +169,7 @@ async fn respond(
         }
         "bomb" => {
             write_head(socket, 200, "content-encoding: gzip\r\n").await?;
-            // From the second on, the blocks refer only to zeros before them, so one can be repeated.
+            // The second compressed block refers only to preceding zeros, so it can be repeated endlessly.
             for _ in 0..2 {
                 socket.write_all(&std::mem::take(gzip.get_mut())).await?;
                 gzip.write_all(&vec![0; 1 << 20])?;

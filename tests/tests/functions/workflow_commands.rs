@@ -132,7 +132,7 @@ async fn cli_manages_workflow_runs_within_the_scopes_of_its_key() {
         assert_line(&response.text().await.unwrap(), &[word]);
     }
 
-    // The function is public, and still only keys may use its runs.
+    // Runs require an API key, even if the function is public.
     let key = async |scope: &str| {
         let scopes = Some(json!({"scopes": [scope]}));
         let created = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", scopes);
@@ -166,7 +166,7 @@ async fn cli_manages_workflow_runs_within_the_scopes_of_its_key() {
         allowed.call(method, path, "{}").await.expect(status);
     }
 
-    // Starting a run counts like an invocation.
+    // Starting a run counts against the function's rate limit.
     let once = json!({"per_caller": {"requests": 1, "window_seconds": 86_400}});
     let limited = Deploy::new("limited", &failing).metadata("rate_limit", once);
     shop.deploy(limited).await;

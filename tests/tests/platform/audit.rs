@@ -9,11 +9,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-/// Stands for secrets and data. No record may contain it.
+/// A marker that is used as a secret and as user data. No audit record may contain it.
 const HIDDEN: &str = "hidden-7f3a";
 const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 
-/// Oldest first.
+/// The audit records that match a query, oldest first.
 async fn records(reader: &Tenant, query: &str) -> Vec<AuditEvent> {
     let reply = reader.get(&format!("/v1/audit?limit=200&{query}")).await;
     let page: AuditPage = reply.expect(200).parse();
@@ -29,7 +29,7 @@ fn summaries(records: &[AuditEvent]) -> Vec<String> {
     records.iter().map(words).collect()
 }
 
-/// The id of a new key, and a client with it.
+/// Creates an API key, and returns its id and a client that uses it.
 async fn new_key(node: &Node, tenant: &Tenant, body: Value) -> (String, Tenant) {
     let path = format!("/v1/admin/namespaces/{}/keys", tenant.namespace);
     let created = node.admin(Method::POST, &path, Some(body)).await;
@@ -142,7 +142,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
         }
     }
 
-    // A token of a key acts as that key.
+    // A token that was exchanged for an API key is recorded with that key as the actor.
     let token = ci.call(Method::POST, "/v1/auth/token", "").await.json();
     let token = token["access_token"].as_str().unwrap();
     ci.with_credential(token).set_secret("BY_TOKEN", "1").await;
@@ -156,7 +156,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     let statements = r#"{"statements":"CREATE TABLE orders; CREATE INDEX by_n"}"#;
     assert_eq!(migrated[0].metadata, statements);
 
-    // A client that disconnects cannot avoid its record.
+    // A request is recorded even if its client disconnects.
     let mut socket = tokio::net::TcpStream::connect(node.addr()).await.unwrap();
     let head = format!(
         "POST /v1/auth/tokens HTTP/1.1\r\nHost: x\r\nX-API-Key: {}\r\nContent-Length: 9\r\n\r\n{{",
@@ -182,7 +182,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
+async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
     let node = Node::start().await;
     let (shop, blog) = (node.tenant("shop").await, node.tenant("blog").await);
     let operator = shop.with_credential(node.admin_token());
@@ -234,7 +234,7 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     let csv = orama.ok(&["audit", "--action", "database", "--csv"]).await;
     assert!(csv.contains("'=1+2") && csv.contains("'@SUM(A1)"), "{csv}");
 
-    // Pages in both directions have every record once.
+    // Paginating in either direction returns every record exactly once.
     let all = records(&shop, "since=1h").await;
     for (cursor, mut next) in [("after", Some(0)), ("before", Some(u64::MAX))] {
         let mut paged = Vec::new();
@@ -271,7 +271,7 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     assert_eq!(node.metric(counted).await, 100.0);
     let anonymous = ["audit", "--principal", "anonymous"];
     let sampled = operator_cli(&node).json(&anonymous).await;
-    // The flood may span two minutes.
+    // Ten records are sampled per minute, and the requests may span two minutes.
     let count = sampled["count"].as_u64().unwrap();
     assert!((10..=20).contains(&count), "{sampled}");
     assert!(!sampled.to_string().contains(HIDDEN), "{sampled}");

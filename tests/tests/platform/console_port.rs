@@ -184,7 +184,7 @@ async fn tenant_responses_become_downloads_without_their_headers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_closes_the_ports_sockets_and_lets_its_requests_finish() {
+async fn shutdown_closes_console_websockets_and_drains_requests() {
     let mut port = Port::start().await;
     let key = &port.shop.credential;
     port.shop.deploy(Deploy::new("echo", &guests::echo())).await;

@@ -302,7 +302,7 @@ async fn run_crash_rounds(rounds: u64, mut rng: Rng) {
             })
             .collect();
         tokio::time::sleep(Duration::from_millis(rng.between(5, 150))).await;
-        // On a busy machine that is too short for any change.
+        // Also wait for an acknowledged change, because on a busy machine the sleep may be too short for one.
         let deadline = Instant::now() + Duration::from_secs(30);
         while changes() <= round && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(1)).await;

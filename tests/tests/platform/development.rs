@@ -81,7 +81,7 @@ async fn dev_data_is_stored_apart_from_cli_credentials() {
         assert!(dev.after("Data").ends_with("/.orama/dev"), "{}", dev.output);
         assert!(folder.join("dev/FORMAT").is_file() && !folder.join("FORMAT").exists());
         orama.ok(&["function", "list"]).await;
-        // No log lines push the banner away, and its commands need no compiler.
+        // No INFO lines scroll the banner off the screen, and its suggested commands need no compiler.
         let log = std::fs::read_to_string(orama.home().join("dev.stderr")).unwrap();
         assert!(!log.contains(" INFO "), "{log}");
         assert!(dev.after("orama function init").ends_with("--language js"));

@@ -157,7 +157,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     let raise = shop.json(Method::PATCH, "/v1/admin/namespaces/shop/limits", &raise);
     raise.await.expect(403);
 
-    // Each namespace gets the default for itself, including one that is created later.
+    // The default limit applies to each namespace separately, including namespaces that are created later.
     namespace(&node, "limits --defaults --requests 1/h").await;
     namespace(&node, "limits shop --requests unlimited --messages 3/h").await;
     for tenant in [&blog, &node.tenant("late").await] {
@@ -185,7 +185,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
         .await;
     shop.invoke("publisher", "").await.expect(500);
 
-    // A client that a function's own rate limit rejects does not use up the namespace's.
+    // Requests that a function's rate limit rejects do not count against the namespace's limit.
     let once = json!({"per_ip": {"requests": 1, "window_seconds": 3600}});
     shop.deploy(echo().metadata("rate_limit", once)).await;
     namespace(&node, "limits shop --requests 2/h").await;
@@ -200,7 +200,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     blog.invoke("echo", "1").await.expect(200);
     shop.invoke("publisher", "").await.expect(200);
 
-    // Frames of a persistent socket wait for the limit, and its broadcasts count as messages.
+    // Frames of a persistent socket are delayed rather than rejected at the limit. Its broadcasts count as messages.
     let source = "import { broadcast } from 'orama';
         export default { frame: (_, data) => broadcast('all', data).then(() => data, () => 'rejected') }";
     let room = Deploy::new("room", &guests::script(source)).metadata("ws_persistent", json!(true));
@@ -216,7 +216,8 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     assert!(began.elapsed() >= Duration::from_millis(500));
     assert_eq!(socket.exchange("d").await, "rejected");
 
-    // Bad input changes nothing. The namespace of an API key is never changed implicitly, and conflicts with no name.
+    // Bad input changes nothing. The CLI never takes the target namespace from the API key, so naming a different
+    // namespace is not a conflict.
     let with_key = operator(&node).env("ORAMA_TOKEN", &shop.credential);
     for (words, code, expected) in [
         ("limits shop -n blog --cpu 1ms/s", 2, "two namespaces"),
@@ -308,7 +309,7 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
     .await;
     events_wait("sql").await;
 
-    // Queries of the past and exports count too.
+    // Point-in-time queries, exports and run listings count against the SQL limit too.
     let past = json!({"at": orama_proto::Timestamp::now(), "sql": count}).to_string();
     for (method, path, body) in [
         (Method::POST, "/v1/rqlite/history/query", past.as_str()),
@@ -321,7 +322,7 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
         set(&node, json!({"sql": "default"})).await.expect(200);
     }
 
-    // A backlog passes through one slot, and no event needs a second attempt.
+    // A backlog drains with a concurrency limit of 1, and no event needs a second attempt.
     set(&node, json!({"concurrency": "1"})).await.expect(200);
     for queued in futures::future::join_all((0..10).map(|_| enqueue(&shop))).await {
         until("the backlog", async || {
@@ -332,7 +333,7 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_suspended_namespace_above_its_size_limits_keeps_its_data_through_a_restore() {
+async fn suspended_over_quota_namespace_survives_backup_and_restore() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     shop.deploy(Deploy::new("echo", &guests::echo()).public())

@@ -118,7 +118,7 @@ async fn cpu_time_is_billed_to_the_function_that_computes() {
         .await
         .expect(200);
     let text = node.metrics_text().await;
-    // Storage is sampled, and not metered.
+    // Ignore the storage gauge, which is updated only by periodic sampling.
     let mut metered = text.lines().filter(|line| !line.contains("storage_bytes"));
     assert_eq!(metered.find(|line| line.contains("\"shop")), None);
 }
@@ -144,7 +144,7 @@ async fn requests_traffic_sql_and_messages_are_counted() {
     let requests = shop_metric(&node, "requests_total").await;
     assert_eq!(requests, 2.0);
 
-    // Rejected requests count, but not those for no namespace, or for one that does not exist.
+    // Rejected requests count too, but only if they name an existing namespace.
     for (path, status) in [
         ("/v1/invoke/shop/plain", 401),
         ("/v1/invoke/nobody/plain", 404),

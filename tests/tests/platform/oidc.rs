@@ -218,7 +218,7 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
     }
     let fetches = staff.server.take().len() as u64;
     assert!(fetches <= 1 + began.elapsed().as_secs() / 5, "{fetches}");
-    // The withdrawn key had signed the tokens of these sockets.
+    // These sockets are closed, because their tokens were signed with the withdrawn key.
     for socket in [&mut socket, &mut not_renewed] {
         assert_eq!(socket.next().await, Err(Some(4403)));
     }
@@ -251,7 +251,8 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
     }
     assert!(guest_socket.exchange("").await.contains("success"));
 
-    // The default access tokens of Keycloak, Cognito and Clerk. Each change also closes the sockets that it excludes.
+    // Test the default access tokens of Keycloak, Cognito and Clerk. Changing the provider's settings closes the
+    // sockets whose tokens no longer match.
     let add = async |name: &str, audience: &str, claim: &str| {
         let words = [
             "auth",
@@ -288,14 +289,14 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
             .await
             .expect_error(Unauthorized, &["audience", claim]);
     }
-    // Under another name, the same token belongs to another subject.
+    // Renaming the provider changes the token's subject, so the socket is closed.
     add("renamed", "https://shop.example", "azp").await;
     owner.ok(&["auth", "issuers", "remove", "guest"]).await;
     assert_eq!(guest_socket.next().await, Err(Some(4403)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_socket_is_renewed_with_a_token_of_a_key_that_the_node_has_not_fetched() {
+async fn socket_token_refresh_fetches_unknown_provider_keys() {
     let builder = Node::builder().arg("--egress-allow").arg("127.0.0.1");
     let (node, staff) = tokio::join!(builder.start(), Provider::start());
     let shop = node.tenant("shop").await;
@@ -306,7 +307,7 @@ async fn a_socket_is_renewed_with_a_token_of_a_key_that_the_node_has_not_fetched
     Orama::for_tenant(&shop)
         .ok(&["pubsub", "allow", "news"])
         .await;
-    // The namespace's own token has the same subject, and needs no keys of the provider.
+    // Connect with a namespace-issued token for the same subject, so that the provider's keys are not fetched yet.
     let own = shop
         .json(
             Method::POST,
@@ -324,7 +325,7 @@ async fn a_socket_is_renewed_with_a_token_of_a_key_that_the_node_has_not_fetched
         .send(json!({"__orama": "auth.refresh", "jwt": staff.good_token(0)}).to_string())
         .await;
     assert_eq!(socket.json().await["ok"], true);
-    // From now on, the socket depends on the provider.
+    // The socket now uses the provider's token, so removing the provider closes it.
     shop.call(Method::DELETE, "/v1/auth/issuers/staff", "")
         .await
         .expect(200);
@@ -333,7 +334,7 @@ async fn a_socket_is_renewed_with_a_token_of_a_key_that_the_node_has_not_fetched
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn an_audience_claim_is_rejected_while_a_member_could_not_read_it() {
+async fn audience_claim_requires_all_members_to_be_upgraded() {
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()

@@ -15,7 +15,7 @@ use serde_json::json;
 const INVOKE: &str = "POST /v1/functions/{function}/invoke";
 const CALLER: &str = "b7ad6b7169203331";
 
-/// Everything that must stay on the node contains `hunter2`.
+/// Every value that must not be exported contains `hunter2`.
 const SHOP: &str = r#"
 import { db, invoke } from "orama";
 export default async ({ step, url }) => {
@@ -59,7 +59,7 @@ fn dropped(reason: &str, signal: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn spans_and_logs_have_their_parents_and_no_secrets() {
+async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
     let mut collector = Collector::start().await;
     let upstream = Upstream::start(|_| (404, String::new())).await;
     let node = Node::builder()
@@ -212,7 +212,8 @@ fn talker() -> Deploy {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_collector_does_not_affect_invocations() {
-    // It accepts connections and never reads. Without a timeout, anything that waited for it would never end.
+    // This collector accepts connections but never reads. The log export has no timeout, so an invocation that waited
+    // for it would hang.
     let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let hanging = format!("http://{}", hanging.local_addr().unwrap());
     let mut node = Node::builder()

@@ -196,7 +196,7 @@ async fn the_master_key_is_rotated() {
     assert_eq!(before.active, "old");
     assert!(before.wrapped_by["old"] >= 3, "{before:?}");
 
-    // Both are given, the new one first; the old one is still in use until the rotation.
+    // Configure both keys, the new key first. The old key stays in use until the rotation.
     node.stop().await;
     node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", format!("{new},{old}")));
     node.start_again().await;

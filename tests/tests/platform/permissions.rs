@@ -201,7 +201,7 @@ async fn key_expiry_also_expires_its_tokens_and_sockets() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn limits_and_rules_are_rejected_while_a_member_is_older() {
+async fn scoped_keys_and_access_rules_require_all_members_to_be_upgraded() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const PROXY_HINT: &str = "list it in --trusted-proxies";
 
-/// The window is so long that no token returns during a test.
+/// Makes a function public and rate-limits it. The window is a day, so that the limit does not refill during a test.
 fn limited(deploy: Deploy, rule: &str, requests: u32) -> Deploy {
     let limit = json!({rule: {"requests": requests, "window_seconds": 86_400}});
     deploy.public().metadata("rate_limit", limit)
@@ -64,7 +64,7 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
         ("caller", Some(&shop), "192.0.2.1", 200),
         ("caller", Some(&shop), "192.0.2.1", 429),
         ("caller", Some(&shop), "192.0.2.2", 200),
-        // Rejected requests take no token from the address.
+        // Rejected requests do not count against the `per_ip` limit.
         ("both", None, "192.0.2.1", 401),
         ("both", Some(&ada), "192.0.2.1", 200),
         ("both", Some(&ada), "192.0.2.1", 429),
@@ -78,7 +78,7 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
         }
         assert_eq!(status(request, address).await, *expected, "step {step}");
     }
-    // A client that is not a trusted proxy gains nothing by the header.
+    // X-Forwarded-For is ignored unless the client is a trusted proxy.
     for (forged, expected) in [("192.0.2.3", 200), ("192.0.2.4", 429)] {
         assert_eq!(
             status(direct.post(format!("{url}/ip")), forged).await,
@@ -149,7 +149,7 @@ async fn every_invocation_path_counts_once_against_the_limit() {
             (4, post("/v1/invoke/shop/site?async=1"), 202),
             (5, on_host("/"), 200),
         ] {
-            // No proxy is trusted, so the header means nothing.
+            // No proxy is trusted, so X-Forwarded-For is ignored.
             let status = status(request, &format!("192.0.2.{n}")).await;
             assert_eq!(status, if is_exhausted { 429 } else { admitted }, "{n}");
         }

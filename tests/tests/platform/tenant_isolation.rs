@@ -36,7 +36,7 @@ async fn close_code_after(node: &Node, path: &str, frames: &[u8], more: usize) -
             }
         }
     };
-    // The last frame of the node: 0x88, its length, the code.
+    // Read the node's close frame: 0x88, the length, and the close code.
     let closed = async {
         let mut frame = [0; 4];
         reader.read_exact(&mut frame).await.ok()?;

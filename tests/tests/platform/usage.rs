@@ -9,7 +9,7 @@ use orama_tests::sql::Database;
 use orama_tests::{Deploy, Node, Orama, PATIENCE, Tenant, guests};
 use reqwest::Method;
 
-/// The name under which the platform's database is stored, which a namespace may have too.
+/// The storage name of the platform's internal database. It is also a valid namespace name.
 const NAMESAKE: &str = "orama-platform-database";
 const REPORT: [&str; 4] = ["namespace", "usage", "--by", "month"];
 
@@ -23,7 +23,7 @@ fn operator(node: &Node) -> Orama {
         )
 }
 
-/// Creates a namespace with a function, and invokes that.
+/// Creates a namespace with a function, and invokes the function `invocations` times.
 async fn tenant(node: &Node, name: &str, invocations: usize) -> Tenant {
     let tenant = node.tenant(name).await;
     tenant
@@ -88,7 +88,7 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     }
     assert_eq!(invocations(&orama, &[]).await, all);
     assert_eq!(invocations(&orama, &[NAMESAKE]).await, all[..1]);
-    // A deleted namespace is known from its other months.
+    // A month without usage gives an empty report rather than "not found", even for a deleted namespace.
     let idle = invocations(&orama, &[NAMESAKE, "--month", "2020-01"]).await;
     assert!(idle.is_empty());
 

@@ -328,7 +328,7 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
         .expect_error(Unauthorized, &["used before"]);
     refresh(&node, &newest).await.expect(401);
 
-    // A logout ends its session, and the signature that began it cannot begin it again.
+    // A logout revokes the session, and the sign-in's signature cannot be replayed to get a new session.
     let signed = ada.signed_nonce(&node).await;
     let previous = post(&node, "verify", &signed).await.expect(200).json();
     let tablet = refresh(&node, &previous).await.expect(200).json();

@@ -9,7 +9,7 @@ use serde_json::Value;
 /// Crate, and the crates of this workspace it may use.
 const EDGES: &[(&str, &[&str])] = &[
     ("orama-proto", &[]),
-    // Functions are written with it.
+    // The Rust SDK for functions.
     ("orama-fn", &[]),
     ("orama-js", &[]),
     ("orama-web", &[]),
@@ -100,7 +100,8 @@ const SOURCES: [&str; 10] = [
     "sdk/js/src",
 ];
 
-/// The modules of `orama-actors`, and the others that each may use. These must come earlier, which rules out cycles.
+/// Each module of `orama-actors`, and the modules that it may use. A module may use only earlier entries, which rules
+/// out cycles.
 const ACTORS: &str = "
     budget:
     keyed_semaphore:

@@ -83,7 +83,7 @@ async fn each_page_works_after_the_readmes_three_nodes() {
         seen += 1;
         let page_script: String = parts.into_iter().map(|part| part.script).collect();
         script += &match DESTRUCTIVE_PAGES.contains(&&*page) {
-            // The nodes are jobs of this shell.
+            // Do not use a subshell: these pages stop nodes, which are background jobs of this shell.
             true => format!("{RESET}{page_script}"),
             // A subshell keeps the page's variables from leaking.
             false => format!("({RESET}{page_script})\n"),

@@ -105,7 +105,7 @@ fn help(path: &[String]) -> String {
 
 fn flags(text: &str) -> BTreeSet<String> {
     text.split(|c: char| !(c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-'))
-        // A line of dashes is the rule of a table.
+        // Skip runs of dashes, such as table separators.
         .filter(|word| word.starts_with("--") && !word.ends_with('-'))
         .map(str::to_owned)
         .collect()

@@ -9,7 +9,8 @@ const RUST_IMPORTS: &str = "sdk/rust/orama-fn/src/imports.rs";
 const JS_IMPORTS: &str = "sdk/js/engine/host_functions.h";
 const REFERENCE: &str = "docs/reference/host-functions.md";
 const TABLE_HEADER: &str = "| Function | Result | Description |\n|---|---|---|\n";
-/// In native tests, the SDKs forward a host function to a node if this function of its file has the name as a literal.
+/// In native tests, the SDKs forward a host function to a node if its name appears as a string literal in
+/// `call_natively`, in the same file as its `import!` entry.
 const NATIVE_HANDLER: &str = "async fn call_natively(";
 /// A stub that is written by hand in this file is not generated.
 const GO_HAND_WRITTEN_STUBS: &str = "sdk/go/fn/host_node.go";

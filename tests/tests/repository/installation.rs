@@ -51,7 +51,7 @@ async fn from_a_git_url_the_binary_installs_and_runs() {
             .args(["install", "--locked", "--debug", "--no-track", "--git"])
             .arg(format!("file://{}", root().display()))
             .arg("orama-node")
-            // This binary runs for seconds, which is not worth minutes of optimisation.
+            // Disable optimisation: it takes minutes, and this binary runs only for seconds.
             .args(
                 [
                     "proto", "sql", "mesh", "raft", "cluster", "web", "actors", "node",
@@ -118,7 +118,7 @@ fn from_an_archive(dir: &Path, archive: &str) {
 }
 
 async fn from_a_debian_package(dir: &Path, package: &str) {
-    // dpkg itself installs it, with its scripts, into a directory that has a database of its own.
+    // Run dpkg and the package's scripts against a temporary root with its own package database.
     let system = dir.join("system");
     for subdir in ["info", "updates"] {
         fs::create_dir_all(system.join("var/lib/dpkg").join(subdir)).unwrap();
@@ -143,7 +143,7 @@ async fn from_a_debian_package(dir: &Path, package: &str) {
     let kept = fs::read_to_string(&settings).unwrap();
     assert!(kept == secrets, "an upgrade keeps the secrets");
 
-    // The service's own command with the service's own settings, as systemd would start it.
+    // Start the node with the unit's command and settings, as systemd would.
     let unit = fs::read_to_string(system.join("usr/lib/systemd/system/orama.service")).unwrap();
     assert!(unit.contains("\nUser=orama\n"), "{unit}");
     let documents = system.join("usr/share/doc/orama");

@@ -92,7 +92,7 @@ fn both_forms_of_metric_declaration_are_found() {
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_reference_lists_every_metric() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    // Links have a series for each peer.
+    // Add a worker, because link metrics have no series without a peer.
     let mut cluster = Cluster::start(1, Options::default()).await;
     cluster.add_worker().await;
     let node = cluster.node(0);

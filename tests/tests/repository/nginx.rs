@@ -23,6 +23,6 @@ async fn the_guides_settings_serve_sites_and_websockets() {
 
 #[tokio::test]
 #[ignore = "outlasts the default timeout of nginx; `./check --full` runs it"]
-async fn the_guides_settings_wait_for_a_slow_function() {
+async fn the_guides_settings_do_not_time_out_a_slow_function() {
     behind_nginx(65).await;
 }

@@ -43,7 +43,7 @@ async fn stored_openapi_document_is_current() {
     let node = Node::start().await;
     let response = node.anonymous(Method::GET, "/v1/openapi.json", "").await;
     let mut document = response.expect(200).json();
-    // Otherwise every release would change the file.
+    // Blank the version, so that a release does not change the file.
     document["info"]["version"] = "".into();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/openapi.json");
     let stored = std::fs::read(&path).unwrap_or_default();

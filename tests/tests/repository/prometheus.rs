@@ -9,7 +9,7 @@ use orama_tests::{Deploy, Node, Orama, PATIENCE, guests};
 use reqwest::Method;
 use serde_json::Value;
 
-/// The dashboards whose panels all have series under this test's load. The queries of the others must be valid.
+/// Dashboards in which every panel must show data under this test's load. Other dashboards need only valid queries.
 const FILLED: [&str; 2] = ["tenants.json", "functions.json"];
 const ALERTS: [&str; 3] = [
     "OramaFunctionErrors",
@@ -29,7 +29,7 @@ fn queries(dashboard: &Path, cluster: &str) -> Vec<String> {
     let panel_queries = targets.flatten().map(|it| it["expr"].as_str().unwrap());
     let variables = dashboard["templating"]["list"].as_array().unwrap().iter();
     let variables = variables.filter_map(|variable| variable["query"]["query"].as_str());
-    // Grafana itself evaluates the outer function of these.
+    // Strip the outer function, such as `label_values`, which is Grafana syntax and not PromQL.
     let variable_queries = variables.map(|query| match query.split_once('(').unwrap() {
         ("label_values", rest) => rest.rsplit_once(',').unwrap().0,
         (_, rest) => rest.strip_suffix(')').unwrap(),

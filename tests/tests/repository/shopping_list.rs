@@ -54,7 +54,7 @@ async fn deploy(tenant: &Tenant, push_service: &str) -> Orama {
     orama
 }
 
-/// The site's address on one node. It stays the same when the node comes back on another port.
+/// Starts a proxy to one node, and returns the site's URL. The URL stays valid when the node restarts on another port.
 async fn address_of(tenant: Tenant) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -97,7 +97,7 @@ async fn two_users_share_a_list_while_a_node_restarts() {
     let mut cluster = Cluster::start(3, options).await;
     let shop = cluster.node(0).tenant("shop").await;
     let orama = deploy(&shop, &phones.url).await;
-    // Other ports are other origins, so each tab has a login of its own.
+    // Each port is a separate origin, so the tabs do not share a login.
     let first = address_of(shop.clone()).await;
     let second = address_of(cluster.node(1).client_for(&shop)).await;
     let browser = Browser::start().await;

@@ -6,7 +6,7 @@ get() { curl -fsS "$@"; }
 wait_for_certificate() { until curl -so /dev/null "https://$1/v1/health"; do sleep 0.1; done; }
 
 caddy version
-# Only this mount namespace sees these names.
+# Override /etc/hosts, only within this mount namespace.
 echo 127.0.0.1 localhost api.example.com ns-{shop,other}.apps.example.com {,www.}shop.example >hosts
 mount --bind hosts /etc/hosts
 

@@ -102,7 +102,7 @@ async fn requests_are_retried_and_a_failed_upload_publishes_nothing() {
         1
     );
 
-    // The client's default is to give up after 10 retries.
+    // Fail 11 times, to check that the S3 client's default limit of 10 retries was raised.
     s3.fail(fail_first(
         11,
         "PUT /backups/orama/backups/",

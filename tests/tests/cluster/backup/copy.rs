@@ -1,4 +1,4 @@
-//! A namespace that is restored under another name, to bring one table back.
+//! Recovers one table by restoring its namespace under another name.
 
 use orama_tests::sql::Database;
 use orama_tests::{Deploy, Node, Orama, Socket, guests, raw};
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::operator;
 
-/// The statuses of anonymous requests for the public function of `copy`, by every way to name the namespace.
+/// Calls the public function of `copy` anonymously, once per way to address a namespace, and returns the statuses.
 async fn anonymous_statuses(node: &Node) -> Vec<u16> {
     let mut statuses = Vec::new();
     for (line, host) in [
@@ -151,7 +151,7 @@ async fn a_table_is_replaced_completely_or_not_at_all() {
         FROM sqlite_schema"#;
     let before = value(state).await;
 
-    // One fails in the last transaction, the other while its rows are loaded.
+    // The first import fails in its last transaction, and the second while its rows are loaded.
     for (table, reason) in [("a)\"b", "taken already exists"), ("large", "--chunked")] {
         let output = replace(table).await.stderr;
         assert!(

@@ -39,7 +39,7 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     let unconfirmed = orama.run(&["backup", "forget", dir, "-n", "shop"]).await;
     assert!(unconfirmed.expect_code(2).stderr.contains("--force"));
     orama.run(&forget("shpo")).await.expect_code(4);
-    // An unreadable backup may refer to any chunk.
+    // Nothing is removed while a backup is unreadable, because that backup may refer to any chunk.
     let damaged = home.path().join("backups/damaged");
     std::fs::write(&damaged, "?").unwrap();
     let rejected = orama.run(&forget("shop")).await.expect_code(1);
@@ -78,7 +78,7 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     });
     let overtaken = overtaken.expect_code(1);
     assert!(overtaken.stderr.contains("meanwhile"), "{overtaken:?}");
-    // The command fails before and after the manifest has changed.
+    // Make the command fail, first before and then after it changes the manifest. The backups must stay valid.
     for request in ["PUT /backups/orama/backups/", "POST /backups?delete"] {
         s3.fail(move |line| line.starts_with(request).then_some(Fault::Status(403)));
         bucket.run(&forget).await.expect_code(1);

@@ -77,7 +77,7 @@ async fn pruning_on_a_new_cluster_keeps_the_lost_clusters_backup() {
     orama.ok(&["namespace", "delete", "shop", "--force"]).await;
     orama.run(&["backup", dir]).await.expect_code(1);
 
-    // The restored cluster continues the series of the lost one.
+    // Pruning now treats the backups of the restored cluster and of the lost cluster as one series.
     let pruned = orama.json(&prune).await;
     assert_eq!(pruned["deleted"], json!([with_data]));
     let pruned = orama

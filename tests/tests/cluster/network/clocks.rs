@@ -14,7 +14,7 @@ async fn start_run(tenant: &Tenant, id: &str, delay: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn schedules_and_sleeps_resume_on_a_single_node() {
+async fn schedules_and_sleeps_resume_after_the_clock_is_set_back() {
     let clock = Clock::default();
     let node = clock.install(Node::builder()).start().await;
     let shop = application(&node).await;
@@ -43,7 +43,7 @@ async fn schedules_and_sleeps_resume_on_a_single_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_with_a_wrong_clock_hands_over_and_starts_nothing_early() {
+async fn leader_with_clock_skew_steps_down_and_wakes_no_run_early() {
     let clock = Clock::default();
     let mut cluster = start_three_nodes(Options::default()).await;
     cluster.stop(0).await;
@@ -57,7 +57,7 @@ async fn a_leader_with_a_wrong_clock_hands_over_and_starts_nothing_early() {
         cluster.make_leader(1, group, 0).await;
     }
     clock.set_ahead(600);
-    let others = |status: &ClusterStatus| unless(is_led_without(status, "n1"), "other leaders");
+    let others = |status: &ClusterStatus| mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders");
     cluster.wait_until(1, others).await;
     // The event is stamped with the wrong time.
     let message = json!({"topic": "orders", "data_base64": "eA=="});

@@ -69,7 +69,7 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
             let is_named = |status: &ClusterStatus| {
                 let both =
                     reports_bad_link(status, "n1", "n2") && reports_bad_link(status, "n1", "n4");
-                unless(
+                mismatch_unless(
                     both && status.silent.is_empty(),
                     "both links, and no silent node",
                 )
@@ -96,7 +96,7 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
         }
         cluster.heal();
         let is_healed =
-            |status: &ClusterStatus| unless(!reports_bad_link(status, "n1", "n2"), "the link");
+            |status: &ClusterStatus| mismatch_unless(!reports_bad_link(status, "n1", "n2"), "the link");
         cluster.wait_until(2, is_healed).await;
     });
 }
@@ -123,7 +123,7 @@ fn isolated_node_fails_calls_immediately() {
             ("/v1/cache/incr", visit.clone()),
             ("/v1/cache/get", visit),
         ] {
-            // Waiting for a leader would take five seconds every time.
+            // Expect a response within a second. A call that waited for a leader would take five.
             let fails_at_once = async || {
                 let began = Instant::now();
                 let reply = shop.json(Method::POST, path, &body).await.expect(503);
@@ -150,7 +150,7 @@ fn isolated_node_stops_trusting_stale_credentials() {
             let mut subscriber = Subscriber::open(&shop, "news").await;
             cluster.isolate(0);
             let others =
-                |status: &ClusterStatus| unless(is_led_without(status, "n1"), "new leaders");
+                |status: &ClusterStatus| mismatch_unless(all_leaders_differ_from(status, "n1"), "new leaders");
             cluster.wait_until(1, others).await;
             let revoke = ["key", "revoke", &key.id, "--namespace", "shop", "--force"];
             let output = operator(cluster.node(1)).ok(&revoke).await;
@@ -178,8 +178,8 @@ fn lossy_node_loses_leadership_and_is_avoided() {
         cluster.lossy(0, 15);
         let is_avoided = |status: &ClusterStatus| {
             let is_named = status.network.unstable == ["n1"];
-            unless(
-                is_named && is_led_without(status, "n1"),
+            mismatch_unless(
+                is_named && all_leaders_differ_from(status, "n1"),
                 "n1 is unstable and leads nothing",
             )
         };
@@ -209,7 +209,7 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         }
         cluster.isolate(3);
         let texts = ["from the member", "from the worker"];
-        let is_removed = |status: &ClusterStatus| unless(status.workers.is_empty(), "no worker");
+        let is_removed = |status: &ClusterStatus| mismatch_unless(status.workers.is_empty(), "no worker");
         cluster.wait_until(0, is_removed).await;
         for (end, text) in subscribers.iter_mut().zip(texts) {
             end.send(text).await;
@@ -250,7 +250,7 @@ async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
     for node in 0..3 {
         let via = cluster.node(node).client_for(&shop);
         until("writes", async || can_write(&via).await).await;
-        // The lease is often over before the next heartbeat is acknowledged.
+        // Weak reads must work, although the leader's lease often expires between heartbeats at this latency.
         let (database, count) = (Database::for_tenant(&via), "SELECT count(*) FROM seen");
         assert!(database.value_at("weak", count, vec![]).await.as_u64() > Some(node as u64));
     }

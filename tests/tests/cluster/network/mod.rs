@@ -35,14 +35,14 @@ async fn start_three_nodes(options: Options) -> Cluster {
 /// A namespace whose function `app` records its events, runs and cron ticks.
 async fn application(node: &Node) -> Tenant {
     let shop = node.tenant("shop").await;
-    // Without a unique constraint, which would hide a repeated write.
+    // The table has no unique constraint, because that would hide a duplicate write.
     let create = "CREATE TABLE seen (kind, id)";
     Database::for_tenant(&shop)
         .exec(create, vec![])
         .await
         .done();
     let module = guests::script(include_str!("../../../guests/scripts/network.js"));
-    // A tick would wait behind its own function's backlog of events.
+    // Cron gets a separate function, so that its ticks do not queue behind the events of `app`.
     for (name, trigger) in [
         ("app", json!({"topic": "orders"})),
         ("cron", json!({"cron_expression": "*/2 * * * * *"})),
@@ -86,7 +86,7 @@ async fn revoke(node: &Node, key: &CreateKeyResponse) -> Reply {
     node.admin(Method::DELETE, &path, None).await
 }
 
-/// The status of a request with a key, which needs no quorum.
+/// Sends a request with this API key to a route that needs no quorum, and returns the status.
 async fn status_with(tenant: &Tenant, key: &CreateKeyResponse) -> u16 {
     tenant
         .with_credential(&key.api_key)
@@ -102,12 +102,12 @@ fn reports_bad_link(status: &ClusterStatus, a: &str, b: &str) -> bool {
 }
 
 /// Whether every group has a leader other than this node.
-fn is_led_without(status: &ClusterStatus, name: &str) -> bool {
+fn all_leaders_differ_from(status: &ClusterStatus, name: &str) -> bool {
     let node = status.nodes.iter().find(|node| node.name == name).unwrap();
     let mut leaders = status.groups.iter().map(|group| group.leader.as_ref());
     leaders.all(|leader| leader.is_some_and(|id| *id != node.id))
 }
 
-fn unless(holds: bool, description: &str) -> Option<String> {
+fn mismatch_unless(holds: bool, description: &str) -> Option<String> {
     (!holds).then(|| description.to_owned())
 }

@@ -1,4 +1,5 @@
-//! Five members in three zones and a worker, with every feature in use, through one network fault per test.
+//! Each test injects one network fault while clients use every feature. The cluster has five members in three zones,
+//! and a worker.
 //!
 //! These tests measure time, so each runs alone.
 
@@ -21,7 +22,7 @@ fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// At first, `n1` leads the metadata and the application's data group.
+/// A cluster under load. Initially, `n1` leads the metadata group and a data group, if possible the application's.
 struct Trial {
     // Declared before `cluster`, so that the clients are dropped first.
     load: Workload,
@@ -120,7 +121,7 @@ impl Trial {
         }
     }
 
-    /// Revokes the key, and waits until these nodes reject it. Returns the nodes that the response names.
+    /// Revokes the key, and asserts that these nodes reject it. Returns the response's `unconfirmed_nodes`.
     async fn revoke_on(&self, nodes: &[usize]) -> serde_json::Value {
         let reply = revoke(self.cluster.node(nodes[0]), &self.key)
             .await
@@ -132,7 +133,7 @@ impl Trial {
         reply.json()["unconfirmed_nodes"].clone()
     }
 
-    /// Waits for the end of the fault's time, in which cron must keep running.
+    /// Waits until the fault period ends, and asserts that cron ran during its last 15 seconds.
     async fn wait_out(&self, began: Instant) -> Instant {
         let end = (began + FAULT_TIME).max(Instant::now() + secs(20));
         let via = self.cluster.node(4).client_for(&self.shop);
@@ -191,7 +192,7 @@ impl Trial {
         }
     }
 
-    /// Every call through these nodes that needs a quorum failed quickly and may be retried.
+    /// Asserts that every call through these nodes failed quickly with a retryable 503.
     fn assert_rejected(&self, nodes: &[usize], period: Range<Instant>) {
         let calls = self.load.calls(nodes, &period);
         assert!(calls.len() > 100);
@@ -212,8 +213,8 @@ impl Trial {
     async fn assert_first_is_avoided(&self, began: Instant) -> Range<Instant> {
         let is_avoided = |status: &ClusterStatus| {
             let is_named = status.network.unstable == ["n1"];
-            unless(
-                is_named && is_led_without(status, "n1"),
+            mismatch_unless(
+                is_named && all_leaders_differ_from(status, "n1"),
                 "n1 is unstable and leads nothing",
             )
         };
@@ -227,7 +228,7 @@ impl Trial {
         };
         until("the metric", unstable).await;
         println!("avoided after {:.1?}", began.elapsed());
-        // Each node judges its own link to n1, and the controller may still balance the other leaders.
+        // Let leadership settle: each node detects its bad link to n1 separately, and the controller may rebalance.
         sleep(secs(10)).await;
         let (since, terms) = (Instant::now(), self.terms().await);
         self.revoke_on(&ALL_BUT_FIRST).await;
@@ -348,7 +349,7 @@ fn node_with_20_percent_packet_loss_is_avoided() {
         trial.finish().await;
         trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
         let recovered =
-            |status: &ClusterStatus| unless(status.network.unstable.is_empty(), "n1 is stable");
+            |status: &ClusterStatus| mismatch_unless(status.network.unstable.is_empty(), "n1 is stable");
         trial.cluster.wait_until(4, recovered).await;
     });
 }
@@ -370,7 +371,7 @@ fn cluster_stays_available_while_a_clock_is_ahead() {
     trial(Options::default(), async |mut trial| {
         trial.clock.set_ahead(600);
         let began = Instant::now();
-        let others = |status: &ClusterStatus| unless(is_led_without(status, "n1"), "other leaders");
+        let others = |status: &ClusterStatus| mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders");
         trial.cluster.wait_at_most(secs(5), 4, others).await;
         sleep_until((began + secs(15)).into()).await;
         trial.clock.set_ahead(0);
@@ -393,14 +394,14 @@ fn leaders_are_stable_when_nodes_are_150_ms_apart() {
         ..Options::default()
     };
     trial(options, async |mut trial| {
-        // The controller may balance the leaders that the trial has moved.
+        // Give the controller time to rebalance the leaders that the setup moved.
         sleep(secs(10)).await;
         let terms = trial.terms().await;
         latency.set(Duration::from_millis(150));
         let began = Instant::now();
         sleep(secs(5)).await;
         trial.revoke_on(&ALL).await;
-        // Each cron run takes several commits in sequence, so they are too few to count in a fixed time.
+        // Wait for one cron run instead of counting runs: each needs several sequential commits, which are slow here.
         let via = trial.cluster.node(4).client_for(&trial.shop);
         sleep_until((began + FAULT_TIME).into()).await;
         let ticks = row_count(&via, "tick").await;

@@ -1,4 +1,4 @@
-//! Clients of every feature through every node. They record what was acknowledged, and how long each call took.
+//! Clients that use every feature through every node. They record acknowledged calls and latencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -57,7 +57,7 @@ struct Records {
     files: Vec<(String, String)>,
     /// The largest acknowledged value of the counter in the cache.
     counter: u64,
-    /// For each node, its subscriber's messages and the count of those that were announced as dropped.
+    /// Per node: the messages that its subscriber received, and the number reported as dropped.
     received: BTreeMap<usize, (Vec<String>, u64)>,
 }
 
@@ -252,7 +252,7 @@ impl Workload {
         records.calls.iter().filter(within).cloned().collect()
     }
 
-    /// Nothing that was acknowledged is lost, and nothing happened twice.
+    /// Asserts that no acknowledged operation was lost or applied twice.
     pub(super) async fn verify(&self) {
         let (files, acknowledged) = {
             let records = self.records.lock();

@@ -68,7 +68,7 @@ async fn counter(node: &Node, metric: &str) -> f64 {
 async fn await_rebuild(cluster: &Cluster, tenant: &Tenant, node: usize, metric: &str) {
     let began = Instant::now();
     while counter(cluster.node(node), "orama_sql_rebuilds_total").await < 1.0 {
-        // During the rebuild the node may be unavailable, but must not blame the statement.
+        // During the rebuild the node may be unavailable, but must not report an SQL error.
         let database = database_via(cluster, node, tenant);
         let response = database.query_at("none", "SELECT 1 AS one", vec![]).await;
         assert!(!matches!(response, SqlOutcome::Failed(..)), "{response:?}");
@@ -181,7 +181,7 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
         match database.exec(insert, vec![]).await {
             SqlOutcome::Done(done) => assert_eq!(done.rows_affected, 1),
             SqlOutcome::Failed(status, body) => panic!("a valid statement failed: {status} {body}"),
-            // The full node may have led the group.
+            // Retry, because the node with the full disk may have been the leader.
             SqlOutcome::Rejected(_) => {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;

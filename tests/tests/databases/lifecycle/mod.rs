@@ -33,7 +33,7 @@ async fn all_caught_up(cluster: &Cluster, tenant: &Tenant) {
 }
 
 fn files_below(dir: &Path, found: &mut Vec<PathBuf>) {
-    // Files come and go while a node runs.
+    // Ignore errors, because a running node may delete files during the walk.
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() {

@@ -97,7 +97,7 @@ async fn holders(cluster: &Cluster, group: u32) -> (Vec<usize>, Vec<usize>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_moves_and_nodes_without_a_replica_serve() {
+async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica() {
     let options = Options {
         env: vec![("ORAMA_SNAPSHOT_EVERY".into(), "2".into())],
         ..Options::default()

@@ -47,7 +47,7 @@ async fn a_mistaken_delete_is_undone_with_two_commands() {
     let query = "SELECT count(*) AS n FROM orders WHERE customer = ?";
     let csv = ["db", "query", query, "1", "--csv", "--at", at];
     assert_eq!(orama.ok(&csv).await.lines().last(), Some("100"));
-    // More rows than a response holds, so the CLI queries a downloaded copy.
+    // The result is too large for one response, so the CLI queries a downloaded copy.
     let many = "SELECT a.id FROM orders a, orders b, customers c, customers d";
     let csv = orama.ok(&["db", "query", many, "--csv", "--at", at]).await;
     assert_eq!(csv.lines().count(), 1 + 200 * 200 * 2 * 2);
@@ -123,7 +123,7 @@ async fn a_restore_brings_back_the_schema_and_keeps_foreign_keys() {
     let counter = "SELECT seq FROM sqlite_sequence WHERE name = 'orders'";
     assert_eq!(value(&shop, counter).await, 200);
 
-    // One table comes back with its index and trigger, which does not fire. The other tables stay current.
+    // Restoring one table also restores its index and trigger, without firing the trigger. Other tables are unchanged.
     restore(&shop, at, &["orders"]).await;
     let state = "SELECT (SELECT count(*) FROM orders) || ' ' || (SELECT count(*) FROM log) || ' ' || \
         (SELECT count(*) FROM sqlite_master WHERE name IN ('by_customer', 'newer')) || ' ' || \
@@ -195,7 +195,7 @@ async fn newer_uploads_and_queued_events_survive_a_restore() {
 }
 
 #[tokio::test]
-async fn wrong_times_tables_and_credentials_change_nothing() {
+async fn history_routes_reject_invalid_times_tables_and_credentials() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     let early = Timestamp(Timestamp::now().0 - 3_600_000_000);
@@ -254,7 +254,7 @@ async fn wrong_times_tables_and_credentials_change_nothing() {
     operate("unsuspend").await.expect(200);
     assert_eq!(value(&shop, ORDERS).await, 0);
 
-    // A new namespace does not inherit the past of a deleted one with its name.
+    // A new namespace does not inherit the history of a deleted namespace of the same name.
     let deleted = node.admin(Method::DELETE, "/v1/admin/namespaces/shop", None);
     deleted.await.expect(200);
     for reply in all_routes(&node.tenant("shop").await, &at.to_string()).await {

@@ -37,7 +37,7 @@ async fn rebuilt_state(cluster: &Cluster, shop: &Tenant) -> Value {
     agreed_state(cluster, shop).await
 }
 
-/// Restores while a client inserts visits. Returns the time for the undo, and how many inserts were acknowledged.
+/// Restores while a client inserts visits. Returns `undo_at`, and the number of acknowledged inserts.
 async fn restore_during_writes(shop: &Tenant, at: Timestamp, tables: &[&str]) -> (Timestamp, u64) {
     let (written, is_done) = (AtomicU64::new(0), AtomicBool::new(false));
     let count = || written.load(Ordering::SeqCst);
@@ -69,7 +69,7 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
     let at = write(&shop, &SHOP).await;
     write(&shop, &MISTAKE).await;
 
-    // Each write is either after the restore, or in the state that the undo returns to.
+    // Each write is either applied after the restore, or included in the state at `undo_at`.
     let (undo_at, written) = restore_during_writes(&shop, at, &[]).await;
     let range = "SELECT min(n) || ' ' || max(n) || ' ' || count(*) FROM visits";
     let undone = value_at(&shop, undo_at, "SELECT count(*) FROM visits").await;
@@ -86,7 +86,7 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
     assert_eq!(value(&shop, range).await, format!("1 {written} {written}"));
     assert_eq!(agreed_state(&cluster, &shop).await, "500 0");
 
-    // One crash in each half of the time that a restore takes.
+    // Crash once in the first half of a restore, and once in the second half.
     for half in 0..2 {
         write(&shop, &MISTAKE).await;
         let request = shop.request(Method::POST, RESTORE).json(&json!({"at": at}));
@@ -136,7 +136,7 @@ async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
     cluster.start_node(1).await;
     assert_eq!(rebuilt_state(&cluster, &shop).await, GOOD);
 
-    // A member that joins with an empty disk, and then leads, serves times from before it existed.
+    // A member that joins with an empty disk and becomes leader can serve history from before it joined.
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
@@ -192,7 +192,7 @@ async fn recovery_waits_until_every_member_is_upgraded() {
         shop.get(HISTORY).await.status == 200
     })
     .await;
-    // The first write after the upgrade may already be the mistake.
+    // Even the first write after the upgrade can be undone.
     write(&shop, &MISTAKE).await;
     restore(&shop, history(&shop).await.changes[0].at, &[]).await;
     assert_eq!(agreed_state(&cluster, &shop).await, GOOD);

@@ -26,8 +26,8 @@ const THREE_NODES: Convergence = Convergence {
 /// A replica logs this when it has missed a restore, and copies the database from another replica.
 const MISSED_RESTORE: &str = "the past copy for entry";
 
-/// Commits statements as one transaction. Returns a time after it, and before any later one: the nodes of a test share
-/// its clock.
+/// Commits statements as one transaction, and returns a timestamp between this commit and the next. This works because
+/// the test and its nodes share a clock.
 async fn write(tenant: &Tenant, statements: &[&str]) -> Timestamp {
     let ops = statements.iter().map(|sql| Op::exec(*sql, Vec::new()));
     let ops: Vec<Op> = ops.collect();
@@ -71,7 +71,7 @@ async fn try_restore(tenant: &Tenant, at: Timestamp, tables: &[&str]) -> Reply {
     post(tenant, RESTORE, &body).await
 }
 
-/// Returns the time that undoes the restore.
+/// Restores to `at`, and returns `undo_at`. Restoring to that timestamp undoes this restore.
 async fn restore(tenant: &Tenant, at: Timestamp, tables: &[&str]) -> Timestamp {
     let reply = try_restore(tenant, at, tables).await.expect(200);
     reply.parse::<DatabaseRestored>().undo_at

@@ -63,7 +63,7 @@ async fn past_states_match_a_model_after_random_writes_and_kills() {
     let mut rng = Rng::new(seed());
     let steps = setting("ORAMA_SQL_STATEMENTS", 150);
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
-    // A node that has just returned may miss a restore. Any other fence still fails the test, by its log line.
+    // A node that has just restarted may miss a restore and be fenced. Fencing for any other reason fails the test.
     cluster.allow_error(MISSED_RESTORE);
     cluster.converged(THREE_NODES).await;
     let shop = cluster.node(0).tenant("shop").await;

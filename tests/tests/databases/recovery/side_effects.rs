@@ -80,7 +80,7 @@ async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
     let shop = cluster.node(0).tenant("shop").await;
     let at = write(&shop, &[USERS, SIGN_UP]).await;
     for upgraded in 0..3 {
-        // An older node restores under the older rules, on all replicas.
+        // A restore through an older node resets the AUTOINCREMENT counter on all replicas, including upgraded ones.
         let old = cluster.node(2).client_for(&shop);
         write(&old, &[SIGN_UP]).await;
         assert_eq!(value(&old, LAST_ID).await, 2);

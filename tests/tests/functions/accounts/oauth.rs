@@ -112,7 +112,7 @@ pub async fn providers_sign_users_in(app: &App) {
         let body = json!({"email": "gus@gmail.com", "password": password});
         app.post("/login", body).await.expect(401);
     }
-    // The provider's ID identifies a known user, and a user who is logged in links a second provider.
+    // A returning user is identified by the provider's ID. Linking a second provider requires being logged in.
     let subject = app.subject(&first).await;
     let github = verified(2, "gus@gmail.com");
     sign_in(app, "github", github.clone()).await.expect(409);
@@ -142,7 +142,7 @@ pub async fn providers_sign_users_in(app: &App) {
     assert_ne!(app.subject(&returned).await, subject);
 }
 
-pub async fn only_the_starting_browser_finishes(app: &App) {
+pub async fn sign_in_must_finish_in_the_same_browser(app: &App) {
     for provider in ["", "constructor", "Google"] {
         app.post("/oauth/start", json!({"provider": provider}))
             .await
@@ -182,7 +182,7 @@ pub async fn linking_needs_a_verified_address(app: &App) {
         sign_in(app, provider, verified(5, "\u{212a}im@gmail.com"))
             .await
             .expect(403);
-        // Someone else may have signed up with the address, and know the password.
+        // Do not link to an unconfirmed account: someone else may have created it and know its password.
         sign_in(app, provider, verified(5, email)).await.expect(409);
     }
     // The owner of the address claims the account with a reset, which locks the other party out.
@@ -195,7 +195,7 @@ pub async fn linking_needs_a_verified_address(app: &App) {
     app.renew(&unconfirmed).await.expect(401);
     app.post("/login", credentials(email)).await.expect(401);
 
-    // A user who is logged in can link, which keeps the password.
+    // A logged-in user can link a provider, and the password keeps working.
     let email = "lee@example.com";
     let lee = app.sign_up(email).await;
     sign_in_as(app, &unconfirmed, "github", verified(6, email))
@@ -214,7 +214,7 @@ pub async fn linking_needs_a_verified_address(app: &App) {
     )
     .await
     .expect(200);
-    // Google vouches only for the mailboxes that it hosts.
+    // Google's verification is trusted only for addresses that it hosts: Gmail, or a domain in the `hd` claim.
     let mut user = verified(7, email);
     sign_in(app, "google", user.clone()).await.expect(409);
     user["hd"] = json!("example.com");

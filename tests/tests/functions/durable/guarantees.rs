@@ -1,4 +1,4 @@
-//! Workflows that fan out, race, meet a provider that hangs, are retried, or reach a limit.
+//! Guarantees of workflows under fan-out, races, hanging steps, retries and limits.
 
 use orama_tests::{Node, Orama};
 use reqwest::Method;
@@ -17,10 +17,10 @@ async fn shop(node: &Node, timeout: u32) -> Shop {
 impl Shop {
     async fn run(&self, workflow: &str, status: &str) -> Value {
         self.start(workflow, workflow).await;
-        self.reaches(workflow, status).await
+        self.await_status(workflow, status).await
     }
 
-    /// How often the effect `RUN NAME` has happened.
+    /// How many times a side effect has run. `key` is the run's id and the effect's name, separated by a space.
     async fn effects(&self, key: &str) -> Value {
         self.0.invoke("jobs", key).await.expect(200).json()
     }
@@ -40,10 +40,10 @@ fn attempts(details: &Value) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_work_yields_and_a_step_has_the_functions_timeout() {
+async fn function_timeout_applies_per_step_not_per_run() {
     let node = Node::start().await;
     let shop = shop(&node, 2).await;
-    // The steps take longer than the timeout. On a stalled machine, one of them may time out.
+    // Together, the steps exceed the function's timeout. On a stalled machine, a single step may time out too.
     let details = shop.run("fanOut", "completed").await;
     assert_eq!(column(&details["steps"], "status"), json!(vec!["done"; 24]));
     assert_eq!(shop.effects("fanOut charge").await, attempts(&details));
@@ -141,7 +141,7 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
     );
     assert_eq!(shop.output("compensated").await, "refunded");
     assert_eq!(shop.effects("compensated ship").await, 1);
-    assert_eq!(attempts(&shop.reaches("settled", "completed").await), 40);
+    assert_eq!(attempts(&shop.await_status("settled", "completed").await), 40);
     assert_eq!(shop.effects("settled send").await, 2);
     let audit = async || shop.get("/v1/audit?action=run.retry").await;
     until(audit, |found| {
@@ -171,13 +171,13 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn admitted_steps_are_recorded_beyond_a_limit() {
+async fn running_steps_are_still_recorded_after_the_result_limit_is_exceeded() {
     let node = Node::start().await;
     let shop = shop(&node, 120).await;
     let details = shop.run("manyResults", "failed").await;
     shop.expect_failure("manyResults", &["results of the run", "33554432"])
         .await;
-    // 48 results exceed the limit, and those of the running steps follow.
+    // The 48th result exceeds the limit. Up to 16 steps that are already running are still recorded.
     let steps = details["steps"].as_array().unwrap();
     assert!((48..=64).contains(&steps.len()), "{}", steps.len());
     assert!(steps.iter().all(|step| step["status"] == "done"));
@@ -217,7 +217,7 @@ async fn run_pauses_with_a_reason_when_the_database_is_full() {
 
         limit("default").await;
         shop.signal(id, "wake", "").await;
-        assert!(shop.reaches(id, "completed").await["run"]["error"].is_null());
+        assert!(shop.await_status(id, "completed").await["run"]["error"].is_null());
         assert_eq!(shop.effects(effect).await, after);
         let path = format!("/v1/runs/{id}");
         shop.0.call(Method::DELETE, &path, "").await.expect(200);

@@ -14,23 +14,23 @@ async fn async_invocations_honour_delays_ids_keys_and_quotas() {
         .start()
         .await;
     let shop = Shop::on(&node).await;
-    // Before anything else has created the tables of durable work.
+    // These routes must work before the internal tables for durable work exist.
     shop.0.get("/v1/runs/none").await.expect(404);
     shop.post("/v1/invocations/none/cancel", "")
         .await
         .expect(404);
     assert_eq!(shop.get("/v1/runs").await["runs"], json!([]));
 
-    a_key_runs_one_at_a_time(&shop).await;
-    a_key_keeps_its_order_through_failures(&shop).await;
+    invocations_with_the_same_key_run_serially(&shop).await;
+    per_key_order_survives_failures(&shop).await;
     delayed_invocation_never_runs_early(&shop).await;
     delayed_invocation_can_be_cancelled(&shop).await;
     an_id_is_accepted_once(&shop).await;
     invalid_options_are_rejected(&shop).await;
-    the_quota_spares_other_events(&shop).await;
+    full_quota_does_not_block_plain_async_invocations(&shop).await;
 }
 
-async fn a_key_runs_one_at_a_time(shop: &Shop) {
+async fn invocations_with_the_same_key_run_serially(shop: &Shop) {
     let mut first = note("held", "1");
     first["gate"] = json!("held");
     for input in [first, note("held", "2"), note("held", "3")] {
@@ -45,7 +45,7 @@ async fn a_key_runs_one_at_a_time(shop: &Shop) {
     shop.await_notes("held", json!(["1", "2", "3"])).await;
 }
 
-async fn a_key_keeps_its_order_through_failures(shop: &Shop) {
+async fn per_key_order_survives_failures(shop: &Shop) {
     for (key, failures) in [("flaky", 1), ("broken", 100)] {
         let mut first = note(key, "1");
         first["failures"] = json!(failures);
@@ -151,7 +151,7 @@ async fn invalid_options_are_rejected(shop: &Shop) {
 }
 
 /// The quota is 2 MiB, which ten of these inputs fit into.
-async fn the_quota_spares_other_events(shop: &Shop) {
+async fn full_quota_does_not_block_plain_async_invocations(shop: &Shop) {
     let input = json!({"workflow": "release", "padding": "x".repeat(200_000)});
     let delay = async || shop.queue(&[("delay", "1d")], input.clone()).await;
     let start = async |n: u32| {
@@ -176,7 +176,7 @@ async fn the_quota_spares_other_events(shop: &Shop) {
         .expect(200);
     start(9).await.expect(202);
     shop.signal("large-0", "go", "").await;
-    shop.reaches("large-0", "completed").await;
+    shop.await_status("large-0", "completed").await;
     shop.0
         .call(Method::DELETE, "/v1/runs/large-0", "")
         .await

@@ -14,12 +14,12 @@ async fn a_run_keeps_its_version_until_it_is_moved_or_the_function_is_deleted() 
     let shop = Shop::on(&node).await;
     for id in ["stays", "moved", "disabled", "deleted"] {
         shop.start(id, "release").await;
-        shop.reaches(id, "sleeping").await;
+        shop.await_status(id, "sleeping").await;
     }
     shop.start("fixed", "buggy").await;
     shop.expect_failure("fixed", &["a bug"]).await;
 
-    // Even versions are the second release.
+    // Create enough versions to trigger pruning. Even-numbered versions have `RELEASE=second`.
     shop.0.deploy(jobs().env("RELEASE", "second")).await;
     for version in 1..=102 {
         let body = json!({"version": version}).to_string();
@@ -49,7 +49,7 @@ async fn a_run_keeps_its_version_until_it_is_moved_or_the_function_is_deleted() 
         .await
         .expect(200);
     shop.signal("disabled", "go", "").await;
-    let held = shop.reaches("disabled", "running").await;
+    let held = shop.await_status("disabled", "running").await;
     assert_eq!(held["signals"][0]["name"], "go");
     shop.post("/v1/functions/jobs/enable", "").await.expect(200);
     assert_eq!(shop.output("disabled").await, "first");
@@ -81,7 +81,7 @@ async fn durable_work_survives_a_crash_and_a_restore() {
     let shop = Shop::on(&node).await;
     for id in ["restarted", "restored"] {
         shop.start(id, "release").await;
-        shop.reaches(id, "sleeping").await;
+        shop.await_status(id, "sleeping").await;
     }
     shop.start("votes", "votes").await;
     shop.signal("votes", "vote", r#""kept""#).await;
@@ -97,7 +97,7 @@ async fn durable_work_survives_a_crash_and_a_restore() {
 
     node.crash_and_restart().await;
     let shop = Shop(node.client_for(&shop.0));
-    // No request wakes this run.
+    // This run must wake by its timer alone.
     shop.await_notes("nap", json!(["before", "after"])).await;
     shop.signal("restarted", "go", "").await;
     assert_eq!(shop.output("restarted").await, "first");

@@ -41,7 +41,7 @@ fn generate(rng: &mut Rng, name: String, branch: Option<&str>, depth: u32) -> Va
     }
 }
 
-/// Each kind of branch is in a `try`, and a sleep forces a replay.
+/// Generates a workflow that runs `branch` inside a `try`, and then sleeps to force a replay.
 fn program(rng: &mut Rng, branch: &str) -> Value {
     let tried = [
         generate(rng, "a".into(), Some(branch), 1),
@@ -55,7 +55,7 @@ fn program(rng: &mut Rng, branch: &str) -> Value {
     json!({"kind": "sequence", "children": children})
 }
 
-/// Runs a workflow to its end, with one retry if it fails. Returns the events, with `retry` where that happened.
+/// Runs a workflow to its end, and retries it once if it fails. Returns its events, with a `retry` event as a marker.
 async fn record(shop: &Shop, id: &str, input: &Value) -> Vec<Event> {
     let start = format!("/v1/functions/model/runs?id={id}");
     shop.post(&start, &input.to_string()).await.expect(202);
@@ -122,7 +122,8 @@ fn nothing_starts_after_a_cancellation(events: &[Event]) -> Result<(), String> {
     }
 }
 
-/// A step never runs again once it has succeeded, or once a step that was called after its failure has run.
+/// A step is never repeated after it has succeeded, or after the workflow has handled its failure by running another
+/// step.
 fn settled_steps_are_not_repeated(events: &[Event]) -> Result<(), String> {
     let (mut settled, mut failed) = (BTreeSet::new(), Vec::new());
     let mut follows: BTreeMap<&String, Vec<&String>> = BTreeMap::new();

@@ -29,7 +29,7 @@ async fn an_order_is_charged_once_and_shipped(shop: &Shop) {
             .await
     };
     assert_eq!(start().await.expect(202).json()["duplicate"], false);
-    let sleeping = shop.reaches("order-7", "sleeping").await;
+    let sleeping = shop.await_status("order-7", "sleeping").await;
     assert_eq!(
         column(&sleeping["steps"], "name"),
         json!(["charge", "record", "shipped"])
@@ -46,7 +46,7 @@ async fn an_order_is_charged_once_and_shipped(shop: &Shop) {
     assert_eq!(start().await.expect(200).json()["duplicate"], true);
 
     shop.signal("order-7", "shipped", r#"{"parcel":1}"#).await;
-    let completed = shop.reaches("order-7", "completed").await;
+    let completed = shop.await_status("order-7", "completed").await;
     assert_eq!(completed["steps"][2]["output"], json!({"parcel": 1}));
     assert_eq!(shop.notes("order").await, json!(["charge"]));
     for action in ["signals/shipped", "cancel", "retry"] {
@@ -59,7 +59,7 @@ async fn a_step_is_retried_with_the_same_key(shop: &Shop) {
     let mut keys = Vec::new();
     for id in ["flaky-1", "flaky-2"] {
         shop.start(id, "flaky").await;
-        let details = shop.reaches(id, "completed").await;
+        let details = shop.await_status(id, "completed").await;
         assert_eq!(column(&details["steps"], "attempts"), json!([3, 1]));
         let (flaky, next) = (&details["output"][0], &details["output"][1]);
         assert_eq!(shop.notes(id).await, json!([flaky, flaky, flaky]));
@@ -100,7 +100,7 @@ async fn a_failed_run_is_retried(shop: &Shop) {
     assert_eq!(column(&kept["signals"], "name"), json!(["meanwhile"]));
     shop.exec("CREATE TABLE parcels (id)").await;
     shop.post("/v1/runs/outage/retry", "").await.expect(200);
-    shop.reaches("outage", "completed").await;
+    shop.await_status("outage", "completed").await;
     assert_eq!(shop.notes("outage").await, json!(["before", "sent"]));
 
     shop.start("declined", "declined").await;
@@ -120,13 +120,13 @@ async fn a_cancelled_attempt_cannot_write(shop: &Shop) {
     assert_eq!(cancelled.expect(200).json()["status"], "cancelled");
     // The next event does not wait for the cancelled attempt.
     shop.start("next", "release").await;
-    shop.reaches("next", "sleeping").await;
+    shop.await_status("next", "sleeping").await;
     shop.open_gate("late").await;
     let read = async || shop.call(json!({"job": "cached", "key": "late"})).await;
     let error = until(read, Value::is_string).await;
     assert!(error.as_str().unwrap().contains("superseded"), "{error}");
     assert_eq!(shop.notes("late").await, json!(["early"]));
-    let steps = &shop.reaches("late", "cancelled").await["steps"];
+    let steps = &shop.await_status("late", "cancelled").await["steps"];
     assert_eq!(column(steps, "status"), json!(["interrupted"]));
     delete().await.expect(200);
     shop.0.get("/v1/runs/late").await.expect(404);
@@ -181,7 +181,7 @@ async fn an_endless_run_fails_at_the_limit_of_steps() {
     let node = Node::start().await;
     let shop = Shop::on(&node).await;
     shop.start("endless", "endless").await;
-    // The list is cheaper to poll than 20,000 steps.
+    // Poll the list of runs, because the run's details include all 20,000 steps.
     let runs = async || shop.get("/v1/runs").await;
     until(runs, |found| found["runs"][0]["ended_at"].is_string()).await;
     shop.expect_failure("endless", &["\"step 20000\"", "limit of 20000 steps"])

@@ -33,7 +33,7 @@ pub async fn crypto_and_intl_work_at_the_top_level_and_report_limits(tenant: &Te
         assert!(reply.text().contains(words), "{case}: {reply:?}");
     }
 
-    // A snapshot must not depend on random numbers, and must not wait for the queue of passwords.
+    // The top level runs while the snapshot is taken, so it may neither generate random keys nor hash passwords.
     for statement in [
         "await crypto.subtle.generateKey('X25519', false, ['deriveBits'])",
         "(await import('node:crypto')).scryptSync(new Uint8Array(1), new Uint8Array(1), 1)",

@@ -109,7 +109,7 @@ async fn parallel_invokes_stay_within_the_limits_of_the_namespace() {
     // One call runs in its caller's slot, and three in the namespace's other slots.
     let flat = fan_out("flat", &[8], 4).await;
     assert_eq!(flat, json!({"leaves": 8, "most": 4}));
-    // The inner calls fill the namespace, and still finish.
+    // Nested calls finish even when they occupy all of the namespace's concurrency slots.
     let tree = fan_out("tree", &[4, 2, 2], 1).await;
     assert_eq!(tree["leaves"], 16);
     assert!(tree["most"].as_u64().unwrap() <= 4, "{tree}");

@@ -43,7 +43,7 @@ fn older_script() -> Vec<u8> {
 }
 
 /// Deletes a stopped node's script snapshots, so that it has to read the blobs again.
-fn remove_states(node: &Node) {
+fn remove_snapshots(node: &Node) {
     for dir in entries(&node.data_dir().join("compiled")) {
         for file in entries(&dir) {
             if !file.to_string_lossy().contains("-engine.") {
@@ -55,7 +55,7 @@ fn remove_states(node: &Node) {
 
 async fn restart_from_blobs(node: &mut Node) {
     node.kill();
-    remove_states(node);
+    remove_snapshots(node);
     node.start_again().await;
 }
 
@@ -66,7 +66,7 @@ async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
     let mut node = builder.start().await;
     let shop = node.tenant("shop").await;
     let blobs = node.data_dir().join("blobs");
-    // The sizes of their script sections differ.
+    // The scripts differ in length, which must not prevent them from sharing the engine.
     shop.deploy(Deploy::new("f1", &script(1))).await;
     let first = allocated_bytes(&blobs);
     shop.deploy(Deploy::new("f22", &script(22))).await;
@@ -125,13 +125,13 @@ async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
     cluster.stop(1).await;
     let shared = shared_parts(cluster.node(1)).remove(0);
     fs::remove_file(&shared).unwrap();
-    remove_states(cluster.node(1));
+    remove_snapshots(cluster.node(1));
     cluster.start_node(1).await;
     let shop = cluster.node(1).client_for(&shop);
     for (name, output) in [("whole", b"1"), ("split", b"2")] {
         assert_eq!(expect_success(&shop, name, "").await.0.output(), output);
     }
-    // The other node may have run the invocation.
+    // Wait for the engine to be fetched, because the invocation may have been forwarded to the other node.
     let began = Instant::now();
     while !shared.exists() {
         assert!(began.elapsed() < PATIENCE, "not fetched");

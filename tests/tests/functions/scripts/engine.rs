@@ -26,7 +26,7 @@ pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
         };
         assert_eq!(recurse(way, 20_000).await, expected, "{way}");
     }
-    // Without memory for more stacks, the limit comes earlier.
+    // With little memory for the stack, the RangeError occurs at a lower depth.
     let small = Deploy::new("deep", &module).memory(4);
     tenant.deploy(small).await;
     assert_eq!(recurse("plain", 5000).await, "RangeError");
@@ -101,7 +101,7 @@ pub async fn top_level_reads_secrets_without_storing_them_in_snapshots(node: &No
     let logs: Vec<&str> = logs.iter().map(|line| line.message.as_str()).collect();
     assert_eq!(logs, ["{ KEY: [hidden], LATE: [hidden] } undefined"]);
 
-    // Listing reads every name, and this top level fails without its key.
+    // Spreading `process.env` reads every variable. This top level throws unless the secret `KEY` is set.
     let source = "const { KEY } = { ...process.env };
         if (!KEY) throw new Error('no key');
         let frames = 0;

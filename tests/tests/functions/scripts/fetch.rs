@@ -79,7 +79,7 @@ async fn a_proxy_streams_tokens(tenant: &Tenant, server: &StreamingServer) {
     let echo = proxy("/echo").await.unwrap();
     assert_eq!(echo.headers().get_all("set-cookie").iter().count(), 2);
     assert_eq!(echo.text().await.unwrap(), "POST  prompt");
-    // With the upstream's length or encoding, this would be cut off or fail to decode.
+    // The proxied body is decompressed, so the upstream's Content-Length and Content-Encoding must be dropped.
     let decoded = proxy("/gzip").await.unwrap().text().await.unwrap();
     assert_eq!(decoded, "z".repeat(1000));
 
@@ -127,7 +127,7 @@ async fn limits_hold(node: &Node, tenant: &Tenant, server: &StreamingServer) {
     assert_has(&run(tenant, "uploads").await, "pending requests");
     let flood = run(tenant, "flood").await;
     assert_has(&flood, "too many open operations");
-    // The runtime has an operation of its own, which watches the client.
+    // The runtime uses one of the allowed operations to watch for a client disconnect.
     assert_eq!(flood.json()[0][1], 201);
 
     let rejected = "orama_runtime_operations_rejected_total";

@@ -14,7 +14,7 @@ const SOURCE: &str = include_str!("../../../guests/scripts/lifetime.js");
 const EGRESS: (&str, &str) = ("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
 const RAN_ON: &str = "x-orama-node";
 
-/// A request of the script to the gate, which has no response yet.
+/// A pending request from the script to the test's server: its connection, and the rest of its path.
 struct Held(TcpStream, String);
 
 impl Held {
@@ -120,7 +120,7 @@ async fn until<T>(description: &str, check: impl AsyncFn() -> Option<T>) -> T {
     }
 }
 
-/// This scenario and the following return the name of the node that ran the function.
+/// Returns the name of the node that ran the function, as do the other scenarios that return a string.
 async fn response_precedes_background_work(app: &App, then: &str, logged: &str) -> String {
     let response = app.get(&format!("background?{then}")).await;
     let (id, node) = (id_of(&response), header(&response, RAN_ON));
@@ -153,7 +153,7 @@ async fn a_broken_stream_aborts_the_connection(app: &App) -> String {
     node
 }
 
-async fn leaving_a_stream_cancels_it(app: &App) -> String {
+async fn disconnect_cancels_a_stream(app: &App) -> String {
     let (response, _upstream) = app.proxy().await;
     let (id, node) = (id_of(&response), header(&response, RAN_ON));
     drop(response);
@@ -163,7 +163,7 @@ async fn leaving_a_stream_cancels_it(app: &App) -> String {
     node
 }
 
-async fn leaving_before_the_response_aborts_the_signal(app: &App) {
+async fn disconnect_before_the_response_aborts_the_signal(app: &App) {
     let request = app
         .tenant
         .request(Method::GET, "/v1/invoke/shop/app/waiting");
@@ -180,7 +180,7 @@ async fn leaving_before_the_response_aborts_the_signal(app: &App) {
     assert!(record.error_message.contains("disconnected"), "{record:?}");
 }
 
-async fn a_slow_client_stops_the_stream_but_no_timer(app: &App) -> String {
+async fn slow_client_pauses_the_stream_but_not_timers(app: &App) -> String {
     let response = app.get("flood").await;
     let (id, node) = (id_of(&response), header(&response, RAN_ON));
     let stalled = app.held("/stalled/").await;
@@ -238,7 +238,7 @@ async fn a_nested_call_waits_for_background_work(app: &App) {
     }";
     let tenant = &app.tenant;
     tenant.deploy(app.function("callee", source, 120)).await;
-    // Over HTTP, the result of a JSON handler goes first too.
+    // Over HTTP, a JSON handler's result is also sent before its background work ends.
     assert_eq!(
         tenant.invoke("callee", "").await.output(),
         br#"{"ok":true}"#
@@ -261,13 +261,13 @@ async fn background_work_outlives_the_response_the_client_and_a_drain() {
     response_precedes_background_work(&app, "memory", "out of memory").await;
     tokens_stream(&app).await;
     a_broken_stream_aborts_the_connection(&app).await;
-    leaving_a_stream_cancels_it(&app).await;
-    leaving_before_the_response_aborts_the_signal(&app).await;
-    a_slow_client_stops_the_stream_but_no_timer(&app).await;
+    disconnect_cancels_a_stream(&app).await;
+    disconnect_before_the_response_aborts_the_signal(&app).await;
+    slow_client_pauses_the_stream_but_not_timers(&app).await;
     stray_failures_are_logged(&app).await;
     a_nested_call_waits_for_background_work(&app).await;
 
-    // No connection is left that would keep the HTTP threads running.
+    // Close the connection, so that only the background work can keep the HTTP threads running.
     let request = app
         .tenant
         .request(Method::GET, "/v1/invoke/shop/app/background");
@@ -280,7 +280,7 @@ async fn background_work_outlives_the_response_the_client_and_a_drain() {
         TcpStream::connect(node.addr()).await.err()
     })
     .await;
-    // An idle thread stops within a second, and would close this connection.
+    // The background fetch must stay open. A thread that counted as idle would stop within a second and close it.
     let closed = tokio::time::timeout(Duration::from_millis(1500), held.0.read_u8()).await;
     assert!(closed.is_err(), "{closed:?}");
     held.release().await;
@@ -328,12 +328,12 @@ async fn forwarded_invocations_stream_and_outlive_their_response() {
     peers_are_free().await;
     assert_ne!(a_broken_stream_aborts_the_connection(&app).await, origin);
     peers_are_free().await;
-    assert_ne!(leaving_a_stream_cancels_it(&app).await, origin);
+    assert_ne!(disconnect_cancels_a_stream(&app).await, origin);
     peers_are_free().await;
-    leaving_before_the_response_aborts_the_signal(&app).await;
+    disconnect_before_the_response_aborts_the_signal(&app).await;
     peers_are_free().await;
     assert_ne!(
-        a_slow_client_stops_the_stream_but_no_timer(&app).await,
+        slow_client_pauses_the_stream_but_not_timers(&app).await,
         origin
     );
     peers_are_free().await;

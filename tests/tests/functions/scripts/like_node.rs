@@ -83,7 +83,7 @@ pub async fn programs_give_the_same_results_as_in_node(tenant: &Tenant) {
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     assert!(values.len() >= 30 && cases.len() == 20 * values.len());
-    // A program that fails everywhere would compare nothing.
+    // Each program must mostly succeed. Otherwise the test would compare only errors.
     assert!(values.values().all(|count| *count >= 10), "{values:?}");
 
     // The source map translates the bundle's position to the original line.
@@ -91,7 +91,7 @@ pub async fn programs_give_the_same_results_as_in_node(tenant: &Tenant) {
     assert!(reply.text().contains("(function.js:10:"), "{reply:?}");
 }
 
-/// One file, whose imports are empty.
+/// A single source file. All its imports resolve to empty files.
 struct SingleFile(String);
 
 impl Files for SingleFile {

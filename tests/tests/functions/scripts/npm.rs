@@ -42,7 +42,7 @@ const LEGACY: &str = r#"const fs = require("fs"), Emitter = require("events"), {
 exports.summary = [process.env.NODE_ENV, Reflect.get(process.env, "NODE_ENV"), fs.existsSync("a"),
   typeof new Emitter().on, typeof createHash]; exports.read = () => fs.readFileSync("a");"#;
 
-/// A package whose source map points outside it, and has no position for the line that calls.
+/// A package whose source map refers to a file outside the package, and has no mapping for the `callback()` line.
 const MAPPED: &str = "export const call = (callback) => {
   callback();
 };
@@ -76,12 +76,12 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     fails(&orama, &words).await;
     let without_node = Orama::new().env("PATH", "/nowhere");
     fails(&without_node, &["src/index.ts:2:", "needs Node.js"]).await;
-    // A feature test needs no tools.
+    // An optional import with a fallback builds without Node.js.
     let optional = "export default () => import('legacy').catch(() => Buffer.name)";
     entry(optional);
     without_node.ok_in(&dir, &["function", "build"]).await;
 
-    // As pnpm installs them, only Wrangler sees its dependencies. An unenv 1 of another package is passed over.
+    // Use pnpm's layout, where esbuild and unenv are visible only to Wrangler. The top-level unenv 1 must be ignored.
     let store = modules.join(".pnpm/wrangler/node_modules");
     write(store.join("wrangler/package.json"), "{}");
     symlink(store.join("wrangler"), modules.join("wrangler")).unwrap();
@@ -168,7 +168,8 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     assert_eq!(mode, json!(["test"]));
 }
 
-/// The first comment of a case has its packages and its task. A second one says why it fails.
+/// Each case starts with a comment that names its packages and task. A failing case gives the reason in a second
+/// comment.
 #[test]
 fn the_guide_lists_the_corpus() {
     let manifest = include_str!("../../../guests/npm/package.json");

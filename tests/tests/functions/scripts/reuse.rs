@@ -35,7 +35,7 @@ async fn get(tenant: &Tenant, route: &str) -> Reply {
     tenant.get(&path).await
 }
 
-/// How many invocations the instance has served, with this one.
+/// Sends a request, and returns how many invocations its instance has served, including this request.
 async fn served(tenant: &Tenant, route: &str) -> u64 {
     let reply = get(tenant, route).await.expect(200);
     reply.json()["served"].as_u64().unwrap()
@@ -90,7 +90,7 @@ async fn identities_never_carry_over(node: &Node, tenant: &Tenant, function: &st
             [format!("{name} {body}"), format!("{name} {id}")],
         )
     };
-    // One page of logs has all records of a round.
+    // Send in rounds that are small enough for one page of logs.
     for round in 0..requests / (USERS * 20) {
         let send_round = async |(user, name): (&Tenant, &String)| {
             let mut sent = Vec::new();
@@ -283,7 +283,7 @@ async fn idle_instances_are_evicted_when_memory_or_slots_are_needed() {
         // The node cannot keep an idle instance of each of these functions.
         let names: Vec<_> = (0..36).map(|number| format!("f{number}")).collect();
         for name in &names {
-            // A snapshot's compiler would evict the idle instances at any moment.
+            // Disable snapshots, because compiling one could evict the idle instances at any moment.
             let deploy = reusing(name, &module).metadata("snapshot", json!(false));
             tenant.deploy(deploy).await;
         }
@@ -296,7 +296,7 @@ async fn idle_instances_are_evicted_when_memory_or_slots_are_needed() {
         })
         .await;
 
-        // A compiler, a body and an isolated instance need room too.
+        // Idle instances must also make room for a compilation, a request body and an instance without `reuse`.
         tenant.deploy(Deploy::new("echo", &guests::echo())).await;
         tenant.invoke("echo", vec![b' '; 1 << 20]).await.expect(200);
         assert_eq!(node.metric("orama_memory_refused_total").await, 0.0);

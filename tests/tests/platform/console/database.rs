@@ -18,7 +18,7 @@ const ODD_TABLE: &str = "database?table=a+%22b%22+%3Ci%3E";
 const ODD_ROWS: &str = r#"SELECT group_concat(concat_ws(' ', _rowid_, quote("the note"), quote(big), quote(data)), '|')
     FROM "a ""b"" <i>""#;
 
-/// Joins seeded choices of statements and separators, and returns the scripts that are split or classified wrongly.
+/// Builds random SQL scripts, and stores those that the editor splits or classifies wrongly in `window.wrong`.
 const SPLITTING: &str = r#"import('/console/pages/database/statements.js').then(({ statementsOf }) => {
     const known = [["SELECT ';', \"a;\", [b;], `c;` /* ; */ FROM t", 'read'], ["pragma table_info(t)", 'read'],
         ["WITH replace(a) AS (SELECT 1), b AS (SELECT 2) SELECT 'it''s; DROP'", 'read'],
@@ -60,7 +60,7 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.value(SPLITTING).await;
     page.until("window.wrong", json!([])).await;
 
-    // A destructive script asks first, and an error rolls all of it back.
+    // A destructive script needs confirmation, and an error rolls back the whole script.
     page.expect_error("409");
     run(&mut page, "DELETE FROM prices; SELECT nothing_here").await;
     page.sees("Deletes every row").await;
@@ -83,7 +83,7 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
         csv
     );
 
-    // One of two identical rows, in a table without a primary key.
+    // Edit one of two identical rows, in a table without a primary key.
     page.press("Edit row 2").await;
     page.enter("value:big", "9223372036854775808").await;
     page.press("Save row").await;
@@ -111,7 +111,7 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
         3 NULL -1 NULL|4 '' NULL NULL";
     assert_eq!(db.value(ODD_ROWS, vec![]).await, rows);
 
-    // A composite key, next to values that no request can hold.
+    // Edit a row with a composite key. Its other values, Infinity and a 1 MB text, cannot be sent in a request.
     page.resize(390).await;
     page.visit("database?table=prices").await;
     page.sees("Infinity").await;
@@ -139,7 +139,7 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.sees("CREATE TRIGGER checked").await;
     page.check().await;
 
-    // A million rows, with a key that can only read.
+    // Browse a million rows with a read-only API key.
     db.exec(
         "CREATE TABLE visits(id INTEGER PRIMARY KEY, day INT)",
         vec![],
@@ -169,7 +169,7 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.enter("value", "3").await;
     page.press("Apply").await;
     page.sees("52,640 rows").await;
-    // More than one batch.
+    // The export needs more than one batch of rows.
     let csv = String::from_utf8(page.download("Export CSV").await).unwrap();
     assert_eq!(
         (csv.lines().count(), csv.lines().last()),

@@ -92,7 +92,7 @@ async fn files_and_messages_render_only_as_text_or_images() {
     }
     page.check().await;
 
-    // A burst is counted, and only its end is kept.
+    // All messages of a burst are counted, but only the last 100 are shown.
     page.press("Pause").await;
     let burst: Vec<String> = (1..=1000).map(|nth| format!("order {nth}.")).collect();
     let burst: Vec<&str> = burst.iter().map(String::as_str).collect();

@@ -38,7 +38,7 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     page.sees("packing 4711").await;
     page.check().await;
 
-    // The link gave both credentials, and works only once.
+    // The link signs in with both the API key and the admin token, and works only once.
     page.sees("Raft groups").await;
     page.press("Sign out").await;
     page.expect_error("401");
@@ -165,7 +165,7 @@ async fn odd_text_many_functions_and_many_lines_stay_readable() {
         .await;
     let echo = shop.deploy(Deploy::new("echo", &guests::echo())).await;
     let many = |n| json!({"metadata": {"name": format!("job-{n:03}")}, "wasm_cid": echo.wasm_cid});
-    // As many as a namespace can have.
+    // Fill the namespace up to its limit of functions.
     let many: Vec<Value> = (2..orama_proto::limits::FUNCTIONS_PER_NAMESPACE)
         .map(many)
         .collect();

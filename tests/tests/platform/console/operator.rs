@@ -128,7 +128,7 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leaders_move_and_a_lost_node_gets_a_warning_with_its_command() {
+async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
     let options = Options {
         env: vec![("ORAMA_CONSOLE_ADDR".into(), "127.0.0.1:0".into())],
         ..Options::default()

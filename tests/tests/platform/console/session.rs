@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_follows_its_scopes_and_survives_an_outage_until_it_is_revoked() {
+async fn session_respects_scopes_survives_outages_and_ends_on_revocation() {
     let mut node = console::node().start().await;
     let shop = node.tenant("shop").await;
     for memory in [16, 32] {
@@ -53,7 +53,7 @@ async fn a_session_follows_its_scopes_and_survives_an_outage_until_it_is_revoked
     page.visit("function?name=gone").await;
     page.sees("This could not be loaded").await;
 
-    // A new page takes the focus, and the keyboard continues from there.
+    // After navigation, the page's heading has the focus, and Tab continues from there.
     page.visit("logs").await;
     assert_eq!(page.value("document.activeElement.innerText").await, "Logs");
     page.key("Tab", false).await;
@@ -78,14 +78,14 @@ async fn a_session_follows_its_scopes_and_survives_an_outage_until_it_is_revoked
     node.admin(Method::DELETE, &key, None).await.expect(200);
     page.sees("The API key was revoked").await;
     assert_eq!(page.value("sessionStorage.credentials").await, "{}");
-    // The logs page polls more often than this page, and must have stopped when it was left.
+    // The logs page must stop polling once it is left. It polls faster than this page, so a leak would show by now.
     let polled = "performance.getEntriesByType('resource')\
         .filter(one => one.startTime > left).some(one => one.name.includes('/v1/logs'))";
     assert_eq!(page.value(polled).await, false);
     page.sign_in(&shop.credential).await;
     page.sees("32 MiB").await;
 
-    // Integers keep their digits in both directions.
+    // Large integers survive JSON parsing and serialization exactly.
     let exact = "import('/console/ui.js').then(ui => window.exact = \
         ui.toJson(ui.parseJson('[9007199254740993,-9223372036854775808,0.12345678901234566,\"9007199254740993\"]')))";
     page.value(exact).await;
