@@ -1,7 +1,7 @@
 //! The erasure deadline, and which of this node's stores still hold deleted data.
 //!
-//! Every store erases on its own and reports here since when it has had work pending. A store whose work is older than
-//! the deadline is overdue, which `orama cluster status` and a metric show.
+//! Each store erases independently, and reports the time of its oldest pending deletion here. A store is overdue once
+//! that deletion is older than the deadline. `orama cluster status` and a metric show overdue stores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Erasure {
         self.deadline
     }
 
-    /// Reports since when a store has held deleted data, or with `None` that it holds none. Operators see the name.
+    /// Records the time of a store's oldest pending deletion, or `None` if it has none. `store` is shown to operators.
     pub fn set_pending(&self, store: &str, since: Option<Timestamp>) {
         let mut pending = self.pending.lock();
         match since {

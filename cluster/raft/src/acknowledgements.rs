@@ -1,9 +1,9 @@
 //! Tracks what each replica has acknowledged to this leader, to detect a replica that has lost data.
 //!
 //! A replica must never lose a committed entry that it has acknowledged. If it later reports the entry missing, its
-//! data directory was restored from an older copy or its disk lost synced writes. It may have voted since then
-//! without that knowledge. It is therefore treated as a lost disk: it receives nothing more, and membership tells
-//! it to rejoin with an empty directory.
+//! data directory was restored from an older copy or its disk lost synced writes. It may since have voted for a
+//! candidate that lacks the entry. The leader therefore stops replicating to it, and the membership layer tells it to
+//! rejoin with an empty directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,7 +15,7 @@ use super::fault::HaltReason;
 use super::machine::{Published, report_stop};
 use super::types::Reply;
 
-/// Batches that run at once on a node, in each half of the pool.
+/// The maximum number of concurrent batches in each half of a node's pool.
 pub(super) const THREADS: usize = 8;
 /// A queue is slow if the entries of its last batch took this long on average.
 pub(super) const SLOW_ENTRY: Duration = Duration::from_millis(50);
@@ -86,7 +86,7 @@ impl Applier {
         self.published.queues.announce();
     }
 
-    /// Returns the queue's turn if a thread is free. Otherwise the queue is started once its turn comes.
+    /// Returns a permit for one batch if a thread is free. Otherwise schedules the queue to start when one is.
     fn acquire_or_schedule(&self, key: QueueKey) -> Option<Turn> {
         // Elections and membership changes must not wait for the pool.
         if key == QueueKey::GROUP {
@@ -115,7 +115,7 @@ impl Applier {
             let mut next = Some(turn);
             while let Some(turn) = next {
                 let has_more = self.run_batch(key);
-                // A queue that waits for the pool gets this permit first.
+                // Release the permit between batches, so that waiting queues run first.
                 drop(turn);
                 next = has_more.then(|| self.acquire_or_schedule(key)).flatten();
             }
@@ -157,7 +157,7 @@ impl Applier {
     }
 }
 
-/// The right to apply one batch.
+/// A permit to apply one batch.
 struct Turn {
     _permit: Option<OwnedSemaphorePermit>,
 }

@@ -16,16 +16,16 @@ use tokio::sync::watch;
 use super::disk_machine::{CommittedEntry, QueueKey, ResumePoint};
 use super::types::{MembershipRecord, Position, Types};
 
-/// Memory for a group's unfinished entries. Beyond it dispatching waits, which delays every queue. On the leader, the
-/// admission window keeps a single queue well below it. A follower that finishes a long entry later than the leader
-/// also needs room for the writes that the leader admits meanwhile.
+/// The memory limit for a group's unfinished entries. At the limit, dispatching pauses for every queue. Admission
+/// control keeps a single queue well below the limit on the leader. A follower needs more: while it is still applying a
+/// slow entry, the leader may already be admitting new writes.
 pub(super) const UNFINISHED_BYTES_MAX: usize = 32 << 20;
-/// Memory that an unfinished entry takes beside its command.
+/// The memory overhead of an unfinished entry, excluding its command.
 const ENTRY_BYTES: usize = 512;
 /// Limits of one batch. It has at least one entry.
 const BATCH_ENTRIES: usize = 512;
 const BATCH_BYTES: usize = 4 << 20;
-/// Entries of a batch whose reply is awaited. Each reply may have megabytes.
+/// The maximum number of awaited replies per batch. A single reply can be megabytes in size.
 const BATCH_REPLIES: usize = 128;
 
 pub(super) type Queued = (CommittedEntry, Option<ApplyResponder<Types>>);
@@ -50,7 +50,7 @@ pub struct ApplyQueues {
 pub(super) struct State {
     /// The last dispatched entry.
     dispatched: LogPoint,
-    /// The entries that have not finished, each with the point before it and its size.
+    /// The unfinished entries by index. Each value is the preceding log point and the entry's size.
     unfinished: BTreeMap<u64, (LogPoint, usize)>,
     bytes: usize,
     /// Queues with unfinished entries, and those whose last batch was slow.
@@ -63,8 +63,8 @@ struct Queue {
     /// The first unfinished entry. While there is one, exactly one thread runs this queue or is about to.
     oldest: Option<u64>,
     is_slow: bool,
-    /// Dropped when the next batch has finished. Thousands of reads may wait behind a long entry, and the entries of
-    /// other queues must not wake them.
+    /// Dropped when the next batch finishes, which wakes this queue's readers. Each queue has its own channel so that
+    /// other queues do not wake the thousands of reads that may be waiting for a slow entry.
     next_batch: Option<watch::Sender<()>>,
 }
 
@@ -159,7 +159,7 @@ impl ApplyQueues {
                     None => self.changed.subscribe(),
                 }
             };
-            // An error means that the batch has finished.
+            // Ignore the error: a finished batch is signalled by dropping the sender.
             let _ = changed.changed().await;
         }
     }
@@ -169,7 +169,7 @@ impl ApplyQueues {
         self.until(|state| state.unfinished.is_empty()).await
     }
 
-    /// Continues after a point that a start or a snapshot has reached. The queues must be drained.
+    /// Resets the dispatched position after startup or a snapshot installation. The queues must be drained.
     pub(super) fn restart(&self, at: &ResumePoint) {
         self.state.lock().dispatched = (at.at, Arc::new(at.membership.clone()));
         self.announce();
@@ -201,7 +201,7 @@ impl ApplyQueues {
         was_idle
     }
 
-    /// Takes the entries that have gathered in a queue. There are none after a failure.
+    /// Takes the next batch from a queue. The batch is empty if applying has failed.
     pub(super) fn take(&self, key: QueueKey) -> Vec<Queued> {
         let mut state = self.state.lock();
         let Some(queue) = state.queues.get_mut(&key) else {
@@ -223,8 +223,9 @@ impl ApplyQueues {
         batch
     }
 
-    /// Records that a batch has finished. If all entries up to a later point have now finished, `advanced` is called
-    /// with it, under the lock so that the calls are ordered. Returns whether the queue has more entries.
+    /// Records that a batch has finished, and returns whether the queue has more entries. If the group's applied
+    /// position advances, calls `advanced` with the new position. The call is made under the lock to keep updates in
+    /// order.
     pub(super) fn finish(
         &self,
         key: QueueKey,
@@ -233,7 +234,7 @@ impl ApplyQueues {
         advanced: impl FnOnce(&LogPoint),
     ) -> bool {
         let mut state = self.state.lock();
-        // The queue's later entries were discarded, so it must not appear idle.
+        // After a failure, leave the queue marked as busy, because its discarded entries were never applied.
         if self.has_failed() {
             return false;
         }

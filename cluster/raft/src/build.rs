@@ -48,7 +48,7 @@ impl Builder {
             Source::Files(driver) => driver.build(&resumed),
             Source::Pairs { pairs, db } => {
                 let pairs = pairs?;
-                // Keeps the replay after a crash short; nothing depends on it.
+                // Flushing only shortens the replay after a crash, so a failure is not fatal.
                 if let Err(error) = db.flush() {
                     tracing::warn!(%error, "the state was not flushed");
                 }

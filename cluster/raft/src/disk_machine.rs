@@ -1,8 +1,8 @@
 //! The interface of an on-disk state machine, which manages its own files, as the SQL databases of a data group do.
 //!
 //! The other kind of state machine ([`super::Machine`]) returns the key-value pairs that a command changes, and
-//! this crate stores them in sled. A disk machine stores its own state and reports its applied index. It may report
-//! less than it has: entries are replayed after a restart, and it skips those that it has already applied.
+//! this crate stores them in sled. A disk machine stores its own state and reports its applied index. The reported
+//! index may lag: entries are replayed after a restart, and the machine skips any that it has already applied.
 
 use std::io;
 use std::sync::Arc;
@@ -39,9 +39,10 @@ impl QueueKey {
 /// Where a command is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Route {
-    /// After the earlier entries of this queue.
+    /// The command runs after the earlier entries of this queue.
     Queue(QueueKey),
-    /// After the earlier entries of this queue and of the group's own, and before all later entries.
+    /// The command runs after the earlier entries of this queue and of [`QueueKey::GROUP`]. Later entries of all queues
+    /// wait for it.
     Exclusive(QueueKey),
 }
 
@@ -79,7 +80,7 @@ pub trait CommandLog: Send + Sync {
 /// Calls may be concurrent, except for these pairs:
 /// - `apply` and `adopt`, or two `apply` calls for one queue
 /// - `save` and `adopt`, or two `save` calls
-/// - `keep` and `unpack`
+/// - `retain_snapshots` and `unpack`
 pub trait DiskMachine: Send + Sync + 'static {
     /// Opens the state on disk. Called once, before any other method. The inner error explains why the state cannot be
     /// trusted, and leads to [`Self::rebuild`].
@@ -119,7 +120,7 @@ pub trait DiskMachine: Send + Sync + 'static {
     /// Whether a snapshot is worth its cost, given the entries, command bytes and seconds since the last snapshot.
     fn is_snapshot_due(&self, entries: u64, bytes: u64, seconds: u64) -> bool;
 
-    /// Bytes that [`Self::save`] will write at most, beside the manifest.
+    /// An upper bound on the bytes that [`Self::save`] will write, excluding the manifest.
     fn save_bytes(&self) -> u64;
 
     /// Bytes that [`Self::write_body`] writes.
@@ -136,8 +137,8 @@ pub trait DiskMachine: Send + Sync + 'static {
     fn adopt(&self, manifest: &Manifest, at: &ResumePoint) -> io::Result<()>;
 
     /// Adds the values that only the leader may choose, just before a command is appended. The bytes are untrusted, and
-    /// a retry passes the original bytes again. An error rejects the command, which could not be removed from the log
-    /// later. Must not block.
+    /// a retry passes the original bytes again. Invalid commands must be rejected here with an error, because they
+    /// cannot be removed from the log later. Must not block.
     fn stamp(&self, command: &mut Vec<u8>) -> Result<(), String>;
 
     /// Decides whether the leader of this term may append a command now. The bytes are untrusted. Must not block.

@@ -56,7 +56,8 @@ pub(super) struct DiskMachineDriver {
     pub(super) disk_machine: Arc<dyn DiskMachine>,
     snapshots: Arc<SnapshotStore>,
     outgoing: OutgoingSnapshots,
-    /// Shared while entries are applied, exclusive while the state is replaced; false when it is closed.
+    /// False once the state is closed. Applying entries takes the read lock, and replacing the state takes the write
+    /// lock.
     open: RwLock<bool>,
     /// Serializes building and installing snapshots.
     saving: Mutex<()>,
@@ -151,7 +152,7 @@ impl DiskMachineDriver {
         }
         let last_snapshot = *self.last_snapshot.lock();
         let entries = applied.saturating_sub(last_snapshot.index);
-        // A replica that is receiving a snapshot needs the log after it, which two more snapshots would purge.
+        // Postpone new snapshots during a transfer. Two more would purge log entries that the receiver needs next.
         let is_postponed = self.outgoing.is_in_use() && bytes < SENDING_BYTES;
         entries > 0
             && !is_postponed

@@ -2,8 +2,8 @@
 //!
 //! Committed entries never change, so openraft does not compare them again. But nodes restored from older copies of
 //! their directories can elect a leader that lacks entries which another node has committed. That node would keep
-//! its own entries, mistake the leader's entries at those indexes for ones that it has, and diverge permanently. It
-//! therefore compares them itself and accepts nothing from such a leader.
+//! its own entries, skip the leader's entries at those indexes as duplicates, and diverge permanently. Each replica
+//! therefore compares log positions itself, and rejects a leader whose log differs.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
@@ -66,8 +66,8 @@ impl Group {
     /// Checks the leader's append request against the entries committed on this replica.
     pub(super) async fn compare(&self, append: &Append) -> Result<(), Declined> {
         let leader = (append.vote.term(), append.vote.node());
-        // A leader that has committed an entry of its own term knows everything that was committed
-        // before this node was started.
+        // Once a leader has committed an entry of its own term, its commit index must cover everything that was
+        // committed before this node started. A lower index means that the leader has lost entries.
         if let (Some(ours), Some(theirs)) = (self.inner.history.committed, append.commit)
             && (ours.term, ours.leader) <= leader
             && (theirs.term, theirs.leader) == leader
@@ -96,8 +96,8 @@ impl Group {
             let metrics = self.inner.raft.metrics();
             metrics.borrow_watched().last_applied
         };
-        // A deposed leader may have different entries, and openraft rejects it anyway. A term can have several leaders,
-        // and the higher node id is the later leader.
+        // Skip the check for a deposed leader: its entries may differ, and openraft rejects it anyway. A term can have
+        // several leaders, and the higher node id is the later leader.
         let is_current = |at: &Position| (at.term, at.leader) <= (vote.term(), vote.node());
         let Some(applied) = applied.map(Position::from).filter(is_current) else {
             return Ok(());

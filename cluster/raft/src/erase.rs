@@ -19,7 +19,7 @@ use super::snapshot::{KEPT, SnapshotFile, SnapshotStore};
 
 const POLL_FIRST: Duration = Duration::from_millis(10);
 const POLL_MAX: Duration = Duration::from_secs(1);
-/// Rewriting needs a new segment of the log, and one of sled.
+/// The free disk space that a rewrite needs: one new log segment and one new sled segment.
 const ROOM_BYTES: u64 = 32 << 20;
 
 fn index_of(snapshot: &SnapshotFile) -> u64 {
@@ -30,7 +30,7 @@ impl Groups {
     /// Replaces a group's older snapshots, and purges its log through `index`. A follower that lacks these entries
     /// gets a snapshot later. The entries stay in the log's files until [`Self::rewrite_log`].
     ///
-    /// Two snapshots cannot have one index, so an idle group is given `no_op`, a command that changes nothing.
+    /// Each snapshot needs a new log index, so an idle group first commits `no_op`, a command that changes nothing.
     pub async fn purge_through(
         &self,
         group: &Group,
@@ -58,7 +58,7 @@ impl Groups {
         .await
     }
 
-    /// Moves the live records of all groups to new segments, and deletes the present segments.
+    /// Moves the live records of all groups to new segments, and deletes the old segments.
     pub async fn rewrite_log(&self, deadline: Instant) -> io::Result<()> {
         self.check_room()?;
         let first = self.storage().log.rewrite(deadline).await?;
@@ -83,7 +83,8 @@ impl Groups {
             disk::remove_dir(&state.with_extension("damaged"))?;
             db.rewrite(&state)
         };
-        // Between two batches of entries, so that applying does not block a runtime thread on the lock.
+        // Run the rewrite between two apply batches. Otherwise applying would block a runtime thread on the database
+        // lock.
         let raft = &meta.inner.raft;
         let done = raft.with_state_machine(|_| Box::pin(blocking(rewrite)));
         done.await.map_err(io::Error::other)?
@@ -99,7 +100,7 @@ impl Groups {
 
 impl Group {
     /// Takes the first of the two snapshots that [`Groups::purge_through`] needs. The log is only purged up to this
-    /// one, so a pause between the two calls lets lagging followers catch up from the log.
+    /// snapshot, so a pause between the two calls lets lagging followers catch up from the log.
     pub async fn snapshot_through(
         &self,
         index: u64,
@@ -142,7 +143,7 @@ impl Group {
     /// Starts a snapshot that is newer than the one at `newest`, unless one is being built.
     async fn snapshot_after(&self, newest: Option<u64>, no_op: &[u8]) -> io::Result<()> {
         if let Some(driver) = self.inner.driver.clone() {
-            // With these arguments, a disk machine only declines while it needs its old snapshots.
+            // The maximum age makes a snapshot due unless the disk machine still needs its old snapshots.
             let is_allowed =
                 blocking(move || Ok(driver.disk_machine.is_snapshot_due(1, 0, u64::MAX)));
             if !is_allowed.await? {

@@ -156,7 +156,7 @@ impl ProposeFault {
     }
 }
 
-/// A read index was not obtained, or not reached here in time.
+/// No read index was obtained, or this replica did not apply up to it in time.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadFault {
     #[error("no leader could be reached in time")]

@@ -35,7 +35,7 @@ pub const ENTRY_MAX_BYTES: usize = 1 << 20;
 /// Settings of a group.
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
-    /// A snapshot is made after this many entries, or 64 MiB of them. A disk machine decides itself.
+    /// A snapshot is taken after this many entries, or 64 MiB of commands. Disk machines use their own policy instead.
     pub snapshot_every: u64,
     /// Opening fails when the group has no leader after this long.
     pub ready_within: Duration,
@@ -112,9 +112,9 @@ pub(super) struct Inner {
     pub(super) readers: Readers,
     /// Readers whose index is confirmed by the leader's lease.
     pub(super) weak: Readers,
-    /// Whether this node has proposed another member since the group started here.
+    /// Whether this node has proposed adding a member since the group started on this node.
     pub(super) has_grown: AtomicBool,
-    /// This group's series of two counters, which every read increments.
+    /// This counter and `read_rounds` are cached to avoid a label lookup on every read.
     pub(super) reads_confirmed: IntCounter,
     pub(super) read_rounds: IntCounter,
     pub(super) leader_contact: LeaderContact,

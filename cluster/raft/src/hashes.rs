@@ -12,7 +12,7 @@ pub struct RecentHashes(VecDeque<(u64, u128)>);
 
 impl RecentHashes {
     pub(super) fn push(&mut self, after: u64, hash: u128) {
-        // A snapshot may have taken the state back to an entry that it had passed.
+        // Installing a snapshot can move the applied index back, so drop the hashes from that index on.
         while self.0.back().is_some_and(|(known, _)| *known >= after) {
             self.0.pop_back();
         }

@@ -58,7 +58,7 @@ pub trait Machine: Send + Sync + 'static {
 
 /// The part of the state that readers may see while entries are applied.
 pub struct Published {
-    /// Every entry up to this index has been applied. A disk machine's queues may be further.
+    /// Every entry up to this index has been applied. Individual queues of a disk machine may be ahead of it.
     pub applied: watch::Sender<u64>,
     pub queues: ApplyQueues,
     pub pool: ApplyPool,
@@ -150,7 +150,7 @@ pub(super) async fn blocking<T: Send + 'static>(
 pub(super) fn report_stop(group: GroupId, halt: &HaltReason, what: &str, error: &io::Error) {
     halt.set_io(error);
     if is_closed(error) {
-        // This node is stopping, and finds the entries in its log when it starts again.
+        // Do not log an error during shutdown. The entries are replayed from the log at the next start.
         return;
     }
     let advice = match is_full(error) {
@@ -271,7 +271,7 @@ impl GroupMachine {
     }
 
     fn report_failure(&self, what: &'static str, error: &io::Error) {
-        // A queue that failed has reported the cause.
+        // Avoid a duplicate report: a failed queue has already logged the cause.
         if !self.published.queues.has_failed() {
             report_stop(self.group, &self.halt, what, error);
         }
@@ -436,7 +436,7 @@ impl RaftStateMachine<Types> for GroupMachine {
         };
         self.store = installed
             .inspect_err(|error| self.report_failure("a snapshot cannot be installed", error))?;
-        // The snapshot may have skipped membership changes.
+        // Reset the acknowledgements, because the snapshot may have skipped membership changes.
         self.acks.clear();
         // No older snapshot is needed as a fallback, because the leader can send the data again.
         self.log.limit_purge(super::log::PurgeLimit::Snapshot(at));
@@ -452,7 +452,7 @@ impl RaftStateMachine<Types> for GroupMachine {
         let file = match newest {
             Some(file) => file,
             None if self.store.at().is_none() => return Ok(None),
-            // The snapshots were corrupted or deleted, and a replica needs entries that are purged.
+            // A replica needs purged entries, but the snapshots are corrupt or deleted, so build a new snapshot.
             None => {
                 let mut builder = self.get_snapshot_builder().await;
                 let written = builder.write().await.unwrap_or_else(|error| {

@@ -118,8 +118,8 @@ impl Peer {
         let (Some(ack_id), Some(lacks)) = (sent.ack_id, sent.prev) else {
             return Ok(());
         };
-        // The replica may have been removed and added again with an empty log. This node can rule that out only after
-        // it has applied the entries of earlier terms.
+        // Flag the replica only once this leader has applied the entries of earlier terms. Until then, the replica may
+        // simply have been removed and added again with an empty log.
         let applied = *self.network.published.applied.borrow();
         if sent
             .commit
@@ -171,8 +171,9 @@ struct SentAppend {
     /// The last entry in the request, or `prev` if there was none.
     upto: Option<Position>,
     commit: Option<Position>,
-    /// The id of the replica's acknowledgement record, if it covered `prev` when the request was sent. Responses can be
-    /// reordered, so a conflict does not contradict a later acknowledgement.
+    /// The id of the replica's acknowledgement record, if it covered `prev` when the request was sent. It is captured
+    /// at send time because responses can be reordered: a conflict proves data loss only if the acknowledgement came
+    /// first.
     ack_id: Option<u64>,
 }
 

@@ -30,8 +30,8 @@ const APPLIED_VERSION: u8 = 1;
 /// Key of the node's id, in the tree that belongs to no group.
 const OWNER: &[u8] = b"owner";
 const OWNER_VERSION: u8 = 1;
-/// sled stores a page larger than a quarter of this in a separate file that it never syncs. A page with sixteen of our
-/// largest values stays below that size.
+/// sled stores a page larger than a quarter of a segment in a separate file that it never syncs. This segment size
+/// avoids that, even for a page with sixteen of our largest values.
 const SEGMENT_BYTES: usize = 16 << 20;
 const CACHE_BYTES: u64 = 32 << 20;
 
@@ -70,7 +70,7 @@ struct AppliedRecord {
 /// The open database of all groups of the node.
 #[derive(Clone)]
 pub struct StateDb {
-    /// Held for reading during every use, so that [`Self::rewrite`] can replace it.
+    /// Every access takes the read lock, so that [`Self::rewrite`] can swap the database under the write lock.
     db: Arc<RwLock<sled::Db>>,
 }
 
@@ -102,7 +102,7 @@ fn config(path: &Path) -> sled::Config {
         .path(path)
         .segment_size(SEGMENT_BYTES)
         .cache_capacity(CACHE_BYTES)
-        // Flushed when a snapshot is made and at shutdown; nothing relies on it.
+        // No periodic flush is needed, because the state can be rebuilt. It is flushed at snapshots and at shutdown.
         .flush_every_ms(None)
 }
 
@@ -333,8 +333,8 @@ impl StateDb {
         self.db.read().flush().map(|_| ()).map_err(to_io)
     }
 
-    /// Replaces the directory by one with only the present pairs, because sled keeps old pages for an unknown time.
-    /// After a crash halfway the state is missing or fails its hash, and is rebuilt. Blocks.
+    /// Copies the live pairs to a new directory and deletes the old one, because sled may keep deleted data
+    /// indefinitely. A crash midway leaves a missing or invalid state, which the next startup rebuilds. Blocks.
     pub fn rewrite(&self, path: &Path) -> io::Result<()> {
         let old = path.with_extension("old");
         let mut db = self.db.write();

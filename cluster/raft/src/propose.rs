@@ -20,8 +20,8 @@ use orama_sql::disk;
 
 /// How long a proposal looks for a leader before it gives up.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a leader may take to commit an entry. One that lost its peers would wait for ever:
-/// openraft ends a pending write only when its entry is applied or replaced.
+/// How long a leader may take to commit an entry. Without a timeout, a partitioned leader would wait forever, because
+/// openraft completes a pending write only when its entry is applied or replaced.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a proposal waits for a new leader when the current leader's disk is full.
 const FULL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -184,8 +184,8 @@ impl Group {
             RaftError::APIError(other) => {
                 Attempt::Done(Err(ProposeFault::Stopped(other.to_string())))
             }
-            // The entry may be in the log, even on a single node, and would be applied at the next startup. Failures
-            // before the append are handled above.
+            // The outcome is unknown, even on a single node: the entry may be in the log, and would then be applied at
+            // the next startup. Failures before the append are handled above.
             RaftError::Fatal(fatal) => Attempt::Done(Err(ProposeFault::Unknown(
                 self.stopped(&fatal.to_string()).to_string(),
             ))),
@@ -200,7 +200,8 @@ impl Group {
         tokio::pin!(call);
         let response = tokio::select! {
             response = &mut call => response,
-            // The old leader may be dead. If it has responded, the response is already in flight.
+            // Wait only briefly after a leader change: the old leader may be dead, and any response is already in
+            // flight.
             () = self.superseded(leader) => tokio::time::timeout(SUPERSEDED_TIMEOUT, call)
                 .await
                 .unwrap_or(Err(CallError::Lost(leader))),
@@ -292,7 +293,8 @@ impl Group {
                 ProposeFault::Busy(retry_after) => {
                     GroupResponse::Busy(u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX))
                 }
-                // The entry may already be in the log, which commits it if the leader is the only voter.
+                // Report an unknown outcome: the entry may already be in the log, and on a sole voter it is then
+                // committed.
                 ProposeFault::Stopped(why) => GroupResponse::Unknown(why),
                 ProposeFault::Unknown(why) => GroupResponse::Unknown(why),
                 ProposeFault::TooLarge(bytes) => GroupResponse::TooLarge(bytes as u64),

@@ -34,7 +34,7 @@ impl QuorumContact {
 impl Group {
     /// Whether this replica has been without a quorum for longer than an election takes.
     pub fn is_cut_off(&self) -> bool {
-        self.inner.quorum.is_overdue.load(Ordering::Relaxed) && !self.reaches_quorum()
+        self.inner.quorum.is_overdue.load(Ordering::Relaxed) && !self.can_reach_quorum()
     }
 
     /// Like [`Self::is_cut_off`], but pauses briefly before returning true, to slow down retries.
@@ -52,8 +52,8 @@ impl Group {
         self.since_leader_contact().is_some_and(is_recent) && !self.is_cut_off()
     }
 
-    /// Also true for a new replica, which knows no voters yet.
-    fn reaches_quorum(&self) -> bool {
+    /// Whether a quorum of voters is responsive. Also true for a new replica, which knows no voters yet.
+    fn can_reach_quorum(&self) -> bool {
         let Some(links) = &self.inner.shared.links else {
             return true;
         };
@@ -65,15 +65,16 @@ impl Group {
         voters.is_empty() || reached.count() * 2 > voters.len()
     }
 
-    /// Runs twice a second.
+    /// Tracks how long this replica has been without a quorum. Called twice a second.
     pub(super) fn check_quorum_contact(self) {
         let contact = &self.inner.quorum;
-        if self.reaches_quorum() {
+        if self.can_reach_quorum() {
             return contact.record();
         }
         let is_overdue = contact.last.lock().elapsed() >= self.inner.timing.failover();
         contact.is_overdue.store(is_overdue, Ordering::Relaxed);
-        // The leader may reach a quorum for this node. Its heartbeats prove nothing: a deposed leader sends some too.
+        // The leader may still have a quorum, so check by requesting a read index. Heartbeats are no proof, because a
+        // deposed leader sends them too.
         tokio::spawn(async move {
             if self.is_confirmed_by_quorum().await {
                 self.inner.quorum.record();

@@ -2,15 +2,15 @@
 //!
 //! Without a quorum no leader is elected, so no entry can remove the lost voters. Each group is reset instead: its
 //! state is brought up to the end of the log and saved as a snapshot with this node as the only member, and the log
-//! continues after it. The snapshot's index is beyond everything in the files, because after a kill they may be
-//! ahead of the log and would skip entries that they believe they have. Joining nodes receive the snapshot and
-//! never the old entries, which would lead to a different state.
+//! continues after it. The snapshot gets a higher index than any file has applied. After a crash the files may be ahead
+//! of the log, and would otherwise skip new entries as duplicates. Joining nodes receive the snapshot, because
+//! replaying the old entries would produce a different state.
 //!
 //! If another directory has a more recent replica of a group, the group is brought up to date there and its files
 //! are copied over ([`QuorumRecovery::export_groups`], [`QuorumRecovery::import_groups`]).
 //!
-//! The log is changed last, for all groups at once. After an earlier failure the procedure can be repeated from the
-//! start. A normal start would reject the intermediate state, so the caller prevents one.
+//! The log is changed last, for all groups at once. If any earlier step fails, the whole procedure can be repeated. The
+//! caller must keep the node from starting meanwhile, because a normal startup rejects the intermediate state.
 
 use std::io;
 use std::sync::Arc;

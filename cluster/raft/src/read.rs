@@ -199,8 +199,8 @@ impl Group {
                 Err(_) => return Err(ReadFault::NoLeader),
             };
             if let Round::Index(index) = response {
-                // The shortcut of `applied_alone`, for a group that has shrunk to this node.
-                let index = index.min(self.acknowledged_alone(queue).unwrap_or(index));
+                // If the group has shrunk to this node, wait only for acknowledged entries, as `applied_alone` does.
+                let index = index.min(self.sole_member_acked_index(queue).unwrap_or(index));
                 let reached = self.wait_for(queue, index, deadline).await;
                 return reached.then_some(index).ok_or(ReadFault::NoLeader);
             }
@@ -286,7 +286,8 @@ impl Group {
         let raft = &self.inner.raft;
         let policy = match confirmation {
             ReadConfirmation::Quorum => ReadPolicy::ReadIndex.into(),
-            // openraft's own lease grows with the timing, which other voters may not share.
+            // Use the fixed `LEASE`. openraft's lease scales with this node's heartbeat interval, which may be longer
+            // than on other voters.
             ReadConfirmation::Lease => LinearizerOption::new(Some(LEASE), true),
         };
         match raft.get_read_linearizer(policy).await {
@@ -298,22 +299,23 @@ impl Group {
         }
     }
 
-    /// The read index of a group of this node alone. No other node can be elected or be ahead, so it is linearizable
-    /// without any message. openraft's metrics lag, but a group of one grows only through this node's `add_learner`,
-    /// which sets `has_grown` before it proposes the change.
+    /// The read index if this node is the group's only member. No other node can be elected or be ahead, so the read is
+    /// linearizable without any message. openraft's metrics may not show a new member yet, so this also checks
+    /// `has_grown`, which `add_learner` sets before it proposes the change.
     pub(super) fn applied_alone(&self, queue: Option<QueueKey>) -> Option<u64> {
-        let index = self.acknowledged_alone(queue);
+        let index = self.sole_member_acked_index(queue);
         index.filter(|_| !self.inner.has_grown.load(Ordering::SeqCst))
     }
 
-    /// If this node leads alone: an index that covers the acknowledged entries of one queue, or of all queues.
+    /// An index that covers the acknowledged entries of one queue, or of all queues. Returns `None` unless this node is
+    /// the leader and only member.
     ///
     /// Entries from an earlier term or membership may be acknowledged but still queued here. Later entries are
     /// acknowledged only after they are applied here, so reads need not wait for them (`CREATE INDEX` may take
-    /// seconds). This would be wrong with other members: a follower may be ahead, and a later read here must not see
-    /// less.
-    fn acknowledged_alone(&self, queue: Option<QueueKey>) -> Option<u64> {
-        if !leads_alone(&self.inner.raft.metrics().borrow_watched()) {
+    /// seconds). This would be wrong with other members: a follower could serve a newer state first, and a later read
+    /// on this node would then be stale.
+    fn sole_member_acked_index(&self, queue: Option<QueueKey>) -> Option<u64> {
+        if !is_sole_member_leader(&self.inner.raft.metrics().borrow_watched()) {
             return None;
         }
         let queues = &self.inner.published.queues;
@@ -376,9 +378,10 @@ impl Group {
     }
 }
 
-/// Whether this node leads a group without other members, and has dispatched all that was acknowledged before. A
-/// restarted node has entries of its current term, but leads only after an election, whose entry follows the whole log.
-pub(super) fn leads_alone(now: &RaftMetrics<Types>) -> bool {
+/// Whether this node is the leader and only member, and has dispatched every previously acknowledged entry. The term
+/// check is also valid after a restart: the node must win a new election, and the new term's first entry comes after
+/// the whole existing log.
+pub(super) fn is_sole_member_leader(now: &RaftMetrics<Types>) -> bool {
     let members = &now.membership_config;
     now.running_state.is_ok()
         && now.state == ServerState::Leader

@@ -348,7 +348,7 @@ impl Recovery<'_> {
             Ok(pairs) => pairs,
             Err(e) => return Ok(Err(Unusable(format!("it cannot be read: {e}")))),
         };
-        // The checksum matches, so undecodable data comes from another release. A rebuild would only hide that.
+        // Fail instead of rebuilding: the checksum matches, so undecodable data must come from another release.
         machine
             .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))
             .map_err(|what| StorageFault::State {

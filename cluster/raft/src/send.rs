@@ -61,7 +61,7 @@ impl Source {
     }
 }
 
-/// The open file keeps its bytes even when newer snapshots replace it meanwhile.
+/// Opens the file to send. The handle stays readable even if a newer snapshot replaces the file.
 fn open(
     snapshot: &SnapshotFile,
     driver: Option<&DiskMachineDriver>,

@@ -131,7 +131,7 @@ impl SnapshotStore {
                 continue;
             }
             match verify(&path) {
-                // An I/O error does not show that the file is corrupt.
+                // Fail instead of setting the file aside, because this error does not indicate corruption.
                 Err(e) if !is_corruption(&e) => return Err(StorageFault::io(&path, e)),
                 Ok(header) if header.group == group.0 => kept.push(SnapshotFile {
                     path,
@@ -225,7 +225,7 @@ impl SnapshotStore {
         let mut kept = self.kept.lock();
         kept.retain(|other| other.path != file.path);
         kept.push(file.clone());
-        // A local build may finish after a newer snapshot from the leader was installed.
+        // Sort by position, because a local build may finish after a newer snapshot from the leader was installed.
         kept.sort_by_key(|kept| std::cmp::Reverse(kept.header.at));
         drop(kept);
         self.prune()?;

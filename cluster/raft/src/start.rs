@@ -130,7 +130,8 @@ impl Group {
         let halt = HaltReason::default();
         let snapshot_dir = storage.paths.snapshots.clone();
         let driver = recovered.store.driver();
-        // While it is installed the state takes as much again, and a disk machine's unpacked files too.
+        // Installing a snapshot needs disk space for the received file and the new state. A disk machine also needs
+        // space for the unpacked files.
         let copies = if driver.is_some() { 3 } else { 2 };
         let incoming = Incoming::new(&snapshot_dir, id, copies);
         let machine = GroupMachine {
@@ -211,7 +212,8 @@ impl Group {
         Ok(group)
     }
 
-    /// openraft cannot notice the failure itself, because its `apply` call has already returned.
+    /// Shuts openraft down when an apply queue fails. openraft cannot notice the failure itself, because its `apply`
+    /// call has already returned.
     fn stop_when_a_queue_fails(&self) {
         let mut failure = self.inner.published.queues.failure.subscribe();
         let inner = Arc::downgrade(&self.inner);

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-/// The default and shortest heartbeat interval. openraft also gives up on a heartbeat's response after it.
+/// The default and shortest heartbeat interval. openraft also uses the interval as the timeout of a heartbeat.
 pub const HEARTBEAT_DEFAULT: Duration = Duration::from_millis(150);
-/// A follower with the default timing does not campaign between two heartbeats at this interval.
+/// The longest heartbeat interval. It is short enough that a follower with the default timing does not start an
+/// election between two heartbeats.
 pub const HEARTBEAT_MAX: Duration = Duration::from_millis(750);
 
-/// How long a leader serves reads after a quorum has responded. No voter of any release or timing waits for less, so
-/// this must never grow.
+/// How long a leader may serve lease reads after a quorum has responded. Never increase it: it is the shortest time
+/// that a voter of any release or configuration waits before electing a new leader.
 pub(super) const LEASE: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +23,7 @@ impl Timing {
         Self { heartbeat }
     }
 
-    /// A time that is `millis` with the default heartbeat.
+    /// Scales a timeout, given for the default heartbeat interval, to the configured interval.
     fn scaled(self, millis: u32) -> Duration {
         self.heartbeat * millis / HEARTBEAT_DEFAULT.as_millis() as u32
     }
@@ -33,12 +34,12 @@ impl Timing {
         [self.scaled(400), self.scaled(750)]
     }
 
-    /// How long a leader sends nothing after it has lost its quorum. An election fits into it.
+    /// How long a leader pauses its heartbeats after losing its quorum. It is long enough for an election.
     pub(super) fn silence(self) -> Duration {
         self.scaled(1_600)
     }
 
-    /// By then an election has ended, if there is a quorum.
+    /// The time within which an election completes if a quorum is reachable.
     pub(super) fn failover(self) -> Duration {
         self.scaled(2_000)
     }

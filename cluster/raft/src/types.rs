@@ -2,8 +2,8 @@
 //!
 //! One type configuration serves every group: a command and its reply are
 //! opaque bytes here, so the log and the network never depend on what a group
-//! replicates. What is stored is never an openraft type: its layout may change
-//! between alphas, ours changes only with a version byte.
+//! replicates. openraft's types are never stored, because their layout may change between alpha releases. Our own
+//! formats carry a version byte.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -19,8 +19,8 @@ use super::members::CHANGE_TIMEOUT;
 use super::metrics::Metrics;
 use super::types::{Position, Types};
 
-/// A snapshot is made after this many bytes of commands too: large ones would
-/// otherwise leave a log that takes seconds to verify at the next start.
+/// A snapshot is also triggered after this many bytes of commands. Large commands would otherwise leave a log that
+/// takes seconds to verify at the next start.
 const SNAPSHOT_BYTES: u64 = 64 << 20;
 /// How often a disk machine is asked whether a snapshot is due, and the contact with a quorum is checked.
 const DUE_CHECK_INTERVAL: Duration = Duration::from_millis(500);

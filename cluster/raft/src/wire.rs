@@ -1,8 +1,8 @@
 //! Messages between the replicas of a group. They are types of this crate with a version byte and
 //! never openraft's, whose layout may change between alphas.
 //!
-//! A message names its group. Decoding is bounded by the frame it came in: no
-//! length inside it can make it allocate more.
+//! Each message names its group. A length field inside a message cannot make decoding allocate more than the size of
+//! the frame.
 
 use bytes::Bytes;
 use orama_proto::{GroupId, record};
@@ -119,7 +119,8 @@ pub(super) enum RaftResponse {
     Transfer(Result<(), String>),
     /// The receiver wants the snapshot's bytes from this offset on.
     Want(u64),
-    /// Installed when the vote is the sender's; a higher one ends the transfer.
+    /// Ends a snapshot transfer. The sender's own vote means that the snapshot is installed, and a higher vote means
+    /// that the sender is deposed.
     Snapshot(VoteRecord),
 }
 

@@ -133,13 +133,13 @@ impl Files {
             Err(e) if e.kind() == ErrorKind::NotFound => {}
             Ok(existing) => set_aside(&format!("hashes to {}", ContentId::of(&existing)))?,
             Err(e) if is_damage(&e) => set_aside(&format!("cannot be read: {e}"))?,
-            // After a lack of descriptors, memory or permission, the blob may still be intact.
+            // Keep the file: other errors (descriptors, memory, permissions) do not mean that it is damaged.
             Err(e) => return Err(e),
         }
         Ok(false)
     }
 
-    /// The shared part is durable before a file refers to it.
+    /// Writes a split blob. The shared part is made durable first, because the blob's own file refers to it.
     fn write_split(&self, path: &Path, split: &Split) -> io::Result<()> {
         let mut puts = self.split_puts.lock();
         *puts += 1;
@@ -248,7 +248,7 @@ impl Files {
     }
 
     /// Verifies and fsyncs the file, and updates its mtime.
-    pub(super) fn hold(&self, cid: ContentId) -> Result<(), BlobError> {
+    pub(super) fn verify_and_refresh(&self, cid: ContentId) -> Result<(), BlobError> {
         let path = self.path(cid);
         let shard = path.parent().unwrap_or(&self.dir);
         let failed = |e: io::Error| match e.kind() {
@@ -271,8 +271,8 @@ impl Files {
         leaves_free(&self.dir, bytes, self.reserve)
     }
 
-    /// Sets aside the shared part of a damaged blob if that is at fault, and otherwise the blob's own file. Intact
-    /// own files stay, so that restoring the shared part repairs all of their blobs.
+    /// Sets aside whichever file of a blob is damaged: the shared part or the blob's own file. If it is the shared
+    /// part, the own file is kept, so that restoring the shared part repairs every blob that uses it.
     fn set_aside_blob(&self, cid: ContentId, path: &Path, problem: &str) -> io::Result<()> {
         let Ok(Some(id)) = shared_part(cid, path) else {
             return self.set_aside(cid, path, problem);
@@ -355,14 +355,14 @@ impl Files {
                 } else if !unused_parts.is_empty() {
                     match shared_part(cid, &path) {
                         Ok(used) => unused_parts.retain(|(id, _)| Some(*id) != used),
-                        // The unreadable blob might need any of the shared parts.
+                        // Keep all shared parts, because the unreadable blob might need any of them.
                         Err(_) => unused_parts.clear(),
                     }
                 }
             }
         }
         self.metrics.swept.inc_by(removed);
-        // The listing may have missed a blob that was put meanwhile. Then the next sweep removes the parts.
+        // If a split blob was stored during the scan, it may need one of these parts, so leave them for the next sweep.
         let puts_now = self.split_puts.lock();
         if *puts_now == split_puts {
             for (_, path) in unused_parts {
@@ -375,7 +375,7 @@ impl Files {
         Ok(removed)
     }
 
-    /// The age is read under the lock under which a put refreshes it.
+    /// Removes a blob that is at least `min_age` old. The blob's lock prevents a race with a put that resets its age.
     fn remove_if_old(&self, cid: ContentId, path: &Path, min_age: Duration) -> io::Result<bool> {
         let _guard = self.lock(cid);
         let ignore_missing = |e: io::Error| match e.kind() {

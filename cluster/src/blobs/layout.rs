@@ -1,6 +1,7 @@
 //! How a blob is laid out on disk: whole, or split into a shared part and its own bytes.
 //!
-//! A split blob's file begins with the blob's own content id, which a whole blob cannot contain.
+//! A split blob's file begins with the blob's content id. This is unambiguous, because no blob can contain its own
+//! hash.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -14,7 +15,7 @@ use orama_proto::ContentId;
 const ID_BYTES: usize = 59;
 /// The blob's id, the shared part's id, and the position and length of the gap as little-endian `u32`.
 const HEADER_BYTES: usize = 2 * ID_BYTES + 8;
-/// The name of the custom section with a script's files, after its length.
+/// The length-prefixed name of the custom section that holds a script's files.
 const SCRIPT_SECTION: &[u8] = b"\x0corama.script";
 /// The first file of that section that is not part of the runtime; see `sdk/js/src/module.rs`.
 const FIRST_OWN_FILE: &[u8] = b"orama:source-map.js\0";
@@ -27,7 +28,8 @@ pub(super) struct Split {
 }
 
 impl Split {
-    /// Splits a script after the engine and the runtime's files. `None` for any other blob.
+    /// Splits a script module into a shared part (the engine and the runtime's files) and the script's own bytes.
+    /// Returns `None` for any other blob.
     pub(super) fn new(cid: ContentId, blob: &[u8]) -> Option<Self> {
         // The section's size differs between scripts, so the shared part has a gap there.
         let gap = script_section_size(blob)?;
@@ -49,7 +51,7 @@ impl Split {
     }
 }
 
-/// Where a WebAssembly module has the size of its script section.
+/// The byte range of the script section's size field in a WebAssembly module.
 fn script_section_size(blob: &[u8]) -> Option<Range<usize>> {
     let mut rest = blob.strip_prefix(b"\0asm\x01\0\0\0")?;
     loop {
@@ -97,7 +99,7 @@ impl Header {
 /// The open files of a blob. Damaged files yield wrong bytes, which the caller's hash detects.
 pub(super) struct OpenBlob {
     files: Vec<File>,
-    /// The blob in order, as ranges of `files`.
+    /// The byte ranges that make up the blob, in order. Each has an index into `files`.
     segments: Vec<(usize, Range<u64>)>,
 }
 

@@ -117,7 +117,8 @@ impl BlobStore {
         })
     }
 
-    /// Whether this node can no longer be downgraded to a release that reads only whole blobs.
+    /// Whether blobs may be stored split. Older releases cannot read split blobs, so every member must be upgraded
+    /// first.
     fn may_split(&self) -> bool {
         let cluster = self.cluster.get().and_then(Weak::upgrade);
         cluster.is_some_and(|cluster| {
@@ -169,8 +170,8 @@ impl BlobStore {
     }
 
     /// Verifies and fsyncs the blob, and resets its age for [`BlobStore::sweep`], as a repeated put would.
-    pub(crate) async fn hold(&self, cid: ContentId) -> Result<(), BlobError> {
-        self.blocking(move |files| files.hold(cid))
+    pub(crate) async fn verify_and_refresh(&self, cid: ContentId) -> Result<(), BlobError> {
+        self.blocking(move |files| files.verify_and_refresh(cid))
             .await
             .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }

@@ -78,7 +78,7 @@ fn a_concurrent_sweep_keeps_the_shared_part_of_a_put() {
 }
 
 #[test]
-fn one_put_repairs_the_shared_part_for_all_blobs() {
+fn storing_one_blob_repairs_the_shared_part_for_all_blobs() {
     let (dir, files) = open();
     let ((a, a_bytes), (b, b_bytes)) = (script(1, b"a"), script(1, b"b"));
     files.put(a, &a_bytes, true).unwrap();
@@ -87,7 +87,7 @@ fn one_put_repairs_the_shared_part_for_all_blobs() {
 
     fs::write(&shared, "damaged").unwrap();
     assert!(matches!(files.get(a), Err(BlobError::Corrupt { .. })));
-    assert!(matches!(files.hold(b), Err(BlobError::Missing(_))));
+    assert!(matches!(files.verify_and_refresh(b), Err(BlobError::Missing(_))));
     assert_eq!(files.size(b).unwrap(), None);
     files.put(b, &b_bytes, true).unwrap();
     assert_eq!(files.get(a).unwrap(), a_bytes);

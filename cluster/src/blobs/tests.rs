@@ -322,7 +322,7 @@ async fn concurrent_puts_respect_the_disk_reserve() {
 }
 
 #[tokio::test]
-async fn a_blob_that_cannot_be_opened_now_is_not_set_aside() {
+async fn transient_open_error_does_not_set_a_blob_aside() {
     let fixture = fixture();
     let bytes = Bytes::from_static(b"module");
     let cid = fixture.store.put(bytes.clone()).await.unwrap();

@@ -431,7 +431,7 @@ fn read_key(path: &Path) -> io::Result<NodeKey> {
 }
 
 pub(crate) fn read_small(path: &Path) -> io::Result<String> {
-    // The string is preallocated, because it may hold the key.
+    // Preallocate, because the text may be the key, and growing the string would leave copies in memory.
     let mut text = String::with_capacity(SMALL_FILE_MAX as usize);
     File::open(path)?
         .take(SMALL_FILE_MAX)

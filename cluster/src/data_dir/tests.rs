@@ -191,7 +191,7 @@ fn a_directory_is_set_aside_only_after_its_node_has_left() {
     let aside = home.path().join("data.left");
     DataDir::remove_left(&path).unwrap();
     assert!(!aside.exists());
-    // A directory that only has this name is not ours.
+    // An unrelated directory with the same name must not be deleted.
     std::fs::create_dir(&aside).unwrap();
     DataDir::remove_left(&path).unwrap();
     assert!(aside.exists());

@@ -167,7 +167,7 @@ impl Files {
         for namespace in fs::read_dir(&self.0.dir)? {
             let namespace = namespace?;
             let name = namespace.file_name().to_string_lossy().into_owned();
-            // A disk may have directories of its own, such as `lost+found`, which the node cannot read.
+            // Skip directories that are not namespaces, such as `lost+found`, which the node cannot read.
             if name.contains('@') && namespace.file_type()?.is_dir() {
                 all.push(name);
             }
@@ -209,7 +209,7 @@ impl Files {
     /// Deletes all files of a deleted namespace. Blocks.
     pub fn delete_all(&self, directory: &str) -> io::Result<()> {
         fs::remove_dir_all(self.0.dir.join(directory))?;
-        // An open file would keep its space on the disk.
+        // Close the cached handles, because a deleted file uses disk space while it is open.
         let mut open = self.0.open.lock();
         open.retain(|((namespace, _), _)| namespace.to_string() != directory);
         Ok(())

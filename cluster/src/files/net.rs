@@ -117,7 +117,7 @@ impl Files {
         from: NodeId,
     ) -> Result<(), FileError> {
         if node == self.0.cluster.node_id() {
-            return self.get_copy(database, id, from).await;
+            return self.ensure_local_copy(database, id, from).await;
         }
         let request = Request {
             database: database.clone(),
@@ -161,7 +161,7 @@ impl Files {
     }
 
     /// Fetches a file from another node, unless this node has an intact copy.
-    async fn get_copy(
+    async fn ensure_local_copy(
         &self,
         database: &DatabaseId,
         id: FileId,
@@ -208,7 +208,7 @@ impl Files {
                 Ok(Response::Chunk(ByteBuf::from(bytes.to_vec())))
             }
             RequestKind::Copy(from) => {
-                self.get_copy(&request.database, request.id, from).await?;
+                self.ensure_local_copy(&request.database, request.id, from).await?;
                 Ok(Response::Done)
             }
         }

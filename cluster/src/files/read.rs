@@ -51,7 +51,7 @@ impl Files {
                 }
             }
         }
-        // A recovery may have brought a copy that is not recorded yet.
+        // Fall back to the local disk: after a recovery, this node may have a copy without being listed as a holder.
         match self.stored(database, id).await {
             Ok(file) => Ok(self.opened(database, id, file.index.clone(), vec![local])),
             Err(_) => Err(FileError::Missing),
@@ -80,7 +80,7 @@ impl OpenFile {
         self.0.index.bytes
     }
 
-    /// Reads and verifies a chunk, counted from 0. Every chunk but the last has [`PIECE_BYTES`].
+    /// Reads and verifies a chunk, counted from 0. Every chunk but the last has [`CHUNK_BYTES`].
     ///
     /// # Errors
     /// [`FileError::Missing`] if no reachable copy has the chunk intact.

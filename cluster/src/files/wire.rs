@@ -26,7 +26,7 @@ pub(super) enum RequestKind {
     Index,
     /// Requests a chunk, counted from 0.
     Chunk(u64),
-    /// Asks the receiver to fetch a copy from this node.
+    /// Asks the receiver to fetch a copy from the given node.
     Copy(NodeId),
 }
 

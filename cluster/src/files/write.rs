@@ -134,7 +134,7 @@ impl Writer {
         let stored = tokio::task::spawn_blocking(work).await;
         let stored = stored.map_err(|e| FileError::Disk(e.to_string()))?;
         let bytes = stored.map_err(FileError::from_io)?;
-        // A cached handle would still read the replaced file, which may be damaged.
+        // Drop any cached handle, because it still points to the replaced file, which may be damaged.
         files.close(database, id);
         Ok((id, bytes))
     }

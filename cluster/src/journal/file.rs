@@ -216,8 +216,8 @@ impl JournalFile {
         }
     }
 
-    /// Durably replaces the file by the one from [`Self::begin_copy`]. Then it drops `held`, before it closes the old
-    /// file, because freeing a large file takes long.
+    /// Durably replaces the journal with the copy from [`Self::begin_copy`]. The caller's lock guard, `held`, is
+    /// released before the old file is closed, because freeing a large file is slow.
     pub(super) fn switch_to<T>(&self, copy: Database, held: T) -> Result<(), JournalError> {
         let mut slot = self.slot.write();
         fs::rename(self.copy_path(), &self.path).map_err(|e| self.failed(&e))?;
@@ -227,7 +227,7 @@ impl JournalFile {
         drop((slot, held));
         close(old);
         synced.map_err(|e| self.failed(&e))?;
-        // The old file may have turned out to be damaged during the copy.
+        // If the old file was set aside as damaged during the copy, delete it too.
         self.remove_damaged()
     }
 
@@ -295,7 +295,7 @@ fn open_once(path: &Path) -> Result<Database, Fault> {
     })
 }
 
-/// Closing writes to the file, and may run into corruption again.
+/// Closes the database and ignores panics: closing writes to the file, and may hit corruption again.
 pub(super) fn close(db: Option<Database>) {
     let _ = catch_corruption(|| {
         drop(db);

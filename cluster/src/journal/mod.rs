@@ -32,7 +32,7 @@ use self::prune::{AFTER_ALL_IDS, PruneRule};
 use self::rewrite::Rewrite;
 use orama_sql::disk::{BULK_RESERVED_BYTES, leaves_free};
 
-/// Pruning is due when the size limit divided by this number has been added.
+/// Pruning is due after `max_bytes / PRUNE_GROWTH_DIVISOR` bytes have been appended.
 const PRUNE_GROWTH_DIVISOR: u64 = 16;
 /// The maximum stored size of a query's results. Older records beyond it are omitted.
 pub const QUERY_MAX_BYTES: usize = 16 * 1024 * 1024;
@@ -175,7 +175,7 @@ impl JournalStore {
     /// chunk is removed as a whole when its newest record expires.
     pub fn prune(&self, before: Timestamp) -> Result<u64, JournalError> {
         let Inner { file, added, .. } = &*self.inner;
-        // Appends may wait for pruning, so it does not wait for a rewrite.
+        // Skip pruning during a rewrite. Waiting would also stall any appends that are queued behind this call.
         let Some(_removing) = self.inner.removing.try_read() else {
             return Ok(0);
         };
@@ -238,7 +238,7 @@ impl JournalStore {
             })?;
         }
         let _exclusive = self.inner.removing.write();
-        // redb rounds the size of a page up to a power of two.
+        // Require twice the records' size, because redb rounds page sizes up to a power of two.
         let bytes = self.stats()?.bytes.saturating_mul(2);
         if !leaves_free(&self.inner.dir, bytes, self.inner.reserve) {
             return Err(JournalError::Full);
@@ -251,7 +251,7 @@ impl JournalStore {
         })
     }
 
-    /// Whether there are records or uses of a namespace that does not exist.
+    /// Whether the journal still has records or last-use times of a deleted namespace.
     pub fn has_deleted(&self, exists: impl Fn(&Namespace) -> bool) -> Result<bool, JournalError> {
         let is_deleted = |name: &str, _| Namespace::parse(name).is_ok_and(|name| !exists(&name));
         let uses = self.inner.file.with(|db| uses::rows(db, is_deleted))?;
@@ -276,7 +276,7 @@ impl JournalStore {
             return Err(JournalError::Full);
         }
         let Inner { file, rewrite, .. } = &*self.inner;
-        rewrite.add(file, |db| uses::note(db, uses))
+        rewrite.add(file, |db| uses::record_last_uses(db, uses))
     }
 
     /// When each function, secret and file of a namespace was last used on this node.
@@ -301,7 +301,7 @@ impl JournalStore {
 struct UnreadableCounter(AtomicU64);
 
 impl UnreadableCounter {
-    fn note(&self, count: u64, key: &[u8], error: &dyn std::fmt::Display) {
+    fn count_and_warn(&self, count: u64, key: &[u8], error: &dyn std::fmt::Display) {
         // Log only once, because a damaged page holds many records and every query finds them again.
         if self.0.fetch_add(count, Ordering::Relaxed) == 0 {
             let key = String::from_utf8_lossy(key).replace('\0', "/");

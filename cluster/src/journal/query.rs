@@ -69,7 +69,7 @@ pub(super) fn search(
                     bytes += found.record.len();
                     result.records.push(record);
                 }
-                Err(error) => unreadable.note(1, &found.id, &error),
+                Err(error) => unreadable.count_and_warn(1, &found.id, &error),
             }
             if result.records.len() == limit {
                 let is_more = !waiting.is_empty() || !unread.is_empty();
@@ -164,7 +164,7 @@ fn open(
         return;
     }
     let Some(entries) = chunk::read(key, value) else {
-        unreadable.note(
+        unreadable.count_and_warn(
             chunk::count(value),
             key,
             &"the chunk's checksum does not match",

@@ -19,7 +19,7 @@ const BATCH_BYTES: usize = 2 * 1024 * 1024;
 /// A key and its value.
 type Row = (Vec<u8>, Vec<u8>);
 
-/// The new file, while there is one. Its lock is taken before that of the [`JournalFile`].
+/// The new file during a rewrite. Take this lock before the [`JournalFile`]'s lock.
 #[derive(Debug, Default)]
 pub(super) struct Rewrite(Mutex<Option<Database>>);
 
@@ -41,8 +41,8 @@ impl Rewrite {
         Ok(())
     }
 
-    /// Replaces the file by a copy that has only the uses that `keep` accepts, by namespace and time. No records may
-    /// be removed meanwhile.
+    /// Replaces the file with a fresh copy. `keep` filters the last-use rows by namespace and time. The caller must not
+    /// remove records during the rewrite.
     pub(super) fn run(
         &self,
         file: &JournalFile,
@@ -51,7 +51,7 @@ impl Rewrite {
         let result = self.copy_and_switch(file, keep);
         if result.is_err() {
             file::close(self.0.lock().take());
-            // The next attempt deletes it too.
+            // Ignore a failure, because the next rewrite also deletes the leftover copy.
             let _ = file.remove_copy();
         }
         result
@@ -100,7 +100,7 @@ fn read(db: &Database, after: &Bound<Vec<u8>>) -> Result<Vec<Row>, Fault> {
     Ok(rows)
 }
 
-/// A chunk that an append has written already is replaced, and counted once.
+/// Writes chunks to the new file. A chunk that a concurrent append has already written is not counted twice.
 fn write(db: &Database, rows: &[Row]) -> Result<(), Fault> {
     let txn = file::begin_write(db)?;
     {

@@ -14,7 +14,7 @@ const USES: TableDefinition<'_, &[u8], u64> = TableDefinition::new("uses");
 /// The maximum number of rows. Beyond it, the least recently used rows are evicted.
 pub(super) const USES_MAX: usize = 100_000;
 
-pub(super) fn note(
+pub(super) fn record_last_uses(
     db: &Database,
     uses: &[(Namespace, UsedResource, Timestamp)],
 ) -> Result<(), Fault> {

@@ -43,7 +43,7 @@ pub(super) async fn lead_when_elected(inner: Arc<Inner>, id: GroupId, group: Gro
     while !env.group.is_stopped() {
         let leads = env.group.leader() == Some(node);
         let known = || env.inner.data.known_register(id, RECORD_KEY).is_some();
-        if leads && env.inner.all_know() && (known() || !work.is_empty()) {
+        if leads && env.inner.all_members_support_live() && (known() || !work.is_empty()) {
             let term = env.group.term();
             let by = Leadership { term, node };
             leader::lead(&env, &local, &metrics, by, &mut work).await;
@@ -186,8 +186,8 @@ impl LeaderEnv for ClusterEnv {
         };
         let body = wire::encode(&request).ok()?;
         let deadline = Instant::now() + COMMAND_TIMEOUT;
-        // A slow replica is dropped, so commands must not queue behind clients' requests. Only large frames share the
-        // clients' lane, and so does `Last`, whose response contains a frame.
+        // Prefer the consensus lane: a command queued behind client requests could time out, which drops the replica.
+        // Large commands use the client lane, as does `Last`, whose response can be large.
         let is_small = body.len() < Lane::Consensus.frame_max() / 2;
         let lane = match is_small && !matches!(command, ReplicaCommand::Last) {
             true => Lane::Consensus,
@@ -220,7 +220,7 @@ impl LeaderEnv for ClusterEnv {
         if suspects.is_empty() {
             return suspects;
         }
-        // This node may not know of a new namespace yet.
+        // Check again with confirmed metadata, because a new namespace may not have reached this node yet.
         match meta.confirm(Instant::now() + RECORD_TIMEOUT).await {
             Ok(()) => orphans(suspects),
             Err(_) => Vec::new(),

@@ -15,7 +15,7 @@ use super::value::LiveValue;
 /// How many entries of disconnected clients are removed in one step.
 pub(super) const LEAVING_MAX: usize = 10_000;
 
-/// An entry as the earlier changes of the draft have left it.
+/// The state of an entry after the draft's earlier changes.
 #[derive(Clone)]
 struct DraftEntry {
     value: LiveValue,
@@ -138,7 +138,7 @@ impl<'a> Draft<'a> {
         *connections == 0
     }
 
-    /// Whether clients may own an entry that is new, or larger than before.
+    /// Whether the memory budget allows a client-owned entry to be added or enlarged.
     fn fits_budget(&self, key: &LiveKey) -> bool {
         let prefix = key.namespace_prefix();
         self.budget

@@ -1,8 +1,8 @@
 //! The leader of a group's live state, from its election until another node leads.
 //!
-//! It first finds the most recent replica and brings the others up to date. It then works in rounds: it decides all
-//! queued changes, sends their effects to every holder, and acknowledges them when all holders have them. Every
-//! surviving holder therefore has every acknowledged change.
+//! It first finds the most recent replica and brings the others up to date. It then works in rounds: it turns all
+//! queued changes into effects, sends them to every holder (a node with a complete replica), and acknowledges them when
+//! all holders have them. Every surviving holder therefore has every acknowledged change.
 
 mod holders;
 mod takeover;
@@ -40,7 +40,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A node's clients count as disconnected once the node has been unreachable for this long.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The longest that changes wait for a leadership transfer, and that a transfer waits for the current round.
+/// Limits both how long a leadership transfer pauses changes, and how long it waits for the current round.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The members of a group that can be reached now.
@@ -202,7 +202,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
                     continue;
                 }
             } else {
-                // Acknowledged changes are safe. Further requests wait for a second replica.
+                // Stop serving requests until there is a second replica. Acknowledged changes are not affected.
                 self.local.close();
                 if self.transfers.is_empty() {
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -219,8 +219,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
         }
     }
 
-    /// Pauses for a leadership transfer. The next leader repeats the notices of the last frame, so that frame is an
-    /// empty one, and no other follows it.
+    /// Pauses for a leadership transfer. The next leader republishes the last frame's notices, so an empty frame is
+    /// sent first to avoid duplicates.
     async fn pause(&mut self, request: Work) -> Result<(), LeadershipLost> {
         self.send(Vec::new()).await?;
         let _ = request.done.send(Ok(ChangeResult::Put));
@@ -349,7 +349,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
         Ok(())
     }
 
-    /// Applies effects on every holder, last on this node.
+    /// Applies effects on the other holders first, and then on this node.
     async fn send(&mut self, effects: Vec<Effect>) -> Result<(), LeadershipLost> {
         let frame = Frame {
             by: self.by,

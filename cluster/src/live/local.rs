@@ -20,8 +20,7 @@ pub(super) struct Local {
     pub(super) work: mpsc::Sender<Work>,
     /// The receiving end of the queue, taken by the leader's task.
     pub(super) receiver: Mutex<Option<mpsc::Receiver<Work>>>,
-    /// Wakes the leader's task at the first request: it does not lead while a group has no live
-    /// state.
+    /// Wakes the leader's task, which stays idle until the group's live state is first used.
     pub(super) wanted: Notify,
     /// The leadership under which this node serves requests, or `None` while it must not serve any.
     open: Mutex<Option<Leadership>>,

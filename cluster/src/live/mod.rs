@@ -212,7 +212,7 @@ impl Inner {
     }
 
     /// Whether every node supports live state. Earlier releases would reject all requests.
-    fn all_know(&self) -> bool {
+    fn all_members_support_live(&self) -> bool {
         self.meta.topology().members_support(Release::LIVE)
     }
 }

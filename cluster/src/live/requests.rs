@@ -121,7 +121,7 @@ impl LiveState {
             let notices = replica.last().map(notice::from_frame).unwrap_or_default();
             replica.contents.owned_len() > 0 || !notices.is_empty()
         };
-        // If this node has stopped publishing notices, the next leader has to repeat them.
+        // Do not pause if this node has stopped publishing notices, because the next leader must then republish them.
         let publishes = !self.0.notices.read().as_ref()?.is_closed();
         if !has_clients || !publishes || local.opened().is_none() {
             return None;
@@ -200,7 +200,7 @@ impl LiveState {
 }
 
 impl Inner {
-    /// An entry's group follows from its key, so that a busy namespace uses all leaders.
+    /// Selects an entry's group by hashing its key, which spreads a busy namespace over all leaders.
     fn group_of(&self, key: &LiveKey) -> GroupId {
         self.group_with(key.shard_key())
     }
@@ -224,7 +224,7 @@ impl Inner {
         if let Some(replica) = self.groups.get(group) {
             return replica.rejects_calls().await;
         }
-        // Without a replica, the metadata group shows for how long this node has been cut off.
+        // This node has no replica of the group, so use the metadata group's quorum state instead.
         match self
             .groups
             .get(GroupId::META)
@@ -245,7 +245,7 @@ impl Inner {
         kind: RequestKind,
         deadline: Instant,
     ) -> Result<Response, LiveError> {
-        if !self.all_know() {
+        if !self.all_members_support_live() {
             return Err(LiveError::OlderRelease);
         }
         let changes = matches!(kind, RequestKind::Decide(_));
@@ -386,8 +386,8 @@ impl Inner {
 
     /// See [`LiveState::is_settled`].
     pub(super) async fn settled(&self, group: GroupId, deadline: Instant) -> bool {
-        // Nothing is shared with nodes of earlier releases.
-        if !self.all_know() {
+        // Live state is disabled until every node supports it, so there is no replica to wait for.
+        if !self.all_members_support_live() {
             return true;
         }
         let response = self

@@ -195,7 +195,7 @@ impl LeaderEnv for SimulatedEnv {
         self.world.reaches(self.node, node.0 as usize)
     }
     fn is_slow(&self, node: NodeId) -> bool {
-        // It changes with the faults, and differs from leader to leader.
+        // An arbitrary rule, chosen so that slowness varies with the injected faults and between leaders.
         !self.world.reaches((self.node + 1) % NODES, node.0 as usize)
     }
     fn publish(&self, _: Vec<Notice>) {}

@@ -72,8 +72,8 @@ async fn reconcile(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, In
         return true;
     }
     let groups = status::leaders(core, VIEWS_TIMEOUT).await;
-    // The topology may have changed while the members were queried. That is safe, because a placement carries the epoch
-    // of its plan.
+    // The topology may have changed while the members were queried. That is safe: each placement carries the topology
+    // epoch that it was planned for, and is rejected if that epoch is outdated.
     let linked = core.linked(&topology);
     let meta = core.meta_group.view();
     let view = ClusterView {

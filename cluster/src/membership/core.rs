@@ -320,7 +320,7 @@ impl Core {
             .unwrap_or_else(|_| Err(ProposeError::Unknown("no response in time".into())))
     }
 
-    /// Writes a placement that was decided on this topology.
+    /// Proposes a placement that was planned for the topology at `epoch`.
     pub(super) async fn place(
         &self,
         group: GroupId,

@@ -1,5 +1,5 @@
-//! The file `erased`: up to which deletion of a namespace this node has erased its logs, modules and stored files.
-//! With it, a node notices deletions that it missed or did not finish before a restart.
+//! The `erased` file records the latest namespace deletion whose logs, modules and stored files this node has erased.
+//! After a restart, the node uses it to detect missed or unfinished deletions.
 
 use std::io;
 use std::path::Path;
@@ -22,7 +22,7 @@ impl Cluster {
         }
     }
 
-    /// The value that [`Self::note_erased`] stored last. Blocks.
+    /// The value that [`Self::record_erased`] stored last. Blocks.
     pub fn erased(&self) -> Deletions {
         Deletions(read_small(&self.data_dir().join(FILE)).unwrap_or_default())
     }

@@ -1,8 +1,8 @@
 //! Erases deleted namespaces and scrubbed rows from this node's snapshots, log and sled.
 //!
-//! Each group's replicated state has a value that changes with every deletion. The file `erased-raft` has the values
-//! for which this node has finished, so the pending work survives restarts and needs no coordination. One pass, half
-//! the deadline after the oldest pending deletion, handles all groups.
+//! Each group's replicated state has a marker that changes with every deletion. The file `erased-raft` stores each
+//! group's marker as of this node's last completed erasure, so pending work survives restarts and needs no
+//! coordination. One pass handles all groups. It starts when the oldest pending deletion has used up half the deadline.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,20 +30,20 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// How long replicas may take to report their sizes and free space before a scrub.
 const SPACE_TIMEOUT: Duration = Duration::from_secs(3);
-/// A step gets a quarter of the deadline, but at least this.
+/// The minimum timeout of a step, which normally gets a quarter of the erasure deadline.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(30);
-/// A replica within these bounds of its leader would know of a deletion.
+/// A replica counts as up to date if its last leader contact and its lag are within these two limits.
 const CURRENT_CONTACT: Duration = Duration::from_secs(2);
 const CURRENT_ENTRIES: u64 = 1024;
 
 struct Eraser {
     core: Arc<Core>,
     dir: PathBuf,
-    /// The contents of [`FILE`]: every group with a replica here, and its deletions that are erased.
+    /// The contents of [`FILE`]: the last erased deletion marker of each group with a local replica.
     erased: BTreeMap<GroupId, Deletions>,
-    /// When each replica was last seen to be up to date. A deletion that it learns of later is no older than this.
+    /// When each replica was last seen to be up to date. This is the earliest possible time of a newly seen deletion.
     current_at: BTreeMap<GroupId, Timestamp>,
-    /// The groups with work, and since when.
+    /// The time of the oldest pending deletion in each group.
     pending: BTreeMap<GroupId, Timestamp>,
     undropped: BTreeMap<DatabaseId, Timestamp>,
 }
@@ -51,7 +51,7 @@ struct Eraser {
 pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
     let deadline = core.erasure.deadline();
     let file = dir.join(FILE);
-    // Without the file, the work is done again.
+    // A missing or unreadable file is safe: the erasure is simply repeated.
     let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(file)).await;
     let text = text.ok().and_then(Result::ok).unwrap_or_default();
     let mut eraser = Eraser {
@@ -170,7 +170,7 @@ impl Eraser {
         erasure.set_pending("databases", self.undropped.values().min().copied());
     }
 
-    /// A group that fails does not hold up the others.
+    /// Runs one erasure pass. A failure in one group does not stop the others.
     async fn pass(&mut self, work: Vec<(GroupId, Option<Deletions>)>) -> io::Result<()> {
         let failed =
             |id: GroupId, error: io::Error| io::Error::other(format!("group {id}: {error}"));
@@ -183,8 +183,8 @@ impl Eraser {
             }
         }
         if !started.is_empty() {
-            // A follower that lags or restarts now can still catch up from the log. A snapshot would cost a full
-            // transfer, and that replica's history.
+            // Pause before purging, so that a lagging or restarting follower can still catch up from the log. Otherwise
+            // it would need a full snapshot transfer, and would lose its history.
             tokio::time::sleep(self.pause()).await;
         }
         for (id, deletions, index) in started {
@@ -218,7 +218,8 @@ impl Eraser {
         let (core, deadline) = (&self.core, self.step_deadline());
         match deletions {
             Some(_) if id == GroupId::META => {
-                // The applied index could be too low: the catalog changes before it is published.
+                // Commit a no-op to get an index that covers the deletion. The published applied index may lag behind
+                // the catalog.
                 let (group, no_op) = (&core.meta_group, no_op()?);
                 let proposed = group.propose(no_op.clone()).await;
                 let index = proposed.map_err(io::Error::other)?.index;
@@ -282,7 +283,8 @@ impl Cluster {
             data.databases(group, SPACE_TIMEOUT),
             health::gather(&self.core, SPACE_TIMEOUT)
         );
-        // Every replica holds two more copies for a moment, and a full disk would stop its group.
+        // Check the free space first: a scrub briefly needs two extra copies on every replica, and a full disk would
+        // stop the group.
         for copy in copies?.iter().filter(|it| it.database == *database) {
             let needed = copy.bytes.saturating_mul(3);
             let free = healths.get(&copy.node).and_then(|it| it.free_bytes);

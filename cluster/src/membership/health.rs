@@ -42,7 +42,7 @@ pub(super) async fn gather(core: &Core, within: Duration) -> BTreeMap<NodeId, He
         }
         let (mut health, metadata_differ) =
             tokio::join!(disk_and_clock(core, *node, within), async {
-                comparable.contains(node) && has_other_metadata(core, *node, within).await
+                comparable.contains(node) && metadata_differs(core, *node, within).await
             });
         health.metadata_differ = metadata_differ;
         (*node, health)
@@ -77,7 +77,7 @@ fn comparable(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     linked.into_iter().filter(same).collect()
 }
 
-async fn has_other_metadata(core: &Core, node: NodeId, within: Duration) -> bool {
+async fn metadata_differs(core: &Core, node: NodeId, within: Duration) -> bool {
     let (after, hash) = core.meta_group.latest_hash();
     let request = Request::MetadataHash { after };
     let response = core.call(node, &request, within).await;

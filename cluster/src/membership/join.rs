@@ -95,11 +95,11 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
             member.version, core.options.version
         ));
     }
-    if let Some(why) = lacks_added_groups(&topology, &member) {
+    if let Some(why) = added_groups_rejection(&topology, &member) {
         return Response::Rejected(why);
     }
-    // As a leader, it would drop the platform's database like that of a deleted namespace. It could not
-    // decode audited commands either.
+    // Reject a release that predates the platform database. As leader, it would mistake that database for a deleted
+    // namespace's and drop it. It also cannot decode audited commands.
     if Release::from_version(&member.version) < Release::PLATFORM_DATABASE
         && topology.members_support(Release::PLATFORM_DATABASE)
         && !topology.groups.is_empty()
@@ -109,8 +109,8 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
             member.version, core.options.version
         ));
     }
-    // The databases' logs may have entries that an older binary cannot apply. There are none before the groups are
-    // placed.
+    // Reject a binary with older SQL rules, because it may be unable to apply the data groups' logs. This does not
+    // matter before the groups are placed, because there are no logs yet.
     if SqlRules::known_by(&member.version) < topology.sql_rules() && !topology.groups.is_empty() {
         return Response::Rejected(format!(
             "all members use newer SQL rules than version {} supports: install version {}",
@@ -246,7 +246,7 @@ pub(super) fn joined_response(core: &Core) -> Response {
 }
 
 /// Why a node is too old for a cluster that has gained data groups.
-pub(super) fn lacks_added_groups(topology: &Topology, node: &Member) -> Option<String> {
+pub(super) fn added_groups_rejection(topology: &Topology, node: &Member) -> Option<String> {
     let is_old = Release::from_version(&node.version) < Release::ADDED_GROUPS;
     (is_old && topology.added_groups.is_some()).then(|| {
         format!(

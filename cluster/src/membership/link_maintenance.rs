@@ -128,7 +128,7 @@ async fn close_links_when_idle(mesh: Mesh, meta: MetaStore, node: NodeId) {
     while mesh.is_busy(node) && Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // A worker may have joined again.
+    // Keep the links if the node has rejoined meanwhile, as a worker can.
     if !meta.topology().knows(node) {
         mesh.forget(node);
     }

@@ -57,7 +57,7 @@ impl LocationCache {
     }
 }
 
-/// The cached locations. They are refreshed only if that of a reachable member is missing.
+/// Returns the cached locations, refreshing them first only if a reachable member's location is missing.
 pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) -> Locations {
     let linked = core.linked(topology);
     let known = core.locations.all();

@@ -75,8 +75,8 @@ pub struct LinkOptions {
     pub secrets: ClusterSecrets,
     /// The seeds at which to look for members.
     pub join: Vec<Seed>,
-    /// A node without state forms a new cluster once this many such nodes see each
-    /// other; 0 never forms one (the default with `join`). Ignored on a node that has state.
+    /// The number of fresh nodes that must see each other before they form a new cluster. With 0 (the default with
+    /// `join`), this node never forms a cluster. Ignored on a node that already has state.
     pub bootstrap_expect: u32,
 }
 
@@ -93,7 +93,7 @@ pub struct ClusterOptions {
     pub worker: bool,
     /// Where the node runs.
     pub location: Location,
-    /// Data groups of a cluster that is formed by this node.
+    /// The number of data groups to create if this node founds the cluster.
     pub data_groups: u32,
     /// The number of replicas per data group, if there are enough nodes.
     pub replicas: usize,
@@ -190,7 +190,8 @@ pub struct Cluster {
     _last: Arc<StopTasks>,
 }
 
-/// Stops the tasks when the last handle is dropped. They hold the core, so dropping it cannot stop them.
+/// Stops the background tasks when the last handle is dropped. `Core` cannot do this on drop, because the tasks keep it
+/// alive.
 struct StopTasks(tokio::sync::watch::Sender<bool>);
 
 impl Drop for StopTasks {
@@ -344,8 +345,8 @@ impl Cluster {
     ) -> Result<Departure, OperationError> {
         operations::leave(&self.core, request_id, node, deadline).await
     }
-    /// Raises the number of data groups. Returns whether the new ones get namespaces by the deadline; they are set up
-    /// in any case.
+    /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If
+    /// not, their setup continues in the background.
     pub async fn grow_data_groups(
         &self,
         request_id: &RequestId,

@@ -26,7 +26,8 @@ impl Links {
         Self(views)
     }
 
-    /// The view of each end that has reported. `None` while it is connecting.
+    /// The state of the link between `a` and `b`, as seen by each of the two that has reported. `None` means that the
+    /// link is still connecting.
     fn ends(&self, a: NodeId, b: NodeId) -> impl Iterator<Item = Option<LinkState>> {
         let end = |(from, to)| Some(self.0.get(&from)?.get(&to).copied());
         [(a, b), (b, a)].map(end).into_iter().flatten()
@@ -65,7 +66,7 @@ fn outliers(
         let agreeing = members().filter(|(_, other)| own.abs_diff(**other) <= CLOCK_SKEW_MAX_MS);
         2 * agreeing.count() < members().count()
     };
-    // If too few clocks agree, the right time is unknown.
+    // If every member is an outlier, the correct time is unknown, so no node is flagged.
     if members().all(|(_, ahead)| is_outlier(ahead)) {
         return BTreeSet::new();
     }
@@ -101,7 +102,8 @@ pub(super) fn may_lead(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
         .collect()
 }
 
-/// The members that get no leadership merely for balance. One recent outage is enough for that.
+/// The members that leader balancing must skip. This is stricter than [`may_lead`]: one recent outage excludes a
+/// member.
 pub(super) fn unfit_for_balancing(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     let may_lead = may_lead(core, topology);
     let is_stable = |node: &NodeId| core.mesh.as_ref().is_none_or(|it| it.is_stable(*node));
@@ -119,7 +121,8 @@ pub(super) fn own(core: &Core, mesh: &Mesh) -> Response {
     }
 }
 
-/// Queries all nodes, because the last probes would show a link that has just come up as down.
+/// Collects the cluster's network problems. It queries all nodes instead of using the last probes, which would still
+/// show a newly established link as down.
 pub(super) async fn problems(
     core: &Core,
     topology: &Topology,

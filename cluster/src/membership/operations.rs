@@ -115,7 +115,7 @@ pub(super) fn reason_to_stay(
         if !placement.replicas.contains(&node) {
             continue;
         }
-        // Not all replicas vote. A group of two has one voter.
+        // Use the actual voters if they are known, because not all replicas vote: a group of two has one voter.
         let can_decide = match voters.get(group) {
             Some(voters) => has_quorum(voters, linked),
             None => has_quorum(&placement.replicas.iter().copied().collect(), linked),
@@ -158,7 +158,7 @@ pub(super) async fn leave(
         while core.meta.topology().nodes.contains_key(&id) {
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return false },
-                // A node that removes itself may never apply the final entry.
+                // Also watch the removal signal, because a node that removes itself may never apply the final entry.
                 signal = removed.wait_for(|removed| *removed) => return signal.is_ok(),
             }
         }

@@ -4,7 +4,7 @@
 //!   replace it. Lost contact alone changes nothing.
 //! - A group's replicas are spread over as many zones as possible, then over as many machines. Balancing replica
 //!   counts across members comes last.
-//! - A group moves one replica at a time, and only after the previous change has reached the group itself.
+//! - A group moves one replica at a time, and only after its Raft membership matches the previous placement.
 //! - Leadership moves only to reduce an imbalance of at least two groups.
 //! - A large cluster gets a data group for each member. A new group gets namespaces once it has all its voters.
 
@@ -18,7 +18,8 @@ use super::locations::{Locations, crowding};
 use super::quorum::{MAX_LAG, round_down_to_odd};
 use orama_raft::GroupView;
 
-/// With fewer members, the default of four groups gives each at least two replicas.
+/// The cluster size from which data groups are added automatically. In a smaller cluster, the default four groups
+/// already give each member at least two replicas.
 const MEMBERS_TO_GROW: usize = 7;
 
 /// The state of the cluster as the leader of `meta` knows it.
@@ -39,7 +40,7 @@ pub(super) struct ClusterView<'a> {
     pub(super) recently_moved: &'a BTreeSet<GroupId>,
     /// Replicas that a group should have if there are enough nodes.
     pub(super) replicas: usize,
-    /// Whether a cluster that is being formed has the voters that it waits for.
+    /// Whether enough voters have joined to complete the bootstrap.
     pub(super) complete: bool,
 }
 
@@ -121,7 +122,7 @@ impl ClusterView<'_> {
         (total > topology.data_groups || opened.is_some()).then_some(Action::Grow { total, open })
     }
 
-    /// A leaving member that holds nothing any more.
+    /// Plans the removal of a leaving member that no group needs any more.
     fn removal(&self) -> Option<Action> {
         let leaving = self.topology.nodes.values();
         leaving
@@ -287,8 +288,8 @@ impl ClusterView<'_> {
         None
     }
 
-    /// Moves one replica, once all groups are settled. The move must spread its group over more zones or machines, or
-    /// else keep the spread and go to a member with at least two fewer replicas.
+    /// Moves one replica, once all groups are settled. A move must spread the group over more zones or machines. If the
+    /// spread stays the same, the target member must have at least two fewer replicas than the source.
     fn spread(&self) -> Option<Action> {
         let groups = &self.topology.groups;
         if !groups.iter().all(|(g, p)| p.formed && self.settled(*g, p)) {
@@ -351,7 +352,7 @@ impl ClusterView<'_> {
             if self.recently_moved.contains(group) || !self.settled(*group, placement) {
                 continue;
             }
-            // A leader that drains or is unstable hands over by itself.
+            // Skip a draining or unstable leader, because it transfers its leadership itself.
             let Some((from, from_count)) = view.leader.and_then(|n| Some((n, *leads.get(&n)?)))
             else {
                 continue;

@@ -3,9 +3,8 @@
 //! By then the node is a member with current metadata (`networked`). The data groups take longer: a new cluster places
 //! them in sequence, one replica founds each group, and the other replicas become voters a moment later.
 //!
-//! This is decided once, at the start. A node stays ready while a group elects a leader, because
-//! requests wait for the new one. Otherwise all nodes would leave their load balancer at the same
-//! moment.
+//! Readiness is decided once, at startup. A node stays ready during a later election, and requests wait for the new
+//! leader. Otherwise an election would remove all nodes from the load balancer at once.
 
 use std::time::{Duration, Instant};
 
@@ -22,8 +21,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// After this long without progress, the node reports ready anyway. A group without a quorum must not make the other
 /// databases and all functions unavailable.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longer timeout while other nodes serve a group and this node's replica is catching up. A rolling restart may
-/// stop one of those nodes next, and installing a snapshot can take minutes.
+/// The timeout while other nodes serve a group and this node's replica is catching up. It is long because installing a
+/// snapshot can take minutes, and reporting ready early would let a rolling restart stop one of those nodes.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The result of checking a group.
@@ -36,7 +35,7 @@ enum GroupCheck {
     Unsettled,
 }
 
-/// See [`super::Cluster::usable`].
+/// See [`super::Cluster::wait_until_usable`].
 pub(super) async fn usable(core: &Core) {
     let mut missing: Vec<GroupId> = (1..=core.meta.topology().data_groups)
         .map(GroupId)
@@ -92,7 +91,7 @@ async fn check_group(core: &Core, group: GroupId) -> GroupCheck {
         return GroupCheck::Unsettled;
     };
     if !placement.replicas.contains(&core.node) {
-        // This read takes the path of a request, to a leader that a quorum confirms.
+        // There is no local replica, so test the group with a linearizable read, routed like any request.
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         return match core.data.register(group, "ready", deadline).await {
             Ok(_) => GroupCheck::Usable,
@@ -108,8 +107,8 @@ async fn check_group(core: &Core, group: GroupId) -> GroupCheck {
         .is_current(group, Instant::now() + REQUEST_TIMEOUT)
         .await
     {
-        // The founder is the only voter until the other replicas are promoted. The live state must have arrived too,
-        // because a rolling restart stops the next node once this node is ready.
+        // Also wait until the founder has promoted the other replicas to voters, and this node has the live state. A
+        // rolling restart stops the next node as soon as this node is ready.
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let voters = running.map_or(0, |group| group.view().voters.len());
         let has_voters = voters >= round_down_to_odd(placement.replicas.len());

@@ -52,7 +52,7 @@ fn placed_on(topology: &Topology, node: NodeId) -> impl Iterator<Item = (GroupId
         .map(|(g, p)| (*g, p))
 }
 
-/// Whether anything of the group is stored here. Also true when that cannot be found out.
+/// Whether this node stores any data of the group. Returns true if the check fails.
 fn stored(core: &Core, group: GroupId) -> bool {
     !core.groups.is_pristine(group).unwrap_or(false)
 }
@@ -157,7 +157,7 @@ async fn reconcile_members(core: &Core) -> bool {
             linked: &linked,
             gone: &gone,
             active: &active,
-            // The placement is spread already.
+            // No locations are needed, because the placement already spreads the replicas over zones.
             locations: &Locations::new(),
             voters_max: want.len(),
         };
@@ -210,7 +210,7 @@ async fn drop_replicas(core: &Core) -> bool {
     }
     // Query the leaders, because this replica may lag and not know of its removal.
     let views = status::leaders(core, Duration::from_secs(1)).await;
-    // The group may have been placed here again during that query.
+    // Confirm the topology again, because the group may have been placed back on this node during that query.
     let confirmed = core.meta.confirm(Instant::now() + CONFIRM_TIMEOUT).await;
     if confirmed.is_err() {
         return false;

@@ -82,7 +82,7 @@ impl SeedSearch {
     }
 
     /// Whether every seed was tried and turned out to be this node.
-    pub(super) fn only_itself(&self) -> bool {
+    pub(super) fn all_seeds_are_self(&self) -> bool {
         *self.rounds.borrow() > 0 && self.seen.lock().other_seeds == 0
     }
 

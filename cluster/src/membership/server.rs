@@ -202,7 +202,7 @@ impl MembershipServer {
             MemberStatus::Member
         } else {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            // The caller may have been admitted a moment ago.
+            // Check again with confirmed metadata, because the caller may have just been admitted.
             match core.meta.confirm(deadline).await {
                 _ if knows() => MemberStatus::Member,
                 Ok(()) if core.is_complete() => MemberStatus::NotMember,

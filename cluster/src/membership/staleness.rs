@@ -1,4 +1,4 @@
-//! Bounds how long a node trusts metadata that no quorum has confirmed. It may lack revocations.
+//! Limits how long a node trusts metadata that no quorum has confirmed, because stale metadata may miss revocations.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,8 +9,8 @@ use super::core::Core;
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Confirms the metadata regularly, if its staleness is limited. A leader's heartbeats would not do, because a deposed
-/// leader sends some too.
+/// Periodically confirms the metadata with a quorum, if `max_staleness` is set. Heartbeats are not enough, because a
+/// deposed leader sends them too.
 pub(super) async fn run(core: Arc<Core>) {
     while core.options.max_staleness.is_some() {
         let began = Instant::now();

@@ -70,7 +70,7 @@ impl Starts {
         Self::new(dir, node, counted.ok())
     }
 
-    /// For a worker, which never comes back to a data directory.
+    /// Creates the state without counting this start. Workers use it, because they get a new identity at each start.
     pub(super) fn uncounted(dir: &Path, node: NodeId) -> Self {
         Self::new(dir, node, None)
     }

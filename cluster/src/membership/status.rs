@@ -67,8 +67,7 @@ async fn gather(
     (views, silent)
 }
 
-/// The most reliable view of a group: that of the leader with the highest term, else any with the
-/// highest term.
+/// Picks the most reliable view of each group. A leader's own view is preferred, and then the highest term.
 fn best(views: Vec<(NodeId, GroupId, GroupView)>) -> BTreeMap<GroupId, (NodeId, GroupView)> {
     let mut best: BTreeMap<GroupId, (NodeId, GroupView)> = BTreeMap::new();
     let rank = |node: NodeId, v: &GroupView| (v.leader == Some(node), v.term, v.applied);
@@ -154,7 +153,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         .chain((1..=topology.data_groups).map(GroupId));
     let groups = groups.map(|group| {
         let mut view = best.remove(&group).map(|(_, v)| v).unwrap_or_default();
-        // Workers replicate the metadata, but nothing depends on them.
+        // Omit workers from the learners: they replicate the metadata, but no group depends on them.
         view.learners
             .retain(|node| !topology.workers.contains_key(node));
         let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(NodeId::to_string).collect();

@@ -1,7 +1,8 @@
 //! Workers: nodes that run functions and hold no data. They follow the metadata as learners that never vote.
 //!
 //! The `meta` leader admits them, and removes them when they announce their shutdown or stay silent too long. A
-//! restarted worker has a new id, so it inherits nothing from its earlier run. One that was only cut off joins again.
+//! restarted worker has a new id, so it inherits nothing from its earlier run. A worker that was removed during a
+//! network partition rejoins with the same id.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,7 +28,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Fails if a member's release does not support workers, because waiting would not help.
 ///
 /// # Errors
-/// [`ClusterError::Refused`].
+/// [`ClusterError::Rejected`].
 pub(super) fn check_releases(peers: &[Peer]) -> Result<(), ClusterError> {
     let mut members = peers.iter().filter(|peer| peer.cluster.is_some());
     match members.find(|peer| Release::from_version(&peer.version) < Release::WORKERS) {
@@ -80,14 +81,14 @@ fn rejection_reason(topology: &Topology, from: NodeId, worker: &Member) -> Optio
             oldest.name, oldest.version
         ));
     }
-    // The metadata may have entries that an older release cannot read.
+    // Reject a worker that is older than the oldest member, because it may be unable to read the metadata.
     if release(worker) < release(oldest) || !compatible(&worker.version, &oldest.version) {
         return Some(format!(
             "version {} is not compatible with version {} of the members",
             worker.version, oldest.version
         ));
     }
-    join::lacks_added_groups(topology, worker)
+    join::added_groups_rejection(topology, worker)
 }
 
 /// Runs on a worker, and joins again after the leader has removed it.
@@ -102,7 +103,8 @@ pub(super) async fn rejoin_when_removed(core: Arc<Core>, mesh: Mesh) {
             continue;
         }
         tracing::info!("this worker was removed while it was unreachable; it joins again");
-        // Later, the other nodes would deliver its old messages again. It needs a new id then.
+        // Rejoin only while the other nodes still remember this worker's pub/sub positions. After that they would
+        // redeliver its old messages, so the worker must restart with a new id.
         let deadline = followed_at + REMOVED_PUBLISHER_KEPT / 2;
         let joined = tokio::time::timeout_at(deadline.into(), join::request(&core, &mesh, false));
         if Instant::now() >= deadline || !matches!(joined.await, Ok(Ok(_))) {

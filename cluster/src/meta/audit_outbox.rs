@@ -15,7 +15,7 @@ use super::keys;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Outbox {
-    /// By position. Positions start at 1, have no gaps, and are never used again.
+    /// The pending records by position. Positions start at 1, have no gaps, and are never reused.
     pub(super) records: BTreeMap<u64, Arc<AuditRecord>>,
     /// The last position that was removed.
     pub(super) drained: u64,

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use super::audit_subject::{membership_record, request_record};
 use super::{MetaStore, ProposeError};
 
-/// Tenants' changes are rejected while the outbox has this many records of their namespace, or of all namespaces. The
-/// proposer checks these limits, so concurrent requests can exceed them by their own records.
+/// The outbox limits per namespace and for all tenants together. At either limit, a tenant's changes are rejected. The
+/// check runs before proposing, so concurrent requests can slightly exceed the limits.
 const OUTBOX_PER_NAMESPACE: usize = if cfg!(test) { 3 } else { 1_000 };
 const OUTBOX_FOR_TENANTS: usize = 5 * OUTBOX_PER_NAMESPACE;
 /// From this size on, the operator's changes bypass the outbox: repairing the cluster must remain possible.
@@ -32,7 +32,7 @@ pub struct AuditScope(Arc<Mutex<RequestAudit>>);
 pub struct RequestAudit {
     /// The actor and the action, from which each record starts.
     pub draft: AuditRecord,
-    /// Whether the first change stands for all that follow, as in a restore.
+    /// Whether only the request's first change is audited, as in a restore.
     pub first_change_only: bool,
     /// The record of the last command that was proposed, whatever its outcome.
     pub attempted: Option<AuditRecord>,
@@ -121,7 +121,7 @@ impl MetaStore {
     /// Whether the record goes into the outbox. An error rejects the change.
     fn uses_outbox(&self, record: &AuditRecord) -> Result<bool, ProposeError> {
         self.read(|catalog| {
-            // Workers apply the log too.
+            // Check the workers' releases too, because they also apply the log.
             let mut nodes = catalog.topology.all_nodes();
             if nodes.any(|node| Release::from_version(&node.version) < Release::PLATFORM_DATABASE) {
                 return Ok(false);

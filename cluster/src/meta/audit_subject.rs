@@ -8,10 +8,10 @@ use orama_proto::{Namespace, SecretName};
 
 use super::catalog::Catalog;
 
-/// Flags that the platform sets for itself while it handles a request.
+/// Internal settings that the platform changes while it handles a request. They are not audited.
 const BOOKKEEPING: [&str; 2] = ["events", "files"];
 
-/// Completes the draft of a request. `None` for a command that is not worth a record.
+/// Completes a request's draft audit record for a command. Returns `None` if the command is not audited.
 pub(super) fn request_record(
     catalog: &Catalog,
     command: &MetaCommand,
@@ -23,7 +23,7 @@ pub(super) fn request_record(
         | C::DeleteNamespace { namespace }
         | C::RewrapDataKey { namespace, .. } => (namespace, namespace.to_string()),
         C::CreateApiKey { key } => {
-            // A new namespace gets its first key in the same request.
+            // Override the request's action, because creating a namespace also issues its first key.
             record.action = KEY_ISSUE.to_owned();
             record.detail("label", &key.label);
             (&key.namespace, key.id.clone())
@@ -36,7 +36,7 @@ pub(super) fn request_record(
             (namespace, key_id.clone())
         }
         C::DeployFunctionWith { deploy, .. } => return request_record(catalog, deploy, record),
-        // The response names the functions.
+        // The resource is filled in later, from the function names in the response.
         C::PublishTogether { namespace, .. } => (namespace, String::new()),
         C::RestoreVersion { version, .. } => (&version.namespace, version.name.to_string()),
         C::DeployFunction {
@@ -87,14 +87,14 @@ pub(super) fn request_record(
             name,
             value,
         } => {
-            // Only a value without a nonce is public, such as an access rule or a limit.
+            // Record only unencrypted values (they have no nonce), such as access rules and limits.
             let text = str::from_utf8(&value.ciphertext).unwrap_or_default();
             if value.nonce.is_empty() && !text.is_empty() {
                 record.detail("value", text);
             }
-            (namespace, of_setting(namespace, name, &record)?)
+            (namespace, setting_resource(namespace, name, &record)?)
         }
-        C::DeleteSetting { namespace, name } => (namespace, of_setting(namespace, name, &record)?),
+        C::DeleteSetting { namespace, name } => (namespace, setting_resource(namespace, name, &record)?),
         C::SetMemberState { node, state } => {
             if let Some(member) = catalog.topology.nodes.get(node) {
                 record.resource.clone_from(&member.name);
@@ -128,8 +128,9 @@ pub(super) fn request_record(
     Some(record)
 }
 
-/// The resource of a change to a setting. The names of most settings mean nothing to users.
-fn of_setting(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> Option<String> {
+/// The resource name to audit for a changed setting, or `None` if it is not audited. The setting's own name is not
+/// used, because it is internal.
+fn setting_resource(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> Option<String> {
     match Domain::from_setting(name) {
         _ if BOOKKEEPING.contains(&name.as_str()) || super::pins::pinned(name).is_some() => None,
         Some(domain) => Some(domain.to_string()),

@@ -33,7 +33,7 @@ impl Function {
     pub(super) fn latest(&self) -> Option<&Arc<FunctionVersion>> {
         self.versions.values().next_back()
     }
-    /// Whether the function is disabled and its events wait.
+    /// Whether the function is paused: it is disabled, and its events stay queued.
     pub(super) fn is_paused(&self) -> bool {
         let latest = self.latest();
         latest.is_some_and(|v| v.status == FunctionStatus::Paused) && self.latest_active().is_none()
@@ -64,7 +64,7 @@ impl From<TriggerRecord> for Trigger {
 #[derive(Debug, Clone)]
 pub(super) struct NamespaceContents {
     pub(super) entry: Arc<NamespaceEntry>,
-    /// `None` if the hash of its name decides.
+    /// The assigned data group, or `None` if the group is derived from a hash of the namespace's name.
     pub(super) group: Option<GroupId>,
     /// Includes deleted functions, which have no versions.
     pub(super) functions: BTreeMap<FunctionName, Function>,
@@ -101,7 +101,7 @@ pub(super) struct Catalog {
     pub(super) newest_deleted: Timestamp,
     pub(super) default_limits: Option<String>,
     pub(super) keys_by_hash: HashMap<[u8; 32], Arc<ApiKeyRecord>>,
-    /// The namespace of each domain. It follows from the settings.
+    /// The namespace of each custom domain. This index is derived from the settings.
     pub(super) domains: BTreeMap<String, Namespace>,
     /// Replaced as a whole when it changes, so that readers share one value.
     pub(super) topology: Arc<Topology>,

@@ -1,7 +1,8 @@
 //! Which data group holds a namespace's database.
 //!
-//! Until a cluster gains groups, a hash of the name decides. After that, each new namespace gets the open group with the
-//! fewest namespaces, and the metadata records it. The hash keeps its original number of groups.
+//! Initially, a hash of the namespace's name selects the group. Once groups have been added to the cluster, each new
+//! namespace is assigned to the open group with the fewest namespaces, and the metadata records that. Older namespaces
+//! still hash over the original groups, so they never move.
 
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, Namespace};
@@ -54,7 +55,8 @@ impl Applier<'_> {
 }
 
 impl MetaStore {
-    /// The group of a database. `None` if its namespace is unknown here, and a hash could therefore be wrong.
+    /// The group of a database. Once groups have been added, this is `None` for a namespace that this node does not
+    /// know, because hashing its name could give the wrong group.
     pub fn group_of(&self, database: &DatabaseId) -> Option<GroupId> {
         self.read(|catalog| catalog.group_of_database(database))
     }

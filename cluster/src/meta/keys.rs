@@ -23,7 +23,7 @@
 //! | `d` | u64: the last position that was removed from the outbox |
 //!
 //! No name contains the byte 0, so no key is a prefix of another's range. Every
-//! value is a record with a version byte. Key byte 0 belongs to the state itself.
+//! value is a record with a version byte. Keys that start with byte 0 are reserved for `orama_raft`.
 
 use orama_proto::audit::AuditRecord;
 use orama_proto::command::ApiKeyRecord;

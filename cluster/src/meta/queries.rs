@@ -91,7 +91,7 @@ impl MetaStore {
         })
     }
 
-    /// The disabled functions of a namespace whose events wait.
+    /// A namespace's paused functions: they are disabled, and their events stay queued.
     pub fn paused_functions(&self, namespace: &Namespace) -> Vec<FunctionName> {
         self.read(|c| {
             let contents = c.namespaces.get(namespace);
@@ -147,8 +147,9 @@ impl MetaStore {
         })
     }
 
-    /// The latest creation time of a deleted namespace, and how many namespaces are not newer than that. New
-    /// namespaces are always newer, so the pair changes with every deletion and with nothing else.
+    /// A marker that changes exactly when a namespace is deleted: the latest creation time of any deleted namespace,
+    /// and the number of existing namespaces created up to that time. New namespaces are always newer, so they do not
+    /// affect it.
     pub(crate) fn deleted_up_to(&self) -> (Timestamp, usize) {
         self.read(|c| {
             let created_at = c.namespaces.values().map(|s| s.entry.created_at);

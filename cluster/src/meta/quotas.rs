@@ -1,4 +1,5 @@
-//! Reads the limits of namespaces. A namespace's own limits are one of its settings, and the defaults have a key.
+//! Reads the limits of namespaces. A namespace's overrides are stored in its settings, and the cluster-wide defaults
+//! under a separate metadata key.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use super::{MetaStore, NamespaceEntry, RESTORING};
 /// A namespace that has a limit or is suspended.
 pub struct LimitedNamespace {
     pub entry: Arc<NamespaceEntry>,
-    /// Its own limits and the defaults.
+    /// The namespace's own limits, merged with the defaults.
     pub limits: NamespaceLimits,
     pub suspended: bool,
 }

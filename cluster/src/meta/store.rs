@@ -90,7 +90,7 @@ impl MetaStore {
         }
     }
 
-    /// [`Self::propose`] for a command that has its audit record, if it needs one.
+    /// Proposes a command as it is. Unlike [`Self::propose`], it adds no audit record.
     pub(super) async fn propose_at(
         &self,
         request_id: &RequestId,

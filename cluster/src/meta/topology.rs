@@ -57,7 +57,7 @@ pub(super) fn apply(
     if !changed {
         return Ok(MetaResponse::Unchanged);
     }
-    // An older node would look for a namespace in the group of its hash.
+    // Added groups and older nodes cannot coexist: an older node would still locate every namespace by hash.
     let topology = &draft.topology;
     if topology.added_groups.is_some() && !topology.all_nodes_support(Release::ADDED_GROUPS) {
         return Err(conflict("the release of a node"));
@@ -186,7 +186,8 @@ impl Draft {
         }
         match known {
             Some(known) => {
-                // A node that updates its own record may not have seen that it is draining.
+                // Keep the stored state, because a node that updates its own record may not know yet that it is
+                // draining.
                 member.state = known.state;
                 member.joined_at = known.joined_at;
                 if replaced.is_none() && *known == member {
@@ -321,7 +322,8 @@ impl Draft {
             return Err(conflict("founder"));
         }
         if let Some(before) = before {
-            // A founder that can still return could initialize the group's log a second time.
+            // The founder may change only if it is leaving or removed. Otherwise it could return and initialize the
+            // group's log a second time.
             let old = topology.nodes.get(&before.founder);
             let final_founder = before.formed || old.is_some_and(|m| m.state != NodeState::Leaving);
             if (before.formed && !placement.formed) || (final_founder && founder != before.founder)

@@ -88,7 +88,7 @@ pub(super) fn check_replacement(
 ) -> Result<(), ApplyError> {
     let others = contents.triggers.values();
     let others = others.filter(|existing| existing.record.function != *function);
-    // The check is whether one more item fits, so subtract one from the final count.
+    // `check_limit` tests whether one more item fits, so subtract one from the final count.
     let count = (others.count() + wanted.len()).saturating_sub(1);
     check_limit(
         "triggers of a namespace",

@@ -31,7 +31,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new subscription waits for the positions of all nodes.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a bucket without subscribers is still followed, in case it gets one again.
+/// How long a bucket is still followed after its last subscriber leaves, in case another subscribes.
 const UNFOLLOW_DELAY: Duration = Duration::from_secs(30);
 /// How long the positions of a removed node are kept. A worker that was cut off may join again.
 pub(crate) const REMOVED_PUBLISHER_KEPT: Duration = Duration::from_secs(3600);
@@ -217,7 +217,7 @@ impl Follower {
         }
     }
 
-    /// Checks for missing frames after a moment, if there are any.
+    /// If frames are missing, schedules a fetch after `delay`.
     fn watch_for_gap(&mut self, node: NodeId, bucket: u32, delay: Duration) {
         let Some(stream) = self.stream(node, bucket) else {
             return;

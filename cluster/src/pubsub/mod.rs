@@ -54,9 +54,9 @@ pub struct Message {
 pub enum MessageKind {
     /// A message that was published by a function or a client.
     Plain,
-    /// A notice of the platform about the topic's clients: joins, leaves and changes of state.
+    /// A platform notification about the topic's clients: joins, leaves and state changes.
     Event,
-    /// A message of a function for WebSocket clients of the topic only.
+    /// A message from a function that is delivered only to the topic's WebSocket clients.
     Broadcast,
 }
 
@@ -307,7 +307,7 @@ impl Subscription {
         self.topics.next().await
     }
 
-    /// The next event, without budget.
+    /// Returns the next event if one is queued, without waiting.
     pub fn ready(&mut self) -> Option<Event> {
         self.topics.mailbox.take()
     }

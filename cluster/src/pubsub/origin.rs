@@ -21,8 +21,8 @@ use orama_mesh::gossip::GOSSIP_FRAME_MAX;
 const RING_BYTES: usize = 32 << 20;
 /// Publishers wait while this many frames are queued for gossip.
 const UNSENT_FRAMES: usize = 64;
-/// The longest that a publisher waits, because a node that is not a member gossips nothing. The oldest queued frame is
-/// then dropped, and receivers must fetch it.
+/// How long a publisher waits for queue space. After that, the oldest queued frame is dropped, and receivers must fetch
+/// it. The timeout is needed because the queue is not drained while this node is not a member.
 const CAPACITY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Origin {
@@ -163,7 +163,7 @@ impl Origin {
         let now = found.next;
         let then = match Instant::now().checked_sub(ago) {
             Some(then) if then > self.started_at => match found.last_evicted {
-                // The receiver will request the evicted frame, and so learn of the loss.
+                // Report the evicted frame's position, so that the receiver requests it and detects the loss.
                 Some((first, at)) if at >= then => first,
                 _ => {
                     let later = found.retained.iter().find(|retained| retained.at >= then);

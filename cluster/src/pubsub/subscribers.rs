@@ -121,7 +121,7 @@ impl Subscribers {
             if !budget.has_capacity(data.len()) {
                 return None;
             }
-            // A short message must not keep its whole frame in memory.
+            // Copy a short message, so that it does not keep its whole frame in memory.
             let data = match data.len() {
                 ..=COPIED_BYTES => Bytes::copy_from_slice(data),
                 _ => data.clone(),

@@ -180,8 +180,8 @@ impl Appender {
         Ok(entries)
     }
 
-    /// Leaves the present segment if it is to be deleted, as soon as the next one exists. Writes do not wait for that,
-    /// and a failure to create it does not stop the log.
+    /// Marks the segments numbered below `below` for deletion. If that includes the current segment, switches to the
+    /// next segment once it is preallocated. Writes do not wait for preallocation, and continue if it fails.
     fn vacate(&mut self, below: u32) -> io::Result<()> {
         self.cleaner.vacate_below = self.cleaner.vacate_below.max(below);
         if self.number >= below {
@@ -215,7 +215,7 @@ impl Appender {
             // The result does not matter: the next startup finds the segment or creates it again.
             drop(thread.join());
         }
-        // Without the marker, the end of the log is verified as after a crash.
+        // Skipping the marker is safe: the next startup verifies the end of the log as it would after a crash.
         if !healthy || self.at + RESERVE > self.size {
             return Ok(());
         }

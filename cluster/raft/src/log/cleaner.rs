@@ -2,7 +2,7 @@
 //!
 //! Segments are removed oldest first, so one entry of an idle group would pin all later segments. When the log
 //! exceeds twice its live data (plus some slack), the live records of the oldest segment are rewritten, a bounded
-//! amount with every batch, which frees that segment. Erasure has all segments freed this way.
+//! amount with every batch, which frees that segment. Data erasure uses the same mechanism to free every segment.
 
 use std::collections::VecDeque;
 use std::io;
@@ -42,7 +42,7 @@ pub(super) struct Cleaner {
     work: VecDeque<Item>,
     /// The records copied into the current frame, with their offsets.
     moved: Vec<(usize, Moved)>,
-    /// A live record could not be read: its segment stays, and the log grows.
+    /// Set when a live record cannot be read. Compaction then stops, and the log keeps growing.
     stopped: bool,
 }
 

@@ -52,7 +52,7 @@ pub(super) enum Op {
     Erase {
         group: GroupId,
     },
-    /// Has no record. From now on, commits work towards deleting the segments below this number.
+    /// Starts compacting and deleting the segments below this number. The operation itself is not written to the log.
     Vacate {
         below: u32,
     },

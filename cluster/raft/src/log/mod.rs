@@ -42,7 +42,7 @@ pub use self::probe::LogProbe;
 pub use self::storage::GroupLog;
 pub use self::view::LogView;
 
-/// The pause between two steps of a rewrite, which leaves the disk to other writes.
+/// The pause between two steps of a rewrite, so that other writes get disk time.
 const REWRITE_PAUSE: Duration = Duration::from_millis(10);
 
 /// How far a group's log may be purged.
@@ -94,7 +94,7 @@ impl RaftLog {
         &self.halt
     }
 
-    /// A group's log, every record of it verified. Blocks at the first call for a group.
+    /// Returns a group's verified log. The first call for a group blocks.
     pub fn group(&self, group: GroupId) -> Result<GroupLog, StorageFault> {
         let mut groups = self.groups.lock();
         if let Some(log) = groups.get(&group) {
@@ -132,12 +132,12 @@ impl RaftLog {
         index.groups.get(&group)?.purged.map(|(at, _)| at.index)
     }
 
-    /// Moves all live records to new segments and deletes the present ones, with everything that was purged or
-    /// truncated. Returns the number of the first new segment.
+    /// Moves all live records to new segments and deletes the old segments, which erases purged and truncated entries.
+    /// Returns the number of the first new segment.
     pub async fn rewrite(&self, deadline: Instant) -> io::Result<u32> {
         let below = self.engine.index.lock().end();
         while Instant::now() < deadline {
-            // Files are deleted after the index forgets them, so one more commit is awaited.
+            // Segments leave the index before their files are deleted, so wait for one more commit after this check.
             let is_done = self.engine.index.lock().base() >= below;
             self.write(Op::Vacate { below }).await?;
             if is_done {
@@ -170,8 +170,8 @@ impl RaftLog {
     }
 }
 
-/// Restarts the groups' logs after positions beyond their ends, which snapshots must cover. The change is atomic across
-/// all groups. The log must be closed. Blocks.
+/// Purges each group's log so that it continues after the given position. The position lies beyond the end of the log
+/// and must be covered by a snapshot. The change is atomic across all groups. The log must be closed. Blocks.
 pub fn restart_logs_after(
     path: &Path,
     positions: &[(GroupId, Position)],

@@ -22,7 +22,7 @@ impl LogProbe {
         Ok(Self(Engine::open(dir)?.1))
     }
 
-    /// One durable batch of entries from index `first`, each an append of its own.
+    /// Durably writes one batch of entries starting at index `first`, with a separate append operation per entry.
     pub fn commit(&mut self, first: u64, payloads: Vec<Vec<u8>>) -> io::Result<()> {
         let group = GroupId(1);
         let mut ops = Vec::with_capacity(payloads.len());

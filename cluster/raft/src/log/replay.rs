@@ -70,7 +70,7 @@ impl Replay {
         for (group, GroupReplay { mut marks, entries }) in self.groups {
             let purged = marks.purged.map(|(at, _)| at.index.saturating_add(1));
             let first = entries.first_key_value().map(|(index, _)| *index);
-            // A log that was never purged begins with entry 0; a test's may begin anywhere.
+            // A log that was never purged starts at entry 0, except in tests, where it may start at any index.
             marks.first = purged.or(first).unwrap_or(0);
             for (index, location) in entries {
                 let expected = marks.end();

@@ -24,7 +24,7 @@ use crate::types::{Leader, Position, RaftEntry, RaftLogId, RaftVote, Types, Vote
 /// The size limit of one read. A read returns at least one entry.
 const READ_BYTES: usize = 1 << 20;
 
-/// Longest payload of an entry; far more than may be proposed, so that lengths fit their fields.
+/// The maximum payload of an entry. It is far above the proposal limit, and only guards the 32-bit length fields.
 const RECORD_MAX: usize = 256 << 20;
 
 fn size_of(entry: &RaftEntry) -> usize {

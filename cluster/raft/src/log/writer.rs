@@ -24,11 +24,11 @@ pub(super) const QUEUE_LEN: usize = 1024;
 /// The size limit of a batch's records. A batch has at least one append.
 const BATCH_BYTES: usize = 8 << 20;
 
-/// How long a commit waits for further entries while several writers are active, so that one sync,
-/// and the messages that follow from it, serve all of them.
+/// How long a commit waits for more entries while several writers are active, so that they share one fsync and the
+/// resulting Raft messages.
 const GATHER_DELAY: Duration = Duration::from_micros(250);
-/// The average number of awaited entries per commit from which several writers are assumed to be active. Commit marks
-/// are not awaited and do not count, or a single writer in a cluster would be delayed on every write.
+/// Several writers are assumed to be active once commits average this many awaited entries. Commit marks are not
+/// counted, because they would make a single writer look like several and delay each of its writes.
 const CONCURRENT_WRITERS_THRESHOLD: f64 = 1.5;
 
 /// Who is notified when an operation is durable.
@@ -94,7 +94,7 @@ struct Writer {
     broken: Option<io::Error>,
     ops: Vec<Op>,
     waiting: Vec<Done>,
-    /// How many of the gathered entries callers wait for.
+    /// The number of entries in the current batch that callers are waiting for.
     awaited: u64,
     /// The exponential moving average of `awaited` per commit.
     average_awaited: f64,
@@ -176,7 +176,7 @@ impl Writer {
                     next = queue.try_recv().ok();
                 }
             }
-            // A few deferred marks do not justify an fsync.
+            // Skip the fsync if the batch holds only a few deferred marks.
             if self.awaited > 0 || self.ops.len() >= QUEUE_LEN {
                 drop(self.commit());
             }

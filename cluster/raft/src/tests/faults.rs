@@ -52,7 +52,7 @@ async fn isolated_leader_fails_reads_and_reports_writes_as_unknown() {
     let nodes = cluster(&net, 3, 1000).await;
     nodes[0].set("a", "old").await.unwrap();
     net.isolate(NodeId(1));
-    // Accepted by the old leader while its lease lasts, never committed by it.
+    // The old leader accepts this write while its lease lasts, but cannot commit it.
     let pending_write = nodes[0].group.clone();
     let pending_write = tokio::spawn(async move { pending_write.propose(set("a", "lost")).await });
     // The old leader must not confirm any read, because a new leader may have accepted writes.
@@ -90,8 +90,8 @@ async fn isolated_leader_fails_reads_and_reports_writes_as_unknown() {
     same_state(&nodes).await;
 }
 
-/// A voter and the leader are a quorum of three, so the voter's read needs no heartbeat round. This no longer holds
-/// once it has voted for another leader.
+/// In a group of three, a voter and the leader form a quorum, so the voter's read needs no heartbeat round. The
+/// shortcut ends once the voter has voted for another leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     let net = Arc::<FakeNetwork>::default();

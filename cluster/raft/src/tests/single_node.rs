@@ -5,7 +5,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::*;
-use crate::read::leads_alone;
+use crate::read::is_sole_member_leader;
 
 /// With one thread, openraft's task cannot run during a poll.
 fn confirms_at_once(node: &Node) -> bool {
@@ -53,7 +53,7 @@ async fn read_fast_path_needs_a_running_leader_that_has_applied_its_log() {
     let node = Node::start(&net, 1, StartMode::Bootstrap, 1000).await;
     node.set("a", "1").await.unwrap();
     let before = node.group.inner.raft.metrics().borrow_watched().clone();
-    assert!(leads_alone(&before));
+    assert!(is_sole_member_leader(&before));
     let stopped = node.group.clone();
     let dir = node.stop().await;
     assert!(stopped.confirm(deadline_in(1)).await.is_err());
@@ -66,8 +66,8 @@ async fn read_fast_path_needs_a_running_leader_that_has_applied_its_log() {
     // The states that a restart passes through: not elected yet, then elected with the log still to be applied.
     let mut restarting = before;
     restarting.state = ServerState::Follower;
-    assert!(!leads_alone(&restarting));
+    assert!(!is_sole_member_leader(&restarting));
     assert!(node.group.term() > restarting.current_term);
     (restarting.state, restarting.current_term) = (ServerState::Leader, node.group.term());
-    assert!(!leads_alone(&restarting));
+    assert!(!is_sole_member_leader(&restarting));
 }

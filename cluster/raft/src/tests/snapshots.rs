@@ -152,7 +152,7 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
     for node in &nodes {
         node.group.inner.acks.clear();
     }
-    // State and snapshot are the new ones, the log is from before.
+    // Restore the old log, but keep the new state and snapshot.
     std::fs::remove_dir_all(&log).unwrap();
     std::fs::create_dir(&log).unwrap();
     for (path, bytes) in old {

@@ -90,7 +90,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                 let before = partial.bytes.len();
                 let mut outcome = self.download_from(&mut partial, holder).await;
                 if matches!(outcome, DownloadOutcome::SizeMismatch) {
-                    // Either holder may be the faulty one.
+                    // Restart the download, because it is unknown which of the two holders is wrong.
                     single_source = true;
                     partial = Partial::default();
                     outcome = self.download_from(&mut partial, holder).await;
@@ -191,7 +191,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
         for _ in 0..BUSY_TRIES {
             match send_request(self.peers, holder, &request, Instant::now() + CHUNK_TIMEOUT).await {
                 Ok(BlobResponse::Chunk(chunk)) => return Some(chunk),
-                // Its lane is shared with snapshots and other transfers.
+                // Retry: the holder's bulk lane may be busy with snapshots or other transfers.
                 Err(CallError::Busy(_)) => tokio::time::sleep(BUSY_RETRY_DELAY).await,
                 Ok(_) => return None,
                 Err(error) => {

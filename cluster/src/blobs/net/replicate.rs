@@ -23,7 +23,7 @@ impl Inner {
         let voters = self.peers.voters();
         let needed = voters.len() / 2 + 1;
         let mut held = usize::from(voters.contains(&me));
-        // A single node is finished, and so is a node that knows no voters.
+        // There is nothing to replicate if this node is the only voter, or knows of no voters.
         if held >= voters.len() {
             return Ok(());
         }
@@ -34,7 +34,7 @@ impl Inner {
             let (inner, done) = (Arc::clone(self), done.clone());
             // Each voter has its own task, which continues after a quorum has responded.
             self.runtime.spawn(async move {
-                if inner.until_held(voter, cid, bytes, deadline).await {
+                if inner.retry_until_stored(voter, cid, bytes, deadline).await {
                     // The receiver is dropped once there is a quorum.
                     let _ = done.send(()).await;
                 }
@@ -60,7 +60,7 @@ impl Inner {
     }
 
     /// Retries until a voter holds the blob. Returns whether it does by the deadline.
-    async fn until_held(
+    async fn retry_until_stored(
         &self,
         voter: NodeId,
         cid: ContentId,

@@ -30,7 +30,7 @@ impl Inner {
                 None => BlobResponse::Absent,
             }),
             BlobRequest::Read { cid, offset } => self.read(cid, offset).await,
-            BlobRequest::Hold { cid, bytes } => self.hold(cid, bytes, from).await,
+            BlobRequest::Hold { cid, bytes } => self.ensure_stored(cid, bytes, from).await,
         };
         match result {
             Ok(response) => Ok(response),
@@ -50,7 +50,7 @@ impl Inner {
         }))
     }
 
-    async fn hold(
+    async fn ensure_stored(
         self: &Arc<Self>,
         cid: ContentId,
         bytes: u64,
@@ -59,7 +59,7 @@ impl Inner {
         if bytes > BLOB_MAX_BYTES as u64 {
             return Ok(BlobResponse::Absent);
         }
-        match self.store.hold(cid).await {
+        match self.store.verify_and_refresh(cid).await {
             Ok(()) => Ok(BlobResponse::Held),
             Err(error) if worth_fetching(&error) => self
                 .fetch(cid, Some(from))

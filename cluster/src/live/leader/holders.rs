@@ -42,7 +42,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
         Ok(())
     }
 
-    /// Every change waits for all holders, so a slow node gets no replica while a healthy follower has one.
+    /// Whether to exclude a slow node from the holders, because every change would wait for it. It is excluded only if
+    /// a healthy follower has a replica.
     fn is_too_slow(&self, node: NodeId) -> bool {
         self.env.is_slow(node)
             && self

@@ -69,8 +69,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
                 continue;
             }
             if furthest.is_none() {
-                // This must follow the record's update, or the empty replica could win over data that other nodes still
-                // have.
+                // Start an empty replica only after the record is updated. Otherwise a later leader could prefer it to
+                // the data that other nodes still have.
                 let at = Position {
                     by: self.by,
                     frame: 0,

@@ -24,7 +24,7 @@ async fn propose_as(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_keeps_a_change_with_its_record_and_a_rejected_change_has_none() {
+async fn audit_records_survive_a_crash_and_exclude_rejected_changes() {
     let node = Node::new();
     let meta = node.open(5000).await;
     propose_as(&meta, OPERATOR, create("acme")).await.unwrap();

@@ -230,7 +230,7 @@ async fn a_node_starts_again_while_the_disk_is_full() {
     let hash = meta.state_hash();
     meta.shutdown().await;
     drop(meta);
-    // As full as the journal and the blobs may make it, and a little more.
+    // Fill the disk slightly beyond the limit for the journal and the blobs.
     let stat = rustix::fs::statvfs(disk.path()).unwrap();
     let free = usize::try_from(stat.f_bavail * stat.f_frsize).unwrap();
     fs::write(disk.path().join("ballast"), vec![1; free - (24 << 20)]).unwrap();

@@ -80,7 +80,7 @@ async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
     let node = DiskNode::start_in(dir, &net, NodeId(1), StartMode::Bootstrap, NEVER, None).await;
     assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
     assert_eq!(node.get("a").await, None);
-    // Files without any log are a lost log, not an empty one.
+    // If files exist without a log, the log is treated as lost, not as empty.
     let dir = node.stop().await;
     for gone in ["raft/log", "state", "snapshots"] {
         fs::remove_dir_all(dir.path().join(gone)).unwrap();

@@ -1,11 +1,11 @@
-//! Apply queues: one queue is held, and the others, the applied index and snapshots are observed.
+//! Tests that block one apply queue and observe the other queues, the applied index and snapshots.
 
 use super::*;
 use crate::QueueKey;
 use crate::apply_pool::{SLOW_ENTRY, THREADS};
 use crate::apply_queues::{State, UNFINISHED_BYTES_MAX};
 
-/// The queues of the keys `1…` and `2…`. The first is the one that tests hold.
+/// The queues of the keys `1…` and `2…`. The tests block the first queue.
 const HELD: QueueKey = QueueKey(1);
 const OTHER: QueueKey = QueueKey(2);
 
@@ -14,7 +14,7 @@ fn briefly() -> Instant {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshots_do_not_pass_an_unfinished_entry_and_its_failure_loses_nothing() {
+async fn unfinished_entry_limits_snapshots_and_survives_an_apply_failure() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = three_voters(&net, 5).await;
     let hold = nodes[2].file_machine.hold();
@@ -93,7 +93,7 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
         Some("acknowledged")
     );
 
-    // Its own entry is not acknowledged yet, so reads do not wait for it.
+    // The new leader's own entry is not acknowledged yet, so reads do not wait for it.
     let hold = successor.file_machine.hold();
     let group = successor.group.clone();
     let write = tokio::spawn(async move { group.propose(command("1a", "own")).await });

@@ -37,7 +37,7 @@ async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
     let old = files(&log);
     let third = DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, NEVER, None).await;
     nodes.push(third);
-    // Its log will not have these, as if it had been killed before they were written.
+    // These entries will be missing from the survivor's log, as if it had crashed before writing them.
     for n in 0..20 {
         nodes[0].set(&format!("b{n}"), "2").await.unwrap();
     }

@@ -20,7 +20,7 @@ async fn restart_replays_the_log_from_the_last_checkpoint() {
     assert!(node.file_machine.known.load(Ordering::Acquire) >= 31);
     assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
 
-    // The commands can be read again, and not beyond either end.
+    // Applied commands can be read back, but only within the log's bounds.
     let log = node.file_machine.log.lock().clone().unwrap();
     let last = node.group.applied_index();
     let mut seen = Vec::new();

@@ -90,7 +90,7 @@ async fn a_busy_holder_is_retried() {
 }
 
 #[tokio::test]
-async fn a_broken_link_to_the_only_holder_does_not_start_over() {
+async fn transfer_from_the_only_holder_resumes_after_a_broken_link() {
     let cluster = Arc::<TestCluster>::default();
     let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(3 * BLOB_CHUNK_BYTES);
@@ -253,7 +253,7 @@ async fn a_corrupt_blob_is_repaired_from_a_peer_and_never_served() {
 }
 
 #[tokio::test]
-async fn callers_share_a_transfer_and_it_outlives_them() {
+async fn shared_transfer_outlives_its_callers() {
     let cluster = Arc::<TestCluster>::default();
     let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(3 * BLOB_CHUNK_BYTES);
