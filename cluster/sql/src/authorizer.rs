@@ -73,7 +73,8 @@ impl FirstWord {
         let Token::Word(word) = first else {
             return Some(Self::Other);
         };
-        // SQLite rejects `vacuum_1`. Replicas have always rejected it like VACUUM, and that must not change.
+        // Match only the leading letters: `vacuum_1` has always failed with VACUUM's error, and replicas of all
+        // versions must agree.
         let mut letters = word.split(|byte| !byte.is_ascii_alphabetic());
         Some(match letters.next().unwrap_or_default() {
             b"alter" => Self::Alter,
@@ -106,7 +107,7 @@ const RANKING_FUNCTION: &str = "bm25";
 pub(super) struct Search {
     /// Whether the entry's rules support full-text tables and vector functions.
     pub(super) may_create: bool,
-    /// Whether a full-text table is in use. Then all members support them, regardless of the entry's rules.
+    /// Whether a full-text table is in use. If so, all members support FTS5, regardless of the entry's rules.
     pub(super) is_connected: bool,
 }
 
@@ -180,7 +181,7 @@ pub(super) fn decide(
             check_virtual_table(module_name, search)
         }
 
-        // EXPLAIN shows these, and does not run them.
+        // A read may EXPLAIN a write, because the write does not run.
         AuthAction::Insert { .. } | AuthAction::Delete { .. } | AuthAction::Update { .. }
             if mode == Mode::Read && word == FirstWord::Explain =>
         {
@@ -219,7 +220,7 @@ fn check_virtual_table(module: &str, search: Search) -> Result<bool, String> {
     Ok(true)
 }
 
-/// Whether a write failed as it does only under rules without virtual tables and vector functions.
+/// Whether an error message means that a write needs the rules that add virtual tables and vector functions.
 pub fn needs_search_rules(message: &str) -> bool {
     let function = message
         .strip_prefix("no such function: ")
@@ -240,7 +241,7 @@ fn check_ranking(mode: Mode) -> Result<bool, String> {
     }
 }
 
-/// The error for a read that writes. Each surface adds its own advice (`SqlHint`).
+/// The error for a read that writes. Each API adds its own advice (`SqlHint`).
 pub(super) const CHANGES: &str = "this changes the database";
 /// The error for statements that begin or end transactions.
 pub(super) const TRANSACTION_CONTROL: &str =
@@ -341,7 +342,7 @@ fn is_statistics(table: &str) -> bool {
 }
 
 fn check_write(table: &str, word: FirstWord) -> Result<bool, String> {
-    // An open connection would miss the change, and plan differently from a connection opened later.
+    // Reject direct writes to statistics: an open connection would miss them, and plan differently from a new one.
     if is_statistics(table) && !word.keeps_statistics() {
         return Err(format!("{table} is SQLite's own: use ANALYZE"));
     }

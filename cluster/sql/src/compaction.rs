@@ -21,7 +21,7 @@ const CACHE_KIB: i64 = 8192;
 pub(super) fn write_compact(from: &Path, to: &Path) -> rusqlite::Result<()> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let source = Sqlite::open_with_flags_and_vfs(from, flags, raw::VFS)?;
-    // VACUUM compiles the schema again, which may call them.
+    // VACUUM recompiles the schema, which may use the vector functions.
     crate::functions::vector::install(&source)?;
     source.pragma_update(None, "cache_size", -CACHE_KIB)?;
     source.pragma_update(None, "synchronous", "OFF")?;

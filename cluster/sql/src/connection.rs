@@ -55,7 +55,8 @@ pub(super) const STATE_TABLE: &str = "_orama_state";
 pub(super) const PAGE_BYTES: u64 = 4096;
 /// The memory for sorts and intermediate results of a transaction or a read. The excess spills to disk.
 pub(super) const SCRATCH_MEMORY_MAX: u64 = 64 << 20;
-/// Their limit in memory and on disk together. Before [`SqlRules::LargeSorts`], a transaction cannot spill.
+/// The limit for sorts and intermediate results in memory and on disk together. Before [`SqlRules::LargeSorts`], a
+/// transaction cannot spill.
 pub(super) const SCRATCH_MAX: u64 = 1 << 30;
 /// The memory for large values and buffers of a write statement. Like the other limits here, it decides which
 /// statements fail, so changing it changes the replicated state machine.
@@ -155,8 +156,8 @@ impl Connection {
     /// Prepares and caches a tenant's statement. The text must contain exactly one statement.
     pub(super) fn prepare(&self, sql: &str) -> Result<rusqlite::CachedStatement<'_>, Failure> {
         let word = self.check_text(sql).map_err(Failure::Statement)?;
-        // A statement cached before the schema change would recompile while it runs. That would use up steps only on
-        // the replicas that had cached it.
+        // Flush the cache after a schema change. A stale statement would recompile while it runs, and use up steps only
+        // on the replicas that had cached it.
         if self.shared.schema_changed() {
             self.conn.flush_prepared_statement_cache();
         }
@@ -169,7 +170,7 @@ impl Connection {
         let literal = self.check_expansion(sql)?;
         self.denied.set(None);
         self.shared.prepare(word);
-        self.shared.hold(literal);
+        self.shared.record_value_size(literal);
         let _tenant = self.shared.mode(self.tenant);
         let statement = self.conn.prepare_cached(sql);
         self.shared.prepared();
@@ -246,7 +247,7 @@ impl Connection {
             .conn
             .query_row("PRAGMA page_count", [], |row| row.get::<_, i64>(0))
             .map_err(|error| self.failure(error))?;
-        self.shared.alters(u64::try_from(pages).unwrap_or(0));
+        self.shared.set_altered_pages(u64::try_from(pages).unwrap_or(0));
         Ok(())
     }
     fn reload_schema(&self) -> rusqlite::Result<()> {
@@ -254,8 +255,8 @@ impl Connection {
         self.conn.execute_batch("PRAGMA writable_schema=RESET")
     }
     /// Records the size of an argument of the last prepared statement.
-    pub(super) fn hold(&self, bytes: usize) {
-        self.shared.hold(bytes);
+    pub(super) fn record_value_size(&self, bytes: usize) {
+        self.shared.record_value_size(bytes);
     }
     /// Checks a statement's text before SQLite sees it.
     fn check_text(&self, sql: &str) -> Result<FirstWord, SqlError> {
@@ -289,7 +290,7 @@ impl Connection {
     pub(super) fn scratch_exhausted(&self) -> bool {
         self.scratch.borrow().exhausted().is_some()
     }
-    /// Runs (steps) a tenant's statement: only here an entry's steps and memory are counted.
+    /// Runs (steps) a tenant's statement, and counts its steps and memory against the limits.
     pub(super) fn run_tenant<T>(&self, run: impl FnOnce() -> T) -> T {
         let _counting = self.shared.count();
         self.scratch.borrow().clear_denial();
@@ -302,7 +303,7 @@ impl Connection {
         self.records_timings.set(on);
     }
     /// Records the timing of a tenant's statement, even if it failed.
-    pub(super) fn note(&self, sql: &str, statement: &rusqlite::Statement<'_>, begun: Instant) {
+    pub(super) fn add_timing(&self, sql: &str, statement: &rusqlite::Statement<'_>, begun: Instant) {
         let scanned = statement.reset_status(StatementStatus::FullscanStep);
         if self.records_timings.get() {
             let scanned = u64::try_from(scanned).unwrap_or(0);
@@ -319,7 +320,7 @@ impl Connection {
     }
     /// Call this after a whole transaction was rolled back, so that the next entry reloads the schema and statistics.
     pub(super) fn rolled_back(&self) {
-        // SQLite raises a quota below the file's size to that size, and the file may have shrunk since.
+        // Make the next entry set the quota again: SQLite never sets it below the file's size, which may have shrunk.
         self.pages.set(0);
         self.shared.invalidate_schema();
     }

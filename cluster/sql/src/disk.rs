@@ -31,7 +31,7 @@ pub fn has_space_for_files(path: &Path, bytes: u64) -> bool {
     leaves_free(path, bytes, reserve_for_files(path))
 }
 
-/// The free space that tenants' files and histories leave.
+/// The disk space that tenants' files and histories must leave free.
 pub(crate) fn reserve_for_files(path: &Path) -> u64 {
     let tenth = rustix::fs::statvfs(path).map_or(0, |s| s.f_blocks.saturating_mul(s.f_frsize) / 10);
     tenth.clamp(BULK_RESERVED_BYTES, 1 << 30)

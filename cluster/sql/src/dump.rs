@@ -109,7 +109,7 @@ impl Dump {
     pub fn from_shell_dump(text: &str) -> Result<Self, DumpError> {
         raw::register().map_err(|fault| DumpError::File(fault.to_string()))?;
         let conn = Connection::open("")?;
-        // Without ATTACH, the text reaches no other file.
+        // Disable ATTACH, so that the script cannot access other files.
         conn.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         crate::functions::vector::install(&conn)?;
         for statement in sql_statements(text) {
@@ -187,7 +187,7 @@ impl Dump {
         }
         chunks.end(&mut take)?;
         for table in schema.tables.iter().filter(|table| table.autoincrement) {
-            // Inserting the rows has set the counter to the largest rowid.
+            // Clear the counter first, because inserting the rows has set it to the largest rowid.
             take(DumpStatement {
                 sql: "DELETE FROM sqlite_sequence WHERE name = ?".to_owned(),
                 args: vec![SqlValue::Text(table.name.clone())],

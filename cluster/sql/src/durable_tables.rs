@@ -13,7 +13,7 @@ pub(super) const NAMES: [&str; 6] = [
 
 pub(super) const FIRST_ROW: &str = "INSERT INTO _orama_dispatch VALUES (1, 0, 0, 0, 0)";
 
-/// A trigger that keeps `_orama_dispatch.bytes` current. A row counts with these columns, and 128 bytes for the rest.
+/// A trigger that keeps `_orama_dispatch.bytes` current. A row's size is that of the listed columns plus 128 bytes.
 macro_rules! counted {
     ($table:literal, $name:literal, $event:literal, $(($sign:literal, $row:literal, [$($column:literal),*])),+) => {
         (
@@ -129,8 +129,8 @@ pub(super) const TABLES: &[(&str, &str)] = &[
     counted!("_orama_signals", "_removed", "DELETE", (" - ", "old", ["name", "payload"])),
 ];
 
-/// Whether a statement of the platform may give the event queue work. Checkpoints and their checks
-/// do not, and are frequent.
+/// Whether a platform statement may create work for the event queue. Excludes workflow checkpoints and their guard
+/// statements, which are frequent and never do.
 pub fn concerns_queue(sql: &str) -> bool {
     !sql.starts_with("INSERT INTO _orama_steps")
         && !sql.starts_with("UPDATE _orama_dispatch SET epoch = NULL")

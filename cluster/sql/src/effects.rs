@@ -28,7 +28,7 @@ pub(super) fn chain(
             error,
             before,
         } => {
-            // Not the message: its wording may change between versions.
+            // The message is not hashed, because its wording may change between versions.
             all.push(b'r');
             all.extend_from_slice(&failed.to_le_bytes());
             all.extend_from_slice(error.code.as_str().as_bytes());

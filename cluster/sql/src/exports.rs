@@ -41,7 +41,7 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
     let strip = || {
         let conn = rusqlite::Connection::open(path)?;
         conn.pragma_update(None, "journal_mode", "DELETE")?;
-        // Their indexes and triggers go with them.
+        // Dropping the tables also drops their indexes and triggers.
         let ours = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name LIKE '\\_orama\\_%' ESCAPE '\\'";
         let names = conn
             .prepare(ours)?
@@ -49,7 +49,7 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
             .collect::<Result<Vec<_>, _>>()?;
         let drop = |name: &String| format!("DROP TABLE \"{name}\";");
         conn.execute_batch(&names.iter().map(drop).collect::<String>())?;
-        // Free pages still contain deleted rows, including the platform's.
+        // Compact the file, because free pages still contain deleted rows, including the platform's.
         write_compact(path, &compact)
     };
     let made = strip().map_err(io::Error::other);

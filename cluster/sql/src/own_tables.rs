@@ -117,7 +117,7 @@ const FORGET_FORMER_OWNERS: &str = "DELETE FROM _orama_devices WHERE EXISTS \
     AND (later.updated_at, later.id) > (_orama_devices.updated_at, _orama_devices.id))";
 
 /// Counts of each function's events and dead letters, and indexes that list both by function. They were added with
-/// [`SqlRules::EventCounts`]. Each event counts with 256 bytes for what its row has besides the input.
+/// [`SqlRules::EventCounts`]. An event's size is its input plus 256 bytes of row overhead.
 const EVENT_COUNTS: &[(&str, &str)] = &[
     (
         "_orama_event_counts",
@@ -306,8 +306,8 @@ impl Set {
     }
 }
 
-/// The oldest rules that have the tables which a platform statement needs, and the newest rules that affect it. A
-/// statement must not fail because a full database has no space for unrelated tables.
+/// The oldest rules that have the tables which a platform statement needs, and the newest rules that affect it. The
+/// upper bound avoids creating unrelated tables, which could fail the statement in a full database.
 pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
     if sql == COMPACT {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)

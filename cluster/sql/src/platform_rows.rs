@@ -78,7 +78,7 @@ const BACKUP_TABLES: [BackupTable; 12] = [
         write: "INSERT INTO _orama_devices (id, user, device, provider, token, platform, app_version, created_at, \
             updated_at, last_seen) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10) ON CONFLICT DO NOTHING",
     },
-    // Events with keys need the triggers that come with this table, even if the following ones are empty.
+    // Restoring this row creates the triggers that ordered events need, even if the tables below are empty.
     BackupTable {
         table: "_orama_dispatch",
         read: "SELECT epoch FROM _orama_dispatch",

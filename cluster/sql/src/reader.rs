@@ -90,7 +90,7 @@ impl Reader {
         }
         let mut caps = INLINE_CAPS;
         let results = queries.map(|(sql, args)| {
-            // Short queries are over before SQLite looks at the clock.
+            // Check the deadline here, because short queries finish before SQLite checks it.
             if Instant::now() >= deadline {
                 return None;
             }
@@ -129,9 +129,9 @@ impl Reader {
         let mut bytes_left = caps.bytes;
         let mut ended_by = SqlCode::PayloadTooLarge;
         for query in queries {
-            // Short queries are over before SQLite looks at the clock.
+            // Check the deadline between queries, because short queries finish before SQLite checks it.
             let result = if self.conn.is_autocommit() {
-                // SQLite ends a transaction in which it had no memory left.
+                // SQLite rolled the transaction back when an earlier query ran out of memory.
                 Err(Failure::Statement(SqlError::new(
                     ended_by,
                     "not run: an earlier query took more memory than a read may have, which ended the moment that all queries see",
@@ -187,7 +187,7 @@ impl Reader {
         let rows = self.conn.run_tenant(collect);
         let took = begun.elapsed();
         if !query.own {
-            self.conn.note(sql, &statement, begun);
+            self.conn.add_timing(sql, &statement, begun);
         }
         let rows = rows.map_err(|e| self.conn.failure(e))?;
         self.conn.verify_statement()?;

@@ -83,7 +83,7 @@ impl Restore {
         })
     }
 
-    /// The clock of a committed entry, which reports it in place of a rowid. Restoring to that time undoes it.
+    /// The time to restore to in order to undo a restore. It is the entry's clock, returned in `last_insert_id`.
     pub fn undo_at(outcome: SqlOutcome) -> Result<Timestamp, SqlError> {
         match outcome {
             SqlOutcome::Committed(done) => {
@@ -113,7 +113,7 @@ pub enum RestoreError {
 
 impl From<rusqlite::Error> for RestoreError {
     fn from(error: rusqlite::Error) -> Self {
-        // Whatever the error code: this replica must not reject an entry that the others apply.
+        // A full disk is a fault regardless of the error code, because other replicas may apply the entry.
         if crate::raw::take_disk_full() {
             return EngineFault::Full.into();
         }

@@ -50,7 +50,7 @@ pub(super) fn bind(
             SqlValue::Blob(blob) => ValueRef::Blob(blob),
         };
         if let ValueRef::Text(bytes) | ValueRef::Blob(bytes) = value {
-            conn.hold(bytes.len());
+            conn.record_value_size(bytes.len());
         }
         if let Err(error) = statement.raw_bind_parameter(at + 1, Bound(value)) {
             if error.sqlite_error_code() == Some(ErrorCode::TooBig) {
@@ -85,7 +85,7 @@ impl rusqlite::ToSql for Bound<'_> {
     }
 }
 
-/// Collects the rows of a bound statement. At the limits in `caps` it stops and sets `Rows::cut`.
+/// Collects the rows of a bound statement. At the limits in `caps` it stops and sets `Rows::truncated`.
 pub(super) fn collect(
     statement: &mut Statement<'_>,
     format: RowFormat,
@@ -108,7 +108,7 @@ pub(super) fn collect(
             result.truncated = true;
             break;
         }
-        // Only now: before its first step a cached statement may have the columns of an older schema.
+        // Read the column names after the first step. Before it, a cached statement may reflect an older schema.
         let encoder = encoder.get_or_insert_with(|| {
             result.columns = names(row.as_ref());
             bytes = caps.bytes.saturating_sub(names_bytes(&result.columns));
@@ -118,8 +118,8 @@ pub(super) fn collect(
         if before > 1 {
             result.json.push(b',');
         }
-        // SQLite copies a text to add a NUL terminator, and rusqlite does not expect that to fail. The result's size
-        // limit bounds these copies.
+        // Encode outside the memory limit: SQLite copies a text to add a NUL terminator, and rusqlite does not expect
+        // that to fail. The result's size limit bounds these copies.
         if !raw::uncounted(|| encoder.row(row, &mut result.json, bytes))? {
             result.json.truncate(before);
             result.truncated = true;

@@ -15,7 +15,7 @@ use super::raw;
 /// Since [`SqlRules::Search`](orama_proto::sql::SqlRules::Search).
 pub const SCRUB: &str = "SCRUB";
 
-/// An FTS5 table is a virtual table with shadow tables. An `fts5vocab` table has none.
+/// Lists `sqlite_stat4` and the FTS5 tables. Requiring an `_idx` shadow table excludes `fts5vocab` tables.
 const TABLES: &str =
     "SELECT name FROM sqlite_schema WHERE type = 'table' AND (name = 'sqlite_stat4'
     OR (rootpage = 0 AND name || '_idx' IN (SELECT name FROM sqlite_schema))) ORDER BY name";
@@ -35,7 +35,7 @@ pub(super) fn write_scrubbed(
     write_compact(from, draft)?;
     let failed = delete_traces(draft)?;
     write_compact(draft, to)?;
-    // At most two copies exist at a time: the next one is in the write-ahead log.
+    // Delete the draft now to save space, because installing the result writes another copy to the write-ahead log.
     let _ = std::fs::remove_file(draft);
     Ok(failed)
 }
@@ -60,7 +60,7 @@ fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
         };
         match sql.execute(&statement, []) {
             Ok(_) => {}
-            Err(error) if is_about_contents(&error) => {
+            Err(error) if is_caused_by_data(&error) => {
                 let text =
                     format!("the full-text index {table} may still have deleted terms: {error}");
                 failed = Some(SqlError::new(SqlCode::InvalidArgument, text));
@@ -71,8 +71,8 @@ fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
     Ok(failed)
 }
 
-/// Whether the tenant's data caused an error, and not this machine. It must not stop the group then.
-fn is_about_contents(error: &rusqlite::Error) -> bool {
+/// Whether an error was caused by the tenant's data rather than this machine. Such errors must not stop the group.
+fn is_caused_by_data(error: &rusqlite::Error) -> bool {
     error.sqlite_error().is_none_or(|error| {
         let of_statement = [
             ffi::SQLITE_ERROR,

@@ -1,4 +1,4 @@
-//! Finds out from a statement's text what it reads and writes of its connection's state.
+//! Detects from a statement's text which session state it reads and writes.
 
 use crate::tokens::{Token, Tokens};
 
@@ -13,7 +13,7 @@ pub struct SessionUse {
     pub reads_total_changes: bool,
     /// It is an INSERT or a REPLACE.
     pub sets_rowid: bool,
-    /// It is one of those, an UPDATE or a DELETE.
+    /// It is an INSERT, REPLACE, UPDATE or DELETE.
     pub sets_changes: bool,
 }
 
@@ -37,7 +37,7 @@ impl SessionUse {
             sets_changes: is_verb(&verb, &WRITES),
             ..Self::default()
         };
-        // Most statements call nothing without arguments, and need not be tokenized.
+        // Skip tokenizing for schema definitions, and for the many statements that contain no `()`.
         let mut ends = memchr::memchr_iter(b')', sql.as_bytes());
         if is_verb(&verb, &[b"create", b"alter"])
             || !ends.any(|at| sql[..at].trim_ascii_end().ends_with('('))
@@ -101,7 +101,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_string_never_counts(text in "(changes|last_insert_rowid|insert|[()é' \n])*") {
+        fn calls_inside_string_literals_are_ignored(text in "(changes|last_insert_rowid|insert|[()é' \n])*") {
             let sql = format!("SELECT random(), '{}'", text.replace('\'', "''"));
             prop_assert_eq!(SessionUse::from_sql(&sql), SessionUse::default());
             SessionUse::from_sql(&text);

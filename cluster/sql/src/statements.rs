@@ -72,7 +72,7 @@ impl Statements {
     }
 
     pub(super) fn all(&self) -> Vec<StatementStats> {
-        // Not when a statement runs, because this is slow.
+        // Quoted strings are redacted here, because doing it for every execution would be slow.
         let shown = |stats: &StatementStats| StatementStats {
             sql: without_quoted_strings(&stats.sql),
             ..stats.clone()

@@ -49,7 +49,7 @@ pub struct Item<'a> {
 pub struct Applied {
     /// Its index in the log.
     pub index: u64,
-    /// `None`: the file had it already (replay after a restart).
+    /// `None` if the entry was already applied (replay after a restart).
     pub outcome: Option<SqlOutcome>,
     /// The rolling hash after it.
     pub hash: u128,
@@ -222,7 +222,7 @@ impl Writer {
                     let took = now - last;
                     last = now;
                     done.push(advance_mark(&mut mark, item, effects, outcome, took));
-                    // Its tables stay connected until the transaction ends.
+                    // End the batch, because FTS5 tables keep connection state until the transaction ends.
                     if self.conn.used_search() {
                         break;
                     }
@@ -277,7 +277,7 @@ impl Writer {
         };
         let (mut mark, outcome) = (self.mark, SqlOutcome::Committed(vec![done]));
         let mut applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
-        // After a crash the next startup deletes it, because no row names it.
+        // If a crash leaves this file behind, the next startup deletes it as unreferenced.
         let copy = self.path.with_extension("compact");
         let replaced = self.replace_by_compact(&copy, mark);
         for left in [&copy, &self.path.with_extension("compact-journal")] {
@@ -293,7 +293,7 @@ impl Writer {
     fn replace_by_compact(&mut self, copy: &Path, mark: Mark) -> Result<(), EngineFault> {
         let _ = std::fs::remove_file(copy);
         let fault = |conn: &Connection, error| fault(conn.failure(error));
-        // Its mark comes with the contents, in the same transaction.
+        // Write the mark into the copy, so that it is installed atomically with the contents.
         let written = compaction::write_compact(&self.path, copy)
             .and_then(|()| compaction::set_mark(copy, mark));
         written.map_err(|error| fault(&self.conn, error))?;
@@ -380,7 +380,7 @@ fn read_mark(conn: &Connection) -> Result<Mark, EngineFault> {
 
 /// Checks the integrity of the whole file.
 fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
-    // A tenant's CHECK may fail now although it passed when the row was written. That is not corruption.
+    // Skip CHECK constraints: one that passed when the row was written may fail now, which is not corruption.
     let checks = |on: bool| {
         conn.sql()
             .pragma_update(None, "ignore_check_constraints", !on)
@@ -401,8 +401,7 @@ fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
     }
 }
 
-/// Turns any failure into a fault of the replica, because statements of this engine are never at
-/// fault themselves.
+/// Converts an internal statement's failure to a replica fault, because internal statements are always valid.
 fn fault(failure: Failure) -> EngineFault {
     match failure {
         Failure::Fault(fault) => fault,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::command::{Command, Reply};
 use super::dropped::{self, Tombstones};
 use super::shape::{self, Shape};
-use super::state_machine::{DatabaseLocks, has_own};
+use super::state_machine::{DatabaseLocks, affects_event_queue};
 use super::{Expect, KEY_MAX_BYTES, REGISTERS_MAX, VALUE_MAX_BYTES};
 use orama_raft::CommittedEntry;
 use orama_sql::{Applied, Databases, EngineFault, Fenced, Item};
@@ -36,7 +36,7 @@ struct PendingTransaction {
     needs_reply: bool,
 }
 
-/// Called with the time that each newly applied entry took, and the part of the sum that is billed.
+/// Called with the duration of each newly applied entry, and the total billable time.
 pub(super) type OnApplied<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)], Duration);
 
 /// A batch of entries that is being applied. If a database proves damaged, `try_repair` tries to rebuild it
@@ -112,7 +112,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                         continue;
                     }
                     let id = transaction.database.clone();
-                    if has_own(&transaction) {
+                    if affects_event_queue(&transaction) {
                         self.own.insert(id.clone());
                     }
                     self.waiting
@@ -135,7 +135,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                     locked.passed(index);
                     drop(locked);
                     if index > known {
-                        self.dropped.lock().note(index, id);
+                        self.dropped.lock().record_drop(index, id);
                         self.registers.index = index;
                     }
                 }
@@ -154,7 +154,8 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         let Registers {
             mut changes, index, ..
         } = self.registers;
-        // A batch of transactions must not write the tombstone of a drop that runs beside it.
+        // Only a batch with drops or register writes stores tombstones. Any other batch could pick up those of a
+        // concurrent drop.
         if index > 0 {
             changes.extend(self.dropped.lock().changed());
         }
@@ -236,8 +237,8 @@ fn costs(
     costs
 }
 
-/// The time of the new entries, except compactions. Only the leader has callers waiting for replies, so neither other
-/// replicas nor a replay bill an entry again.
+/// The billable time of the new entries, excluding compactions. Only entries with a waiting caller count, so each is
+/// billed once, on the leader.
 fn billed(
     waiting: &[PendingTransaction],
     applied: &[Applied],

@@ -205,7 +205,8 @@ impl Seeds {
         let mut seed = [0; 16];
         if self.next == Self::BYTES {
             if getrandom::fill(&mut self.bytes).is_err() {
-                // Never reused: the same seed twice would give two entries the same random numbers.
+                // Derive a unique seed from the clock and a counter, so that no two entries get the same random
+                // numbers.
                 self.fallbacks += 1;
                 return xxh3_128_with_seed(&clock.0.to_be_bytes(), self.fallbacks).to_be_bytes();
             }
@@ -272,8 +273,8 @@ pub(super) enum Reply {
     TooLong,
     /// The outcome of a transaction.
     Outcome(SqlOutcome),
-    /// The transaction was decided, but this replica does not know the outcome: its copy of the
-    /// database is fenced, or came from another replica with the entry's effect in it.
+    /// The transaction is in the log, but this replica did not run it and does not know the outcome: the database is
+    /// fenced, or was copied from a replica that had already applied it.
     NotKnown,
 }
 

@@ -193,7 +193,7 @@ impl DataGroups {
         let (machine, applied) = (Arc::clone(&replica.machine), mark.applied);
         let database = id.clone();
         let fenced = tokio::task::spawn_blocking(move || {
-            // It may have been replaced meanwhile.
+            // Check the hash again, because the file may have been replaced since the comparison.
             let here = machine.databases().and_then(|d| d.hash_at(&id, applied));
             if here != Some(mark.hash) {
                 return Ok(false);

@@ -21,7 +21,7 @@ use super::{DataError, DataGroups, Replica, attempt_deadline};
 use orama_sql::disk;
 use orama_sql::{Backup, empty_file, make_plain, make_readable};
 
-/// How many copies clients may have on a node; a copy counts until it was read.
+/// Limits of concurrent copies for clients. A copy holds its slot until it is downloaded or expires.
 pub(super) const CLIENT_COPIES: Limits = Limits {
     per_node: 4,
     per_namespace: 2,

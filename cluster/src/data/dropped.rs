@@ -15,8 +15,8 @@ use orama_sql::Databases;
 /// The key prefix of internal registers.
 pub(super) const RESERVED_PREFIX: char = '\0';
 pub(super) const KEY: &str = "\0dropped";
-/// How many tombstones are kept. The oldest are evicted first. An even later entry is unlikely, and the next orphan
-/// cleanup would drop the database that it creates.
+/// How many tombstones are kept. The oldest are evicted first. If a write arrives after its tombstone was evicted,
+/// orphan cleanup drops the recreated database.
 pub(super) const DROPPED_MAX: usize = 1024;
 
 /// The number of internal registers.
@@ -62,7 +62,7 @@ impl Tombstones {
     }
 
     /// Records a drop.
-    pub(super) fn note(&mut self, index: u64, id: DatabaseId) {
+    pub(super) fn record_drop(&mut self, index: u64, id: DatabaseId) {
         self.insert(index, id);
         while self.all.len() > DROPPED_MAX {
             if let Some((_, oldest)) = self.all.pop_first() {
@@ -128,7 +128,7 @@ mod tests {
         for n in 0..=DROPPED_MAX as u64 {
             let namespace = Namespace::parse(&format!("{n:040}")).unwrap();
             let born = Timestamp(u64::MAX - n);
-            dropped.note(
+            dropped.record_drop(
                 u64::MAX - n,
                 DatabaseId {
                     namespace,
@@ -145,9 +145,9 @@ mod tests {
         let mut dropped = Tombstones::default();
         assert_eq!(dropped.changed(), None);
         for n in 1..=DROPPED_MAX as u64 + 5 {
-            dropped.note(n * 2, id(n));
+            dropped.record_drop(n * 2, id(n));
         }
-        dropped.note(9_000, id(7));
+        dropped.record_drop(9_000, id(7));
         let (key, text) = dropped.changed().unwrap();
         assert!(key.starts_with(RESERVED_PREFIX));
         assert_eq!(dropped.changed(), None, "it is written once");

@@ -59,7 +59,7 @@ impl DataGroups {
         written.map(|written| written.outcome)
     }
 
-    /// The drops and the scrubs that this node's replica has applied; `None` while none runs.
+    /// Hashes of the drops and scrubs that the local replica has applied. `None` if it is not running.
     pub(crate) fn deletions(&self, group: GroupId) -> Option<Deletions> {
         let databases = self.0.machines.read().get(&group)?.databases()?;
         let hash = |key| {
@@ -81,7 +81,8 @@ impl DataGroups {
     /// Takes a snapshot without the data that was deleted so far. Returns the index for [`Self::erase_through`].
     pub(crate) async fn begin_erasure(&self, group: GroupId, deadline: Instant) -> io::Result<u64> {
         let (running, databases) = self.running_here(group)?;
-        // Not the drop's own index: a write that came too late is rejected, but its values are in the log.
+        // Use the latest index instead of the drop's, because rejected writes after the drop also have values in the
+        // log.
         let index = running.applied_index().max(databases.registers_applied());
         running.snapshot_through(index, &no_op()?, deadline).await?;
         Ok(index)

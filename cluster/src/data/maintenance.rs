@@ -190,7 +190,7 @@ impl DataGroups {
             return;
         }
         for id in orphans.into_iter().filter(|id| self.is_orphan(id)) {
-            // The whole group waits for a drop, so it must not queue behind a long entry.
+            // Skip a busy database: a drop blocks the whole group, so it must not wait behind a long entry.
             if replica.group.is_applying(replica.machine.queue_of(&id)) {
                 continue;
             }

@@ -293,7 +293,7 @@ impl DataGroups {
             databases: self.0.databases.clone(),
         };
         let meta = self.0.meta.clone();
-        // An unknown namespace proves nothing, because nodes learn of it at different times.
+        // An unknown namespace is not stale, because this node may not have learned of it yet.
         let is_stale = move |id: &DatabaseId| {
             let entry = meta.namespace(&id.namespace);
             !id.is_platform() && entry.is_some_and(|entry| entry.created_at > id.created_at)
@@ -331,8 +331,8 @@ impl DataGroups {
         self.0.groups.remove(group).await
     }
 
-    /// Returns the local replica if the group is placed on this node and has formed. Until then, its founder would
-    /// commit alone.
+    /// Returns the local replica if the group is placed on this node and has formed. Before that, the founding node is
+    /// the only voter and would commit unreplicated writes.
     fn replica(&self, group: GroupId) -> Option<Replica> {
         let topology = self.0.meta.topology();
         let placement = topology.groups.get(&group)?;

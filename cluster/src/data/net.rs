@@ -21,7 +21,7 @@ const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 
 pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = &inner.mesh {
-        // A data group must keep working while this node's metadata lags.
+        // Accept any peer, so that data groups keep working while this node's metadata lags.
         mesh.serve(
             Service::Data,
             rpc::handler(inner, Callers::AnyPeer, respond),
@@ -286,7 +286,7 @@ impl DataGroups {
                         _ => Err(CallError::Lost(node)),
                     };
                 }
-                // The lane is shared with snapshots and blobs.
+                // Retry, because snapshots and blobs share the lane and can fill it briefly.
                 Err(CallError::Busy(_)) if Instant::now() + BUSY_RETRY_DELAY < deadline => {
                     tokio::time::sleep(BUSY_RETRY_DELAY).await;
                 }

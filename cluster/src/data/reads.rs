@@ -144,7 +144,7 @@ impl DataGroups {
                 read,
             },
         };
-        // Boxed, because every local read would otherwise move its large state around.
+        // Box the large forwarding future, so that it does not enlarge the future of every local read.
         match Box::pin(self.forward_read(group, &request, deadline, fallback)).await? {
             (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
             _ => Err(DataError::Unavailable(group)),
@@ -237,7 +237,8 @@ impl DataGroups {
         Ok(results)
     }
 
-    /// Runs cheap queries at once. They need no concurrency slot, because they take neither a thread nor much memory.
+    /// Runs cheap queries on the calling thread. They need no concurrency slot, because they use no reader thread and
+    /// little memory.
     fn query_inline(
         &self,
         replica: &Replica,

@@ -51,7 +51,7 @@ struct Rebuild<'a> {
     after: u64,
     /// How many bytes of the log may still be read.
     budget: usize,
-    /// When to give up, because applying waits.
+    /// The deadline of an immediate rebuild, which blocks the apply queue.
     until: Option<Instant>,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Rebuild<'a> {
             log.commands(after, after + 1, &mut |_, _| Ok(()))?;
         }
         let staged = databases.stage(id, copy).map_err(save_fault)?;
-        // The entries in between belong to other databases.
+        // Resume at the later index. Any entries between the copy's mark and `after` belong to other databases.
         let after = after.max(staged.mark().applied);
         Ok(Self {
             databases,
@@ -157,7 +157,8 @@ pub(super) fn in_background(
 ) -> io::Result<()> {
     let to = machine.passed(id);
     let mut rebuild = Rebuild::begin(machine, databases, id, copy, after, to)?;
-    // If the other replicas do not have the database, its previous local index is irrelevant.
+    // Require the new file to reach the old file's index, unless another replica reported that the database does not
+    // exist.
     let complete = copy.is_some() || after == 0;
     for _ in 0..EXCHANGES_MAX {
         for _ in 0..ROUNDS_MAX {
@@ -216,8 +217,8 @@ fn try_each_copy(
             Err(error) => failed = Some(error),
         }
     }
-    // Snapshots taken while it was fenced omit it, and the log may start after the last snapshot that had it. Its last
-    // backup still suffices if it has had no entries since.
+    // Next try the database's last backup, which suffices if no entries followed it. It may be in no retained snapshot,
+    // because snapshots omit fenced databases.
     match databases.last_copy(id) {
         Ok(None) => {}
         Ok(Some(backup)) => match attempt(Some(&backup.path), now) {
@@ -226,7 +227,7 @@ fn try_each_copy(
         },
         Err(error) => failed = Some(error),
     }
-    // A log that was never purged has every entry.
+    // Finally replay from an empty database, which works if the log was never purged.
     match attempt(None, 0) {
         Ok(()) => Ok(0),
         Err(error) => Err(failed.unwrap_or(error)),

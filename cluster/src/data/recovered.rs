@@ -24,7 +24,7 @@ use crate::data_dir::recovery_marker::orphan_cleanup_paused;
 use orama_raft::DiskMachine;
 use orama_sql::DatabasesOptions;
 
-/// The register. Its value is the recovered node, or nothing once databases may be dropped again.
+/// The register that pauses orphan cleanup. It holds the recovered node's id, and is empty once cleanup resumes.
 const KEY: &str = "_orama/recovered";
 /// How long changing it may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -76,8 +76,8 @@ impl DataGroups {
         }
     }
 
-    /// Whether this node's replica runs and has received everything that was decided until now. Databases may
-    /// still be applying it: one tenant's long entry must not make the node unready.
+    /// Whether the local replica is running and has received all committed entries. It does not wait for databases to
+    /// apply them, so that one tenant's long entry cannot make the node unready.
     pub(crate) async fn is_current(&self, group: GroupId, deadline: Instant) -> bool {
         matches!(
             self.register_here(group, "ready", deadline).await,

@@ -31,7 +31,7 @@ use account::{Account, Waiter};
 use orama_raft::{Admission, AdmissionPermit};
 pub(super) use queue_budget::QueueBudget;
 
-/// How long the in-flight writes of a group may be expected to take together.
+/// The limit on the total expected duration of a group's in-flight writes.
 const BACKLOG: Duration = Duration::from_millis(200);
 /// The limits of one database's in-flight writes. They are a fraction of the capacity of a group's apply queues, so the
 /// writes behind one long entry cannot fill the queues.
@@ -112,7 +112,7 @@ struct WritePermit {
 
 impl Drop for WritePermit {
     fn drop(&mut self) {
-        self.scheduler.ended(&self.ticket);
+        self.scheduler.finish_write(&self.ticket);
     }
 }
 
@@ -175,11 +175,11 @@ impl WriteScheduler {
         self.state.lock().applied(id, costs);
     }
 
-    fn ended(self: &Arc<Self>, ticket: &Ticket) {
+    fn finish_write(self: &Arc<Self>, ticket: &Ticket) {
         // Unlock before granting: a permit whose caller has given up is dropped, which locks the state.
         let (granted, late) = {
             let mut state = self.state.lock();
-            let granted = state.ended(ticket, Instant::now());
+            let granted = state.finish_write(ticket, Instant::now());
             self.update_gauge(&mut state);
             granted
         };
@@ -221,8 +221,8 @@ impl Drop for WriteScheduler {
 }
 
 impl State {
-    /// Forgets the accounts of an earlier term, and returns them: they must be dropped while the state is not locked.
-    /// A caller may have read its term just before an election, so the term never goes back.
+    /// Resets the state for a newer term, and returns the old accounts for the caller to drop after unlocking. An older
+    /// term is ignored, because a caller may have read it just before an election.
     fn enter_term(&mut self, term: u64) -> Option<HashMap<DatabaseId, Account>> {
         if self.term >= term {
             return None;
@@ -276,7 +276,7 @@ impl State {
     }
 
     /// Completes a write. Returns the queued writes that now fit, and how many had given up.
-    fn ended(&mut self, ticket: &Ticket, now: Instant) -> (Vec<Granted>, u64) {
+    fn finish_write(&mut self, ticket: &Ticket, now: Instant) -> (Vec<Granted>, u64) {
         let account = self.accounts.get_mut(&ticket.id);
         let Some(account) = account.filter(|_| ticket.term == self.term) else {
             return (Vec::new(), 0);
@@ -302,7 +302,7 @@ impl State {
     }
 
     fn applied(&mut self, id: &DatabaseId, costs: &[(Shape, Duration)]) {
-        // Without writes in flight, the entries are replayed or from another leader.
+        // Ignore the timings if no write is in flight: such entries are replayed or from another leader.
         if let Some(account) = self.accounts.get_mut(id).filter(|a| a.in_flight > 0) {
             for (shape, took) in costs {
                 account.costs.learn(*shape, *took);

@@ -46,7 +46,7 @@ impl DataGroups {
         let started = Instant::now();
         let deadline = deadline.min(started + transaction.limits.time());
         let mut result = self.write(transaction, deadline).await;
-        // The replicas have hashed the error as older releases do. The caller can try again after the upgrade.
+        // Make the error retryable only here, because replicas must hash the same error code as older releases.
         if let Ok(written) = &mut result
             && let SqlOutcome::RolledBack { error, .. } = &mut written.outcome
             && orama_sql::needs_search_rules(&error.message)
@@ -100,7 +100,7 @@ impl DataGroups {
         transaction: &SqlTransaction,
         deadline: Instant,
     ) -> Option<Result<Written, DataError>> {
-        // An oversized transaction would fail on every replica.
+        // Check the size first, because forwarding an oversized transaction cannot help.
         let bytes = match Command::encode_transaction(transaction) {
             Ok(bytes) if bytes.len() <= ENTRY_MAX_BYTES => bytes,
             _ => return Some(Err(LimitCause::EntrySize.exceeded())),
@@ -154,7 +154,7 @@ impl DataGroups {
         let _ = self.0.sql_time.set(Box::new(listener));
     }
 
-    /// Reports the time since `began` to that listener.
+    /// Reports the time since `began` to the [`Self::on_sql_time`] listener.
     pub(super) fn bill(&self, database: &DatabaseId, began: Instant) {
         if let Some(listener) = self.0.sql_time.get() {
             listener(database, began.elapsed());

@@ -77,8 +77,8 @@ pub(super) type OwnWrites = Arc<OnceLock<Box<dyn Fn(&DatabaseId) + Send + Sync>>
 /// Called with the time that a tenant's statements took in SQLite. Must not block.
 pub(super) type SqlTime = Arc<OnceLock<Box<dyn Fn(&DatabaseId, Duration) + Send + Sync>>>;
 
-/// Whether a transaction has platform statements that concern the listener.
-pub(super) fn has_own(transaction: &SqlTransaction) -> bool {
+/// Whether a transaction has platform statements that the [`OwnWrites`] listener must be notified of.
+pub(super) fn affects_event_queue(transaction: &SqlTransaction) -> bool {
     let mut ops = transaction.ops.iter();
     ops.any(|op| op.kind == OpKind::Own && orama_sql::concerns_queue(&op.sql))
 }
@@ -193,7 +193,8 @@ impl DataStateMachine {
     /// The index up to which a database has applied its entries, or skipped them while it was fenced. While the
     /// database is locked, it has seen no later entry.
     pub(super) fn passed(&self, id: &DatabaseId) -> u64 {
-        // In this order, because `finished` advances `progress` before it forgets a database.
+        // Read `locks` before `progress`, because `finished` advances `progress` before it removes a database from
+        // `locks`.
         let last = self.locks.last(id);
         last.max(self.progress.lock().index())
     }
@@ -266,13 +267,14 @@ impl DiskMachine for DataStateMachine {
     fn route(&self, command: &[u8]) -> Route {
         match command::target(command) {
             Some(Target::Registers) => Route::Queue(QueueKey::GROUP),
-            // Its outcome depends on the tombstone, which a later drop may evict.
+            // Order a write to a dropped database with the drops, because a later drop may evict its tombstone.
             Some(Target::Database(id)) if self.dropped.lock().by(&id).is_some() => {
                 Route::Queue(QueueKey::GROUP)
             }
             Some(Target::Database(id)) => Route::Queue(self.queue_of(&id)),
             Some(Target::Drop(id)) => Route::Exclusive(self.queue_of(&id)),
-            // It stops the group. No database may get past it, because a newer release will apply it.
+            // An undecodable entry stops the group. Run it exclusively, so that no database moves past it before a
+            // newer release can apply it.
             None => Route::Exclusive(QueueKey::GROUP),
         }
     }
@@ -365,7 +367,7 @@ impl DiskMachine for DataStateMachine {
         let databases = self.opened()?;
         let pairs = without_index(manifest);
         let floor = Progress::from_resumed(at).floor()?;
-        // A database that is being rebuilt must not get its file from the old state.
+        // The lock keeps a concurrent rebuild from installing a file that predates this snapshot.
         let _replacing = self.replacing.lock();
         let mut progress = self.progress.lock();
         databases.reset(&pairs, Some(&floor)).map_err(save_fault)?;
@@ -391,7 +393,8 @@ impl DiskMachine for DataStateMachine {
                     let text = "some members run an older release that does not support the platform's tables";
                     return Err(text.into());
                 }
-                // A tenant's statements beside them may use search. The writer then limits the tables itself.
+                // Do not lower the rules if tenant statements may need full-text search. The writer then chooses which
+                // platform tables to create (`rules_of_own_tables`).
                 let is_mixed = transaction.ops.iter().any(|op| op.kind != OpKind::Own);
                 if !is_mixed || rules < SqlRules::Search {
                     rules = rules.min(newest);

@@ -35,7 +35,7 @@ pub(super) enum CopyFor {
     Backup,
 }
 
-/// What a replica does with a past copy of a database.
+/// The purpose of a point-in-time copy of a database: export, query or restore.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum PastFor {
     Export,

@@ -21,7 +21,7 @@ const SCHEMA_PRAGMAS: [&str; 5] = [
 const COLUMN_PRAGMAS: [&str; 3] = ["table_info", "table_list", "table_xinfo"];
 /// PRAGMAs for header fields that belong to the tenant.
 const NUMBER_PRAGMAS: [&str; 2] = ["application_id", "user_version"];
-/// PRAGMAs that show the file or the library: in reads only, and only without a value.
+/// PRAGMAs that describe the file or the library. They are allowed only in reads, and only without a value.
 const READ_PRAGMAS: [&str; 9] = [
     "collation_list",
     "compile_options",
@@ -56,14 +56,14 @@ pub(super) fn check_pragma(name: &str, value: Option<&str>, mode: Mode) -> Resul
     {
         return Ok(false);
     }
-    // These are valid in a write.
+    // These PRAGMAs are valid in a write, so a read gets the error that suggests one.
     let keys = among(&["foreign_keys", "defer_foreign_keys"]) && value.is_some();
     if mode == Mode::Read && (among(&NUMBER_PRAGMAS) || keys) {
         return Err(CHANGES.into());
     }
     if mode == Mode::Write && among(&["defer_foreign_keys"]) && value.is_some_and(is_on) {
-        // It changes how statements compile, like a schema change. It ends with the entry
-        // (`Connection::settle_foreign_keys`). OFF is not allowed, because it would discard pending violations.
+        // Report a schema change, because deferring changes how statements compile. `Connection::settle_foreign_keys`
+        // resets it after the entry. OFF is not allowed, because it would discard pending violations.
         return Ok(true);
     }
     if mode == Mode::Write && among(&["foreign_keys"]) && value.is_some() {

@@ -60,12 +60,12 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("EXPLAIN DROP TABLE t", "EXPLAIN", WRITES),
     ("EXPLAIN UPDATE _orama_state SET applied = 0", "EXPLAIN", RESERVED),
 
-    // Another file, the connection, the transaction.
+    // Statements that affect other files, the connection or the transaction.
     ("ATTACH 'x.db' AS x", "ATTACH", "ATTACH"),
     ("DETACH main", "ATTACH", "ATTACH"),
     ("VACUUM", "VACUUM", "VACUUM"),
     ("VACUUM INTO 'x.db'", "VACUUM", "VACUUM"),
-    // After everything that SQLite skips. `Vacuum_1` is no keyword, but replicas have always rejected it this way.
+    // VACUUM is detected after any prefix that SQLite skips. `Vacuum_1` has always been rejected as VACUUM.
     (";\u{feff};/*/ ; */\x0c--*/\r\n\x0bVacuum_1", "VACUUM", "VACUUM"),
     ("; -- VACUUM\n \u{feff}/* VACUUM", "no statement", "no statement"),
     ("BEGIN", "SAVEPOINT are not", "SAVEPOINT are not"),
@@ -234,7 +234,7 @@ fn pragma_rejection_matches_the_authorizer() {
 
 /// The names that SQLite generates for the columns of a view must not be stored.
 #[test]
-fn columns_are_not_shown_to_writes() {
+fn column_pragmas_are_rejected_in_writes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t.db");
     let writer = Connection::writer(&path).unwrap();

@@ -112,7 +112,7 @@ impl Shared {
         CountingGuard(&self.counting)
     }
 
-    /// A tenant's statement is about to be prepared.
+    /// Resets the per-statement state before a statement is prepared.
     pub(super) fn prepare(&self, word: FirstWord) {
         self.word.store(word as u8, Relaxed);
         self.references_left.store(REFERENCES_MAX, Relaxed);
@@ -126,18 +126,17 @@ impl Shared {
         let created_table = self.created_table.lock().take();
         created_table.and_then(|(table, filled)| filled.then_some(table))
     }
-    /// The statement has an argument or a literal of this many bytes.
-    pub(super) fn hold(&self, bytes: usize) {
+    /// Records the size of an argument or literal. The largest sets the cost of a step ([`HELD_BYTES_PER_STEP`]).
+    pub(super) fn record_value_size(&self, bytes: usize) {
         self.held.fetch_max(bytes as u64, Relaxed);
     }
-    /// The statement was prepared. What SQLite compiles by itself while the statement runs is not
-    /// counted.
+    /// Lifts the reference limits after preparing, so that they do not apply to SQL that SQLite compiles internally.
     pub(super) fn prepared(&self) {
         self.references_left.store(u32::MAX, Relaxed);
         self.selects_left.store(u32::MAX, Relaxed);
     }
-    /// An ALTER is about to be prepared, in a database of this many pages.
-    pub(super) fn alters(&self, pages: u64) {
+    /// Records the database's page count before an ALTER, to charge for its table scan.
+    pub(super) fn set_altered_pages(&self, pages: u64) {
         self.altered_pages.store(pages, Relaxed);
     }
     /// Counts a reference, and returns an error message if it exceeds a limit. SQLite resolves view columns and loads
@@ -173,11 +172,11 @@ impl Shared {
     pub(super) fn take_denied(&self) -> Option<String> {
         self.denied.lock().take()
     }
-    /// Whether a statement was prepared, since this was last taken, that changes the schema or statistics.
+    /// Whether a statement that changes the schema or statistics was prepared since the last `take_schema_changed`.
     pub(super) fn schema_changed(&self) -> bool {
         self.schema_changed.load(Relaxed)
     }
-    /// Notes that the remembered schema may have been rolled back.
+    /// Marks the cached schema as stale, so that the next entry reloads it.
     pub(super) fn invalidate_schema(&self) {
         self.schema_changed.store(true, Relaxed);
     }
@@ -192,7 +191,7 @@ impl Shared {
             _ => Ended::No,
         }
     }
-    /// The budget of the entry that runs.
+    /// The step budget of the current entry.
     pub(super) fn steps(&self) -> u64 {
         self.steps.load(Relaxed)
     }
@@ -256,7 +255,7 @@ impl Shared {
     /// The progress handler: whether to interrupt.
     pub(super) fn tick(&self) -> bool {
         if let Some((deadline, cancelled)) = &*self.read.lock() {
-            // FTS5 calls again after a fixed amount of new work.
+            // Reset the meter, so that FTS5 calls this handler again only after a fixed amount of new work.
             meter::reset();
             if cancelled.load(Relaxed) {
                 return self.interrupt(Ended::Cancelled);

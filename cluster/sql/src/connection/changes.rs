@@ -44,7 +44,7 @@ impl Changes {
         self.largest_rowid |= !deleted && rowid == i64::MAX;
         self.add(xxh3_128(&rowid.to_le_bytes()));
     }
-    /// A rotation, so that the order counts too and equal changes do not cancel out.
+    /// Rotates the sum before adding, so that order matters and equal changes do not cancel out.
     fn add(&mut self, hash: u128) {
         self.sum = self.sum.rotate_left(5).wrapping_add(hash);
     }
@@ -81,7 +81,7 @@ impl RowObserver for Changes {
                 }
             }
         }
-        // A row is read, copied and written in a few steps, however long it is.
+        // Charge by size, because a row of any length takes only a few VM steps.
         meter::work(buffer.len());
         let hash = xxh3_128(buffer);
         self.add(hash);

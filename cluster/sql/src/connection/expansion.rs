@@ -35,7 +35,7 @@ pub(super) const EXPANDED_MAX: u64 = 1 << 20;
 const EXPANDED_SCHEMA_MAX: u64 = 16 << 20;
 /// The maximum size of a table with its generated columns expanded, so that one program can read them all.
 const EXPANDED_TABLE_MAX: u64 = 512 << 10;
-/// Bytes of the texts of a schema: every connection parses and keeps them.
+/// The maximum size of a schema's SQL text, which every connection parses and keeps in memory.
 const SCHEMA_TEXT_MAX: u64 = 1 << 20;
 /// SQLite itself stops at a thousand copies of a CTE, so a text of this length without views needs no check.
 const SHORT: usize = EXPANDED_MAX as usize / 1024;
@@ -100,7 +100,7 @@ impl Connection {
         if self.tenant == Mode::Read {
             return Ok(());
         }
-        // Work since the last statement came from compiling, which depends on the connection's cache.
+        // Discard the work since the last statement: it came from compiling, which depends on the connection's cache.
         meter::reset();
         match meter::charge(steps) {
             true => Ok(()),
@@ -123,7 +123,7 @@ impl Connection {
         match self.tenant {
             // SQLite would otherwise recompile cached statements while they run, without any limit.
             Mode::Read => self.conn.flush_prepared_statement_cache(),
-            // The entry's next statement may fire triggers whose views have changed.
+            // Check the size now, because the entry's next statement may fire triggers whose views have changed.
             _ => {
                 let bytes = self.check_schema_size()?;
                 self.charge_steps(bytes.saturating_mul(SCHEMA_STEPS_PER_BYTE))?;
@@ -181,7 +181,8 @@ impl Connection {
         self.expansion_cache.borrow_mut().views = Some(Arc::clone(&views));
         Ok(views)
     }
-    /// A full-text table with external content counts as a view of it, because FTS5 compiles a SELECT for each cursor.
+    /// Adds each external-content full-text table as a view of its content table, because FTS5 compiles a SELECT for
+    /// each cursor.
     fn with_content_views(&self, mut views: Vec<(String, String)>) -> Result<Views, Failure> {
         let sql = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0";
         for (name, create) in self.schema_texts(sql)? {

@@ -118,7 +118,7 @@ impl Connection {
         }
     }
 
-    /// A statement that was denied memory.
+    /// The error for a statement that was denied memory.
     pub(super) fn out_of_memory(&self, denied: Denied) -> SqlError {
         let mib = |bytes: u64| bytes >> 20;
         match denied {
@@ -144,7 +144,7 @@ impl Connection {
         }
     }
 
-    /// An entry whose budget is spent.
+    /// The error for an entry that has exhausted its step budget.
     pub(super) fn out_of_steps(&self) -> SqlError {
         SqlError::new(
             SqlCode::DeadlineExceeded,
@@ -155,7 +155,7 @@ impl Connection {
         )
     }
 
-    /// Whether a statement that may have used FTS5 was interrupted. FTS5 does not always pass that on.
+    /// Whether a statement that may have used FTS5 was interrupted. FTS5 does not always report the interrupt.
     pub(super) fn interrupted_search(&self) -> bool {
         self.used_search() && self.shared.ended() != Ended::No
     }
@@ -170,7 +170,7 @@ impl Connection {
     }
 }
 
-/// The fault that an extended code stands for, if it does.
+/// Maps an extended result code to a fault of this machine. `None` for a statement failure.
 fn fault(code: i32, message: &str, disk_full: bool, tenant: Mode) -> Option<EngineFault> {
     let io = || Some(EngineFault::Io(truncated(message.to_owned())));
     match code & 0xff {
@@ -192,7 +192,7 @@ fn fault(code: i32, message: &str, disk_full: bool, tenant: Mode) -> Option<Engi
         | ffi::SQLITE_PERM
         | ffi::SQLITE_NOLFS
         | ffi::SQLITE_SCHEMA => io(),
-        // The pages are intact. A tenant's statements can make FTS5 report this, on every replica alike.
+        // Not a fault: the pages are intact, and a tenant's statements can cause this FTS5 error on every replica.
         ffi::SQLITE_CORRUPT if code == ffi::SQLITE_CORRUPT_VTAB => None,
         ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => {
             Some(EngineFault::Damaged(truncated(message.to_owned())))

@@ -19,7 +19,7 @@ use crate::rows::{self, Caps};
 
 /// A statement qualifies while its last run took less than this.
 const FAST: Duration = Duration::from_micros(200);
-/// The longest statement, argument or constant. SQLite's allocator denies values from twice this size.
+/// The longest statement, argument or constant. During an inline read, allocations of twice this size are denied.
 const VALUE_MAX_BYTES: usize = 4096;
 /// SQLite checks the deadline only in loops, so the length of the program bounds the time between two checks.
 const INSTRUCTIONS_MAX: usize = 256;
@@ -31,7 +31,7 @@ const FUNCTIONS: &str = "abs avg coalesce count current_date current_time curren
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
-    /// It ran once. Many texts never run again, so its program is not examined yet.
+    /// The statement ran once. Its program is examined only on the second run, because many statements never repeat.
     Seen,
     /// Its program is not bounded.
     Never,
@@ -45,7 +45,7 @@ enum Verdict {
 pub(super) struct Verdicts(HashMap<Box<str>, Verdict>);
 
 impl Connection {
-    /// Learns from a query that has just succeeded on a reader thread.
+    /// Updates the verdict of a query that has just succeeded on a reader thread.
     pub(crate) fn learn(&self, sql: &str, statement: &Statement<'_>, took: Duration) {
         // SQLite compiles a statement for every run if its plan depends on an argument, as for a partial index.
         let is_fast = statement.reset_status(StatementStatus::RePrepare) == 0 && took < FAST;
@@ -90,7 +90,7 @@ impl Connection {
         (begins("select") || begins("with")) && examine().unwrap_or(false)
     }
 
-    /// Whether a query is worth an attempt. Does not call SQLite.
+    /// Whether a query qualifies for an inline read. Does not call SQLite.
     pub(crate) fn may_run_inline(&self, sql: &str, args: &[SqlValue]) -> bool {
         let is_small = |arg: &SqlValue| match arg {
             SqlValue::Text(text) => text.len() <= VALUE_MAX_BYTES,
@@ -127,7 +127,7 @@ impl Connection {
             };
             let collect = || rows::collect(&mut statement, format, caps);
             let (rows, denied) = raw::watch(no_large_values, collect);
-            self.note(sql, &statement, begun);
+            self.add_timing(sql, &statement, begun);
             rows.ok().filter(|rows| denied.is_none() && !rows.truncated)
         };
         let rows = run();

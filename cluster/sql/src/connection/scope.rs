@@ -52,8 +52,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Installs or removes the vector functions, before an entry begins. That entry reloads the schema, in which
-    /// SQLite has resolved functions too.
+    /// Installs or removes the vector functions before an entry begins. A change invalidates the schema, because SQLite
+    /// resolves functions when it loads the schema.
     pub(crate) fn offer_vectors(&self, is_offered: bool) -> Result<(), EngineFault> {
         let changed = match (self.has_vectors.get(), is_offered) {
             (false, true) => crate::functions::vector::install(&self.conn),
@@ -100,8 +100,8 @@ impl Connection {
         self.conn
             .set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, on)
             .map_err(|error| failure::open_fault(&error))?;
-        // Foreign key checks are compiled in. A cached statement would recompile while it runs, and use up steps only
-        // on the replicas that had cached it.
+        // Flush the cache, because foreign key checks are compiled into statements. A stale statement would recompile
+        // while it runs, and use up steps only on the replicas that had cached it.
         self.conn.flush_prepared_statement_cache();
         self.foreign_keys_off.set(!on);
         Ok(())
@@ -112,7 +112,7 @@ impl Connection {
     /// an entry without foreign keys, the count can even be negative, which COMMIT would reject.
     pub(crate) fn settle_foreign_keys(&self) -> Result<(), EngineFault> {
         let _open = self.shared.mode(Mode::Open);
-        // The PRAGMA takes effect when it is compiled. Running it would invalidate all cached statements.
+        // Only compile the PRAGMA, which is enough to apply it. Running it would invalidate all cached statements.
         self.conn
             .prepare("PRAGMA defer_foreign_keys=OFF")
             .map(drop)

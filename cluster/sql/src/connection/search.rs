@@ -11,7 +11,7 @@ use orama_proto::sql::SqlRules;
 use super::{Connection, Failure, FirstWord, Mode};
 use crate::authorizer::Search;
 
-/// A connection's use of full-text tables: for a writer in the current entry, for a reader ever.
+/// A connection's use of full-text tables. A writer resets it for each entry, and a reader never does.
 #[derive(Debug, Default)]
 pub(super) struct SearchUse {
     /// Set by FTS5 itself.
@@ -49,8 +49,8 @@ impl Connection {
             && !self.shared.search.is_reloaded.swap(true, Relaxed)
     }
 
-    /// FTS5 compiles statements while the budget runs, and a content view whose columns a connection already knows
-    /// would cost less. Charges a step per byte of the schema, as a schema change does.
+    /// Reloads the schema, so that FTS5's internal statements cost the same on every replica, whichever views the
+    /// connection had already resolved. Charges a step per byte of the schema, as a schema change does.
     pub(super) fn reload_for_search(&self) -> Result<(), Failure> {
         let _open = self.shared.mode(Mode::Open);
         let sql = "SELECT sum(length(sql)) FROM main.sqlite_schema";
@@ -61,14 +61,15 @@ impl Connection {
         self.charge_steps(bytes.unsigned_abs())
     }
 
-    /// Writes the terms that FTS5 has buffered, within the entry's budget and hash. A savepoint makes it do so.
+    /// Opens a savepoint to make FTS5 write its buffered terms, so that they count toward the entry's budget and hash.
     pub(crate) fn flush_search(&self) -> Result<(), Failure> {
         if !self.used_search() {
             return Ok(());
         }
         self.shared.prepare(FirstWord::Other);
         self.shared.prepared();
-        // Not cached, so that its step counter begins at 0. FTS5's statements are judged as the tenant's.
+        // The savepoint is not cached, so that its step counter begins at 0. FTS5's statements are authorized as the
+        // tenant's.
         let open = self.shared.mode(Mode::Open);
         let savepoint = self.conn.prepare("SAVEPOINT flush");
         drop(open);

@@ -54,7 +54,7 @@ impl TestFile {
     }
 }
 
-/// Runs one statement of a tenant inside an entry that has begun, all rows of it.
+/// Runs a tenant's statement in the current entry, and returns all rows.
 fn step(conn: &Connection, sql: &str, args: &[Value]) -> Result<Vec<Vec<Value>>, Failure> {
     let rows = {
         let mut statement = conn.prepare(sql)?;

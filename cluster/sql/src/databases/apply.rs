@@ -75,7 +75,7 @@ impl Databases {
             let info = slot.info.lock();
             info.incomplete().then_some(info.required)
         };
-        // The rebuild must first apply the missing entries. A later entry would hide the gap.
+        // Fence the database if its rebuild left entries missing, because applying a later entry would hide the gap.
         if let Some(required) = required
             && items.first().is_some_and(|item| item.index > required)
         {
@@ -184,8 +184,8 @@ impl Databases {
     fn open_writer(&self, slot: &Arc<Slot>, work: &mut Work) -> Result<Writer, WriterError> {
         let (first, new, at_least) = {
             let info = slot.info.lock();
-            // It was created after the floor, so replay can recreate it. An earlier crash than the last may have lost
-            // it, if it was not opened in between.
+            // A database that was created after the floor can be recreated by replay. This also applies after a clean
+            // shutdown, because an earlier crash may have lost the file unnoticed.
             let new = !info.hardened && info.required == 0;
             // During a rebuild, the file may be behind its required index.
             let at_least = match info.verified {

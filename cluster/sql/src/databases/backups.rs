@@ -19,7 +19,8 @@ use crate::disk::sync_dir;
 /// Serial numbers of backups. Its lock is held while backups are made and deleted.
 pub(super) struct Backups {
     next: u64,
-    /// The backups of the last unpacked snapshot. The caller of `keep` may not know its manifest yet.
+    /// The backups of the last unpacked snapshot. `keep` preserves them, because its caller may not have their manifest
+    /// yet.
     pub(super) unpacked: BTreeSet<String>,
 }
 

@@ -97,7 +97,7 @@ impl Databases {
         if mark.applied == 0 {
             return Ok(());
         }
-        // The log will not replay these entries again.
+        // Sync the history too, because entries up to the new floor are never replayed.
         self.histories().sync(slot);
         let _timed = Timer::new(&self.metrics.checkpoint_seconds);
         let synced = self.handles.open_with_retry(|| {
@@ -157,7 +157,7 @@ impl Databases {
     pub fn checkpoint(&self) -> Result<(), SaveFault> {
         self.readers.close_old();
         self.trim();
-        // Raising the floor checkpoints them too.
+        // Skip this round if the floor is being raised, which also checkpoints the logs.
         let Some(_floor) = self.floor.try_lock() else {
             return Ok(());
         };

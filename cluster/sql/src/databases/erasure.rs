@@ -12,10 +12,10 @@ use crate::disk;
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Databases {
-    /// Deletes the files that rebuilds set aside. Fails while a database is fenced: its file and its last copy may
-    /// have deleted rows, and are needed.
+    /// Deletes quarantined files. Fails while a database is fenced, because its file and last backup may contain
+    /// deleted rows but cannot be removed yet.
     pub fn erase_set_aside(&self) -> io::Result<()> {
-        // No file is exchanged meanwhile.
+        // The lock prevents concurrent file swaps.
         let _floor = self.floor.lock();
         if let Some(fenced) = self.list().into_iter().find(|it| it.fenced.is_some()) {
             let why = format!("the database {} is fenced", fenced.id);
@@ -31,8 +31,8 @@ impl Databases {
         self.backups.lock().unpacked.clear();
     }
 
-    /// Checkpoints and truncates the write-ahead logs of scrubbed databases. Until then their files have the old
-    /// pages. A failure of one database does not hold up the others.
+    /// Checkpoints and truncates the write-ahead logs of scrubbed databases, which removes the old pages from disk.
+    /// Continues with the other databases if one fails.
     pub fn truncate_scrubbed_logs(&self) -> Result<(), SaveFault> {
         let mut result = Ok(());
         for slot in self.table.all() {
@@ -47,11 +47,11 @@ impl Databases {
     fn truncate_scrubbed_log(&self, slot: &Slot) -> Result<(), SaveFault> {
         let _floor = self.floor.lock();
         self.check_open()?;
-        // Most pages are written before writes have to wait.
+        // Checkpoint most pages before taking the lock that blocks writes.
         let copied = self
             .handles
             .open_with_retry(|| files::checkpoint(&slot.path));
-        // The group's checkpoints must not wait for a long entry.
+        // Use a timeout, so that a long entry cannot block group checkpoints through the `floor` lock.
         let work = slot.work.try_lock_for(BUSY_TIMEOUT);
         if slot.retired() {
             return Ok(());

@@ -1,9 +1,9 @@
 //! Operations on whole files: checkpoints, copies, checksums, and the list of files that a database
 //! has.
 //!
-//! A database file that SQLite has open in this process is never opened here by other means:
-//! closing any descriptor of it would drop the POSIX locks that SQLite holds. Write-ahead
-//! logs carry no locks (`nolockIoMethods` in SQLite's `os_unix.c`) and may be.
+//! Never open a database file directly while SQLite has it open in this process: closing any descriptor of it would
+//! drop SQLite's POSIX locks. Write-ahead logs are safe to open, because they carry no locks (`nolockIoMethods` in
+//! SQLite's `os_unix.c`).
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};

@@ -57,7 +57,7 @@ impl Databases {
                     match results {
                         Ok(results) => {
                             pooled.release();
-                            // Its log may have been deleted before the first query opened it.
+                            // Retry if the file was retired: the queries may have run without its write-ahead log.
                             if let Some(slot) = slot.as_ref().filter(|slot| slot.retired()) {
                                 Self::wait_until_removed(slot);
                                 continue;
@@ -145,8 +145,8 @@ impl Databases {
         ))
     }
 
-    /// Waits until a retired slot is removed, during which its `work` lock is held. Then deletes the write-ahead log
-    /// that a connection which outlived the file may have recreated.
+    /// Waits for the removal of a retired slot by taking its `work` lock. Then deletes any write-ahead log that a
+    /// remaining connection has recreated.
     pub(super) fn wait_until_removed(slot: &Slot) {
         let _work = slot.work.lock();
         if !slot.path.exists() {

@@ -256,7 +256,7 @@ impl PooledReader<'_> {
         // Check under the lock: a deletion first retires the slot, and then closes its idle connections.
         let retired = self.slot.as_ref().is_some_and(|slot| slot.retired());
         if readers.closed.load(Ordering::Relaxed) || retired {
-            // Closing takes the lock.
+            // Unlock first, because dropping `self` locks the pool.
             drop(pool);
             return;
         }

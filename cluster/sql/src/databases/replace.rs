@@ -211,8 +211,8 @@ impl Databases {
         points::reached("copy named");
         self.metrics.replaced.inc();
         if let (Some(old), Some(work)) = (&old, old_work.as_mut()) {
-            // Kept for inspection. It only costs disk space, which is bounded.
-            // The exchange is done: failing here would leave a file that nobody completes.
+            // Quarantine the old file for inspection. Only log a failure: the swap is committed, and the caller must
+            // still finish the rebuild.
             if let Err(error) = self.discard(old, work, true) {
                 tracing::warn!(database = %id, %error, "cannot delete a replaced file; it stays until the next start");
             }
@@ -313,7 +313,7 @@ impl Databases {
         }
         sync_dir(dir)?;
         layout::sweep(dir, &std::collections::BTreeSet::new())?;
-        // Generations start again, so an old history would be taken for a new file's.
+        // Delete the histories: generations restart, so an old history could be mistaken for a new file's.
         disk::remove_dir(&layout::history(dir))?;
         let mut state = State::new();
         let rows = install_all(dir, &manifest, || {

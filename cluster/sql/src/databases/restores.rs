@@ -129,8 +129,8 @@ impl RestoreFiles<'_> {
         Ok(parsed.map(|(id, ..)| id).collect())
     }
 
-    /// The past copies that no entry needs, if no replay starts before the entry `snapshot` and every entry that was
-    /// committed at `now` is applied.
+    /// The past copies that can be deleted. The caller guarantees that no replay starts before the entry `snapshot`,
+    /// and that every entry committed by `now` is applied.
     pub fn unneeded(&self, snapshot: u64, now: Timestamp) -> io::Result<Vec<PathBuf>> {
         let dir = self.dir.join(DIR);
         let mut unneeded = Vec::new();
@@ -140,10 +140,10 @@ impl RestoreFiles<'_> {
             };
             let is_unneeded = match (self.table.get(&id), index) {
                 (None, _) => true,
-                // It skips its entries until it is rebuilt.
+                // A fenced database may need the copy when its rebuild applies the skipped entries.
                 (Some(slot), _) if slot.fence().is_some() => false,
                 (_, Some(index)) => index <= snapshot,
-                // Its entry would be rejected.
+                // An unused copy can go once it has expired or predates a scrub, because its entry would be rejected.
                 (Some(slot), None) => {
                     file.expires.0.saturating_add(COMMIT_MICROS) < now.0
                         || file.version < scrub_version(&slot.path).map_err(io_error)?

@@ -69,14 +69,14 @@ pub(super) struct Info {
     pub(super) log_bytes: u64,
     /// Whether the next group checkpoint must sync it.
     pub(super) dirty: bool,
-    /// Bytes of its log when readers last kept it from being emptied.
+    /// The size of the write-ahead log at the last warning that readers block its truncation.
     pub(super) blocked: u64,
     /// Whether pages from before a scrub may remain until the write-ahead log is truncated.
     pub(super) may_have_scrubbed_pages: bool,
     pub(super) fenced: Option<Box<str>>,
     pub(super) saved: Option<Box<Saved>>,
     pub(super) recent: VecDeque<(u64, u128)>,
-    /// Boundaries between two entries of this database, and its hash there.
+    /// Recent boundaries (see [`BOUNDARY`]), each with the database's hash at that index.
     pub(super) boundaries: VecDeque<(u64, u128)>,
 }
 
@@ -203,7 +203,7 @@ impl Info {
             .find(|(at, _)| *at == index)
             .map(|(_, hash)| hash)
     }
-    /// The boundary at which it is compared, and its hash there.
+    /// The boundary at which replicas compare this database, and the hash at that index.
     pub(super) fn passed(&self) -> Option<Mark> {
         let at = self.boundaries.len().saturating_sub(BOUNDARY_BACK + 1);
         let (applied, hash) = self.boundaries.get(at).copied()?;

@@ -254,7 +254,7 @@ impl Databases {
 }
 
 fn entry_record(id: &DatabaseId, entry: &Entry) -> io::Result<Vec<u8>> {
-    // Serial numbers are local to a node, and would change the length.
+    // Send serial 0: serial numbers are local to a node, and would make the encoded length vary.
     let entry = match entry {
         Entry::Saved(saved) => Entry::Saved(Saved {
             serial: 0,

@@ -12,7 +12,7 @@ use super::group_db::{Change, Durable, GroupDb, State};
 use super::metrics::{Metrics, Share};
 use super::slot::{Info, Part, Slot, register_hash};
 
-/// Registers and their mark.
+/// The registers, and the index of the last entry that changed them.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Registers {
     pub(super) values: BTreeMap<String, String>,

@@ -18,7 +18,7 @@ pub(super) struct Template(Mutex<Option<Arc<[u8]>>>);
 
 impl Template {
     /// Creates and opens an empty database, replacing any file at `path`. The file is synced, because SQLite discards
-    /// the log of an empty file. The directory is not: a missing file has no log to lose.
+    /// the write-ahead log of an empty file. The directory is not synced, because replay recreates a missing file.
     pub(super) fn make(&self, dir: &Path, path: &Path) -> Result<Writer, EngineFault> {
         let image = self.image(dir)?;
         files::remove(path)

@@ -7,11 +7,11 @@ use orama_proto::sql::SqlValue;
 use super::row::{self, Cell};
 use super::{DumpError, DumpStatement, plain};
 
-/// The name of the table, unless the database has something of that name.
+/// The name of the helper table. A number is appended if the name is taken.
 const NAME: &str = "orama_import_pieces";
 /// The size of a chunk. It doubles as hexadecimal text.
 const CHUNK_BYTES: usize = 112 << 10;
-/// Bytes of an INSERT as text.
+/// The maximum length of an INSERT with its values inlined.
 const INSERT_MAX_BYTES: usize = SQL_STATEMENT_MAX_BYTES - (8 << 10);
 /// Shorter values stay in the INSERT, because a reference to a chunk is about as long.
 const LONG_BYTES: usize = 256;

@@ -109,7 +109,7 @@ fn literals(sql: &str) -> Option<Vec<Literal>> {
         before = text;
     }
     found.retain(|literal| {
-        // SQLite stops reading at a NUL, and must report a malformed BLOB itself.
+        // Leave literals with a NUL and malformed BLOBs in the text, so that SQLite still rejects them.
         let text = sql.get(literal.at..literal.at + literal.len);
         literal.len >= LONG
             && text.is_some_and(|text| text.ends_with('\'') && !text.contains('\0'))

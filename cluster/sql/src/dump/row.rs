@@ -20,7 +20,7 @@ pub(super) enum Cell {
 }
 
 impl Cell {
-    /// SQLite stores any bytes as text.
+    /// A TEXT value. SQLite allows any bytes in it, so invalid UTF-8 and text with a NUL become [`Self::Bytes`].
     pub(super) fn text(bytes: &[u8]) -> Self {
         match std::str::from_utf8(bytes) {
             Ok(text) if !text.contains('\0') => Self::Exact(SqlValue::Text(text.to_owned())),
@@ -64,7 +64,7 @@ pub(super) fn statements(table: &Table) -> (String, String) {
     let columns = columns.join(", ");
     let name = quote_identifier(&table.name);
     (
-        // NOT INDEXED: in the order of the table itself.
+        // NOT INDEXED returns the rows in table order.
         format!("SELECT {columns} FROM {name} NOT INDEXED"),
         format!("INSERT INTO {name}({columns}) VALUES("),
     )
@@ -75,7 +75,7 @@ pub(super) fn cells(row: &Row<'_>, columns: usize) -> Result<Vec<Cell>, DumpErro
         Ok(match row.get_ref(column)? {
             ValueRef::Null => Cell::Exact(SqlValue::Null),
             ValueRef::Integer(i) => Cell::Exact(SqlValue::Integer(i)),
-            // Arguments cannot be infinite.
+            // Write infinity as a literal, because arguments must be finite.
             ValueRef::Real(r) if !r.is_finite() => {
                 let mut sql = String::new();
                 literal(&mut sql, &SqlValue::Real(r));

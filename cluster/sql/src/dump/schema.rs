@@ -38,14 +38,14 @@ pub(super) struct Schema {
     pub(super) triggers: Vec<String>,
     /// The names of all schema objects, in lower case.
     pub(super) names: HashSet<String>,
-    /// PRAGMAs of the header that are the tenant's own.
+    /// The header fields that belong to the tenant, by PRAGMA name.
     pub(super) numbers: Vec<(&'static str, i64)>,
 }
 
 impl Schema {
     pub(super) fn read(conn: &Connection, only: Option<&str>) -> Result<Self, DumpError> {
         debug_assert!(STATE_TABLE.starts_with(PLATFORM_PREFIX));
-        // As bytes: a file from elsewhere may have names that are not text.
+        // Read bytes, because an untrusted file may have names that are not UTF-8.
         let mut statement = conn.prepare(
             "SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), \
              CAST(sql AS BLOB) FROM sqlite_schema ORDER BY rowid",
@@ -144,7 +144,7 @@ fn starts(name: &str, with: &str) -> bool {
         .is_some_and(|start| start.eq_ignore_ascii_case(with))
 }
 
-/// SQLite ignores any text after a definition's first statement, but an import of the dump would run it.
+/// Rejects a definition that is not a single CREATE. SQLite ignores further statements, but an import would run them.
 fn one_statement(name: &str, sql: &str) -> Result<(), DumpError> {
     let mut statements = sql_statements(sql);
     let first = statements.next().map(|statement| first_word(statement.sql));

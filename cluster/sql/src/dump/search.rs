@@ -1,7 +1,7 @@
 //! Dumps full-text tables as INSERTs, because tenants may not write their shadow tables.
 //!
-//! A table whose text is not at hand, because it is contentless or its content is a view, is dumped from its index.
-//! Each value is then a token list, which our FTS5 indexes without tokenizing it again (`fts5_hooks.c`).
+//! A contentless table, or a table whose content is a view, has no readable text and is dumped from its index. Each
+//! value is then a token list, which our FTS5 indexes without tokenizing it again (`fts5_hooks.c`).
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
@@ -17,9 +17,9 @@ use crate::tokens::{Token, Tokens, in_name};
 
 /// The beginning of a token list. Its separator follows.
 const TOKEN_LIST: &[u8] = b"\x1d\x1c";
-/// The first of these that no token contains separates them.
+/// Candidate separators for a token list. The first byte that occurs in no token is used.
 const SEPARATORS: &[u8] = b" |~^\x01\x02\x03\x04\xff";
-/// Documents without tokens that one statement inserts, and the most that a file is believed to have.
+/// How many documents without tokens one statement inserts, and a cap on the count that an untrusted file claims.
 const EMPTY_PER_STATEMENT: i64 = 1000;
 const EMPTY_MAX: i64 = 100_000_000;
 
@@ -40,7 +40,7 @@ pub(super) struct SearchTable {
     content: Option<Content>,
     has_sizes: bool,
     is_trigram: bool,
-    /// Receives the tokens of an index that does not record their columns.
+    /// The first indexed column. It gets all tokens if the index does not record their columns.
     first_indexed: usize,
 }
 
@@ -122,7 +122,7 @@ impl SearchTable {
                 [] => {}
             }
         }
-        // A tenant's own table can have the name of a shadow table that FTS5 did not create.
+        // Check the definition too, because a tenant's table may have the name of an unused shadow table.
         let is_shadow = |suffix: &str, start: &str| {
             let sql = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE AND instr(sql, ?2))";
             conn.query_row(sql, (format!("{name}_{suffix}"), start), |row| row.get(0))
@@ -147,7 +147,7 @@ impl SearchTable {
         })
     }
 
-    /// Whether FTS5 keeps a table of this name for it.
+    /// Whether `name` is one of this table's shadow tables.
     pub(super) fn owns(&self, name: &str) -> bool {
         let has_content = matches!(self.content, Some(Content::Own | Content::Unindexed));
         let name = name.to_ascii_lowercase();
@@ -176,7 +176,8 @@ impl SearchTable {
         Ok(instances)
     }
 
-    /// The number of documents without tokens that are stored nowhere. Ranking and deletes need them in the total.
+    /// The number of documents without tokens, which exist only in FTS5's total count. Ranking and deletes depend on
+    /// that count.
     fn empty_documents(&self, conn: &Connection) -> rusqlite::Result<i64> {
         if self.has_sizes || !matches!(self.content, Some(Content::External | Content::Missing)) {
             return Ok(0);
@@ -211,8 +212,8 @@ impl Dump {
         let file = |e: rusqlite::Error| DumpError::from(e);
         let (table, name) = (&search.table, quote_identifier(&search.table.name));
         take(plain(table.sql.clone()))?;
-        // Fails for a view, which a dump does not run, and for a table that is gone. Text that an import would take
-        // for a token list does not count either.
+        // Whether the content can be dumped as text. It cannot if it is a view (dumps run no views) or a missing table,
+        // or if an import would mistake a value for a token list.
         let has_text = || {
             let starts = table.columns.iter();
             let starts =
@@ -228,7 +229,7 @@ impl Dump {
         match search.content {
             None => return Ok(()),
             Some(Content::Own) => self.rows(table, "", chunks, take)?,
-            // An application may index only some rows.
+            // Dump only the indexed rows, which may be a subset of the content table.
             Some(Content::External) if has_text() => {
                 let indexed = match search.has_sizes {
                     true => format!("id FROM {}", search.shadow("docsize")),
@@ -239,7 +240,7 @@ impl Dump {
             }
             Some(_) => self.token_lists(search, chunks, take)?,
         }
-        // With `main.`, `import --replace` does not take these statements for rows.
+        // The `main.` prefix keeps `import --replace` from treating these statements as row inserts.
         let mut empty = search.empty_documents(&self.conn).map_err(file)?;
         while empty > 0 {
             take(plain(format!(
@@ -321,7 +322,7 @@ impl Dump {
     }
 }
 
-/// The text with exactly these trigrams, if they overlap. A list of them would be four times as long.
+/// Reconstructs a text from overlapping trigrams, because a token list would be four times as long.
 fn text_of_trigrams(trigrams: &[Vec<u8>]) -> Option<String> {
     let mut text = String::new();
     for trigram in trigrams {

@@ -37,8 +37,8 @@ impl SqlSpan<'_> {
     }
 }
 
-/// Whether a statement is `PRAGMA foreign_keys = OFF`, however it is written. Before the other ops of a
-/// transaction it says that foreign keys are not enforced in it.
+/// Whether a statement is `PRAGMA foreign_keys = OFF`, however it is written. As the first op, it disables foreign keys
+/// for the transaction.
 pub fn turns_foreign_keys_off(sql: &str) -> bool {
     KeyPragma::parse(sql) == Some(KeyPragma::Enforce(false))
 }
@@ -99,8 +99,8 @@ pub(crate) fn pragma_of(sql: &str) -> Option<(&str, Option<&str>)> {
     Some((name, matches!(then, "=" | "(").then(next)))
 }
 
-/// The statements of a text as [`sql_pieces`] cuts it, without the frame that
-/// `sqlite3 FILE .dump` writes: an import has its own transactions.
+/// Like [`sql_statements`], but skips the boilerplate of `sqlite3 FILE .dump`, because an import has its own
+/// transactions.
 pub fn split_sql(text: &str) -> impl Iterator<Item = SqlSpan<'_>> {
     sql_statements(text).filter(|span| !span.is_dump_frame())
 }

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, Error, ffi};
 
-/// xoshiro256** (Blackman, Vigna), its state filled by splitmix64. Written out here because its numbers
-/// are part of what replicas agree on: no library may change them.
+/// xoshiro256** (Blackman, Vigna), seeded with splitmix64. It is implemented here so that no library update can change
+/// the sequence, which must be the same on all replicas.
 #[derive(Debug, Default)]
 pub(in super::super) struct Generator {
     state: [u64; 4],

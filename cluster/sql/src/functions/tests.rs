@@ -58,7 +58,7 @@ fn compare(own: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
     );
 }
 
-/// Bytes of few kinds, so that patterns and characters meet: letters, spaces, NUL, parts of characters.
+/// Bytes from a small alphabet, so that matches are likely: letters, spaces, NUL and partial characters.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
     let part = prop_oneof![
         4 => Just(b"a".to_vec()),

@@ -118,8 +118,8 @@ fn replace(text: &[u8], pattern: &[u8], with: &[u8]) -> Option<Vec<u8>> {
     (result.len() <= LENGTH_MAX).then_some(result)
 }
 
-/// The bytes that pairs of digits stand for; characters of `pass` may lie between pairs. SQLite reads `hex` up to
-/// a NUL, `pass` to its end.
+/// Decodes pairs of hex digits, skipping characters of `pass` between pairs. As in SQLite, a NUL ends `hex` but not
+/// `pass`.
 fn unhex(hex: &[u8], pass: &[u8]) -> Option<Vec<u8>> {
     let hex = hex.split(|byte| *byte == 0).next().unwrap_or_default();
     let mut allowed = HashSet::new();

@@ -56,7 +56,7 @@ pub(crate) fn install(sqlite: &Connection) -> Result<()> {
     define(sqlite, "vec_to_json", flags, |[vector]| to_json(vector))
 }
 
-/// Makes them unknown again, so that SQLite itself fails as it does in a release without them.
+/// Removes the functions, so that calls fail exactly as in a release without them.
 pub(crate) fn remove(sqlite: &Connection) -> Result<()> {
     NAMES
         .into_iter()
@@ -154,7 +154,8 @@ fn require_finite(vector: &[Element]) -> Result<()> {
     }
 }
 
-/// Sums a term of each pair of elements. NaN and infinity show in the sum, so a scan needs no pass to look for them.
+/// Sums `term` over pairs of elements. NaN and infinity propagate, so the inputs are checked only if the sum is not
+/// finite.
 fn sum<T>(a: &[Element], b: &[Element], term: impl Fn(f32, f32) -> T) -> Result<T>
 where
     T: Add<Output = T> + Copy + Default + Into<f64>,

@@ -38,7 +38,7 @@ pub(crate) const READS_MAX: u64 = 1 << 30;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Allowance {
     pub(crate) bytes: u64,
-    /// Whether it is a read: those also share [`READS_MAX`], and have no steps.
+    /// Whether the statement is a read. Reads also share [`READS_MAX`], and have no step budget.
     pub(crate) read: bool,
 }
 
@@ -136,7 +136,7 @@ thread_local! {
 const BLOCKS_KEPT: usize = 1024;
 
 impl Account {
-    /// Whether this many bytes more may be held.
+    /// Reserves `more` bytes, or returns the limit that this would exceed.
     fn take(&mut self, more: u64) -> Result<(), Denied> {
         if self.live.saturating_add(more) > self.allowance.bytes {
             return Err(Denied::Statement);
@@ -256,8 +256,8 @@ pub(crate) fn uncounted<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
 
-/// Calls SQLite where it does not survive a failed allocation. Allocations are counted and denied as always, but
-/// succeed. Also returns whether the statement was denied memory, in which case the caller must end it.
+/// Runs an SQLite call that would crash on a failed allocation. Allocations over the limit succeed, but are recorded as
+/// denied. Also returns whether any was denied, in which case the caller must abort the statement.
 pub(super) fn indispensable<T>(call: impl FnOnce() -> T) -> (T, bool) {
     INDISPENSABLE.set(true);
     let result = call();
@@ -342,7 +342,7 @@ unsafe extern "C" fn end_benign() {
     BENIGN.set(BENIGN.get().saturating_sub(1));
 }
 
-/// The size, if a block of it is to be counted.
+/// Returns the size if this allocation counts against the statement's limits.
 fn counted(bytes: c_int) -> Option<usize> {
     let bytes = usize::try_from(bytes).ok()?;
     (bytes >= LARGE && OPEN.get() && BENIGN.get() == 0).then_some(bytes)

@@ -1,4 +1,4 @@
-//! Keeps SQLite from waiting, on a thread that has other work: a read from the disk fails, and a sleep is skipped.
+//! Makes SQLite non-blocking for inline reads: a read that needs the disk fails, and sleeps are skipped.
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
@@ -73,7 +73,7 @@ unsafe extern "C" fn pread(fd: c_int, into: *mut c_void, bytes: usize, at: i64) 
         Some(deadline) if Instant::now() < deadline && unsafe { cached(fd, into, bytes, at) } => {
             return bytes.cast_signed();
         }
-        // The call fails and sets `errno`, which SQLite reads.
+        // Pass an invalid descriptor, so that the call fails and sets `errno` for SQLite.
         Some(_) => -1,
     };
     // SAFETY: the function this one stands in for, with the same buffer.

@@ -76,7 +76,7 @@ unsafe fn as_c_str<'a>(value: *mut Value) -> Option<&'a CStr> {
     }
 }
 
-/// Pattern and text of a LIKE or GLOB, counted.
+/// Returns the pattern and text of a LIKE or GLOB, and charges for matching them.
 ///
 /// # Safety
 /// As for [`arguments`].

@@ -110,8 +110,8 @@ unsafe extern "C" fn changed(
     }
 }
 
-/// `sqlite3_preupdate_new` expands a `zeroblob` at the end of an inserted record in place. If that allocation failed,
-/// SQLite would go on to insert from a null pointer.
+/// Calls `sqlite3_preupdate_new` without failing its allocations. It expands a trailing `zeroblob` in place, and SQLite
+/// would insert from a null pointer if that failed.
 ///
 /// # Safety
 /// As for that function.
@@ -153,7 +153,7 @@ unsafe fn values<'a>(
     Some(values)
 }
 
-/// `None` without memory.
+/// Borrows a value. Returns `None` if memory runs out.
 ///
 /// # Safety
 /// `value` is a live protected value, and is not changed while the result is used.

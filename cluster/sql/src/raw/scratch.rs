@@ -43,14 +43,14 @@ pub(crate) struct ScratchLimits {
     pub(crate) memory: u64,
     /// Bytes of the journal of each savepoint, which is in memory and may outlive the statement.
     pub(crate) journal: u64,
-    /// Whether it is a read: all of these together are limited too.
+    /// Whether the statement is a read. Reads also share node-wide memory and disk limits.
     pub(crate) read: bool,
     /// The directory for files on the disk. Without one everything is in memory.
     pub(crate) dir: Option<Arc<Path>>,
 }
 
 impl ScratchLimits {
-    /// For statements of this engine.
+    /// No size limits, for internal statements.
     pub(crate) fn none(dir: Option<Arc<Path>>) -> Self {
         let memory = if dir.is_some() { 64 << 20 } else { u64::MAX };
         Self {

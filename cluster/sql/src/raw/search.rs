@@ -17,7 +17,7 @@ unsafe extern "C" {
     fn orama_begin_statement(db: *mut ffi::sqlite3, rowid: i64, changes: i64, token_lists: c_int);
 }
 
-/// Where a document that looks like a dump's token list is indexed as one.
+/// Where FTS5 interprets a document as a dump's token list if it has that prefix.
 #[derive(Clone, Copy)]
 pub(crate) enum TokenLists {
     Anywhere = 0,
@@ -45,7 +45,7 @@ extern "C" fn note_steps(steps: i64) -> c_int {
     c_int::from(meter::noted_steps() >= STEPS_PER_CHECK)
 }
 
-/// Sets `flag` whenever the connection connects an `fts5` or `fts5vocab` table. Returns false without memory.
+/// Sets `flag` whenever the connection connects an `fts5` or `fts5vocab` table. Returns false if memory runs out.
 pub(crate) fn observe_search(conn: &Connection, flag: Arc<AtomicBool>) -> bool {
     let flag = Arc::into_raw(flag).cast_mut().cast();
     // SAFETY: the handle is open, and owns the reference from here on. The C side stores the byte 1, on the thread

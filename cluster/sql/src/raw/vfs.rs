@@ -93,7 +93,7 @@ unsafe extern "C" fn current_time(vfs: *mut ffi::sqlite3_vfs, out: *mut f64) -> 
     code
 }
 
-/// SQLite sleeps between its attempts to take a lock. It counts the attempts, so it gives up without the sleeps too.
+/// Skips the sleep between lock attempts during an inline read. SQLite still times out, because it counts attempts.
 unsafe extern "C" fn sleep_if_allowed(vfs: *mut ffi::sqlite3_vfs, micros: c_int) -> c_int {
     match ORIGINAL.get().filter(|_| !nowait::must_not_wait()) {
         // SAFETY: the original of this method, called as SQLite called us.

@@ -58,7 +58,7 @@ pub(super) unsafe fn replace(vfs: *mut ffi::sqlite3_vfs) -> Result<(), EngineFau
 unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, bytes: usize, at: i64) -> isize {
     #[cfg(test)]
     if let Some(result) = failing::fail(fd) {
-        note(result);
+        detect_disk_full(result);
         return result;
     }
     let Some(original) = ORIGINAL.get() else {
@@ -66,12 +66,12 @@ unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, bytes: usize, at: i6
     };
     // SAFETY: the function this one stands in for, with the same arguments.
     let result = unsafe { original(fd, from, bytes, at) };
-    note(result);
+    detect_disk_full(result);
     result
 }
 
-/// Reads `errno` and leaves it as it is: SQLite reads it too.
-fn note(result: isize) {
+/// Records whether a write hit a full disk. Leaves `errno` unchanged, because SQLite reads it too.
+fn detect_disk_full(result: isize) {
     if result < 0 {
         let no_room = [Errno::NOSPC, Errno::DQUOT]
             .map(|errno| Some(errno.raw_os_error()))

@@ -120,7 +120,7 @@ fn an_inline_read_sees_the_latest_rows_and_never_an_old_schema() {
     db.writer
         .execute_batch("UPDATE t SET v = 7 WHERE id = 1")
         .unwrap();
-    // Without a file system that reads from its cache on request, the changed page needs a reader thread.
+    // If the file system lacks non-blocking reads, the changed page needs a reader thread.
     let rows = db.inline(POINT, 1);
     let rows = rows.unwrap_or_else(|| db.on_thread(POINT, 1));
     assert_eq!(rows.json, br#"[{"v":7}]"#);

@@ -52,7 +52,7 @@ pub(super) fn schema_limits(merged: &Path) -> Result<(), RestoreError> {
     })
 }
 
-/// Checks the foreign keys between a restored table and a current one. The others hold as well as they did before.
+/// Checks the foreign keys between restored and unrestored tables. The restore cannot break other foreign keys.
 pub(super) fn foreign_keys(merged: &Sqlite, restored: &Names) -> Result<(), RestoreError> {
     for child in table_names(merged)? {
         let parents =
@@ -148,7 +148,7 @@ pub(super) fn indexes_fed_by_triggers(
                 (false, true) => &table,
                 _ => continue,
             };
-            // An index that names its content was checked with that.
+            // `full_text_indexes` has already checked external-content indexes.
             let create = definitions(merged, "table", index)?.concat();
             if uses(&triggers, index) && external_content(&create.to_ascii_lowercase()).is_none() {
                 return rejected(format!(
@@ -172,7 +172,7 @@ fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>,
         }
         let table = quote_identifier(&name);
         let columns = "SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid";
-        // It fails for a broken view, and so does the first statement.
+        // Ignore the error for a broken view, because the SELECT below reports it.
         let columns = texts(sqlite, columns, [&name]).unwrap_or_default();
         let sets: Vec<_> = columns
             .iter()

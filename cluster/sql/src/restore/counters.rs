@@ -6,7 +6,7 @@ use rusqlite::Connection as Sqlite;
 
 use super::merge::table_names;
 
-/// An empty table. Without any `AUTOINCREMENT` table, a compaction would drop the counters of dropped tables.
+/// An empty table that keeps `sqlite_sequence` alive. A compaction drops all counters if no table uses `AUTOINCREMENT`.
 pub(crate) const ANCHOR: (&str, &str) = (
     "_orama_counters",
     "CREATE TABLE _orama_counters (id INTEGER PRIMARY KEY AUTOINCREMENT)",
@@ -29,7 +29,8 @@ fn counters(sqlite: &Sqlite) -> rusqlite::Result<BTreeMap<String, (String, i64)>
 pub(super) fn keep(merged: &Sqlite, now: &Sqlite) -> rusqlite::Result<()> {
     let (before, after) = (table_names(now)?, table_names(merged)?);
     let (mut wanted, present) = (counters(now)?, counters(merged)?);
-    // A table that returns may have been renamed to one that is dropped.
+    // A table that the restore brings back may have been renamed since, so it inherits the highest counter of the
+    // tables that the restore drops.
     let dropped = &before - &after;
     let renamed = dropped.iter().filter_map(|name| Some(wanted.get(name)?.1));
     let renamed = renamed.max();
@@ -47,7 +48,8 @@ pub(super) fn keep(merged: &Sqlite, now: &Sqlite) -> rusqlite::Result<()> {
     if needs_anchor && !after.contains(ANCHOR.0) {
         merged.execute(ANCHOR.1, [])?;
     }
-    // A rename to a dropped table's name leaves two rows, and SQLite uses the first. So dropped tables come last.
+    // Reinsert the counters of dropped tables last. A later rename to such a name leaves two rows, and SQLite uses the
+    // first.
     for (name, counter) in present {
         if !after.contains(&name) {
             wanted.entry(name).or_insert(counter);

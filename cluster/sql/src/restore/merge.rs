@@ -24,7 +24,7 @@ use crate::{functions, raw};
 /// Table names in lower case, as SQLite compares them.
 pub(super) type Names = BTreeSet<String>;
 
-/// An ordinary table, but restoring it would revive revoked sessions and used refresh tokens.
+/// This ordinary table is never restored, because that would revive revoked sessions and used refresh tokens.
 const WALLET_SESSIONS: &str = "orama_wallet_sessions";
 
 /// Whether a table, named in lower case, keeps its current rows in every restore.
@@ -46,7 +46,7 @@ pub(crate) fn merge(
     raw::limit_scratch(raw::ScratchLimits::none(to.parent().map(Arc::from)));
     let now = open(current, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     let then = open(past, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    // A rehearsal runs while the database is written to.
+    // Read one snapshot, because a dry run (`rehearse`) is concurrent with writes.
     now.execute_batch("BEGIN")?;
     let allowed = pages(&now)?.max(quota);
     let (base, donor, names): (_, _, Names) = if tables.is_empty() {
@@ -59,7 +59,8 @@ pub(crate) fn merge(
     };
     write_compact(base, to)?;
     let merged = open(to, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-    // The file is discarded after any failure. Constraints held when the rows were written.
+    // Skip the journal, because the file is discarded on failure. Skip constraints, which held when the rows were
+    // written.
     merged.execute_batch(
         "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA foreign_keys=OFF;
          PRAGMA ignore_check_constraints=ON",
@@ -93,7 +94,7 @@ fn open(path: &Path, mode: OpenFlags) -> rusqlite::Result<Sqlite> {
     sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DDL, true)?;
     sqlite.execute_batch("PRAGMA temp_store=FILE; PRAGMA cache_size=-8192")?;
-    // Indexes and generated columns may call them.
+    // Indexes and generated columns may call our SQL functions.
     functions::install(&sqlite, &Arc::default())?;
     Ok(sqlite)
 }

@@ -375,7 +375,7 @@ fn restore_is_deterministic_across_batching_and_rebuilds() {
     other.receive(&past, EXPIRES);
     other.databases.apply(&id(), late).unwrap().unwrap();
     assert_eq!(other.databases.find(&id()).unwrap().mark, mark);
-    // The header counts transactions.
+    // Skip the file header, whose change counter depends on batching.
     assert!(other.copy()[100..] == db.copy()[100..]);
 }
 

@@ -54,7 +54,7 @@ fn duplicate_column_names_are_numbered() {
 
 #[test]
 fn results_are_truncated_at_the_limits() {
-    // Without an end: it returns only because it is not stepped further.
+    // The query is infinite, so it returns only if collection stops at the limit.
     let endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT x FROM c";
     let caps = |rows, bytes| Caps { rows, bytes };
     let result = rows(endless, caps(3, 1 << 20));

@@ -21,8 +21,8 @@ pub(super) enum EntryResult {
     Completed {
         outcome: SqlOutcome,
         effects: u128,
-        /// Whether it failed for want of scratch memory. Pages that entries before it changed are written to the
-        /// same journal when they must leave the cache, so alone it may succeed.
+        /// Whether the entry ran out of scratch memory. It may succeed if retried alone, because earlier entries of the
+        /// batch can spill pages into the same journal.
         scratch_exhausted: bool,
     },
     /// The whole transaction was rolled back, with all entries before this one.
@@ -33,7 +33,8 @@ pub(super) enum EntryResult {
 pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<EntryResult, EngineFault> {
     // Record timings only on the replica where the caller waits.
     conn.record_timings(item.needs_reply);
-    // The platform's transactions have older rules in any cluster, and must not cause a reload each time.
+    // Skip platform-only transactions: their rules are usually older, so each would toggle the vector functions and
+    // reload the schema.
     if has_tenant_ops(&item.transaction.ops) {
         conn.offer_vectors(item.stamp.rules >= SqlRules::Search)?;
     }
@@ -50,8 +51,9 @@ fn has_tenant_ops(ops: &[SqlOp]) -> bool {
     ops.iter().any(|op| op.kind != OpKind::Own)
 }
 
-/// The rules whose platform tables an entry creates, which should be few because the database may be nearly full. The
-/// leader lowers an entry's rules for that, but since [`SqlRules::Search`] not those of a tenant's statements.
+/// The rules that decide which platform tables an entry creates. They are as old as possible, because the database may
+/// be nearly full. The leader normally lowers them, but since [`SqlRules::Search`] not for an entry that also has
+/// tenant statements.
 fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
     if rules < SqlRules::Search || !has_tenant_ops(ops) {
         return rules;
@@ -80,7 +82,8 @@ pub(super) fn internal(
     conn.internal(sql, params).map(drop).map_err(fault)
 }
 
-/// An op's row format, session and statement. Under older rules a prefix stays, and the statement is rejected.
+/// Splits an op into row format, session and statement. A prefix that the rules do not support stays in the statement,
+/// which then fails.
 fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, Option<SessionState>, &str) {
     let (format, sql) = match rules >= SqlRules::ArrayRows {
         true => RowFormat::of(&op.sql),
@@ -101,8 +104,8 @@ fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
     }
 }
 
-/// The position of `PRAGMA foreign_keys=OFF` under the rules before [`SqlRules::Sessions`]. They accept it only if just
-/// other foreign key PRAGMAs precede it, and another op follows.
+/// The position of `PRAGMA foreign_keys=OFF` under the rules before [`SqlRules::Sessions`]. It may be preceded only by
+/// other foreign key PRAGMAs, and must not be the last op.
 fn keys_off_position(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
     let off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
     let at = ops
@@ -123,7 +126,8 @@ fn handle_key_pragma(
     let op = &ops[at];
     match key_pragma(op, rules) {
         Some(KeyPragma::Enforce(false)) if rules >= SqlRules::Sessions => {
-            // Code that sends it alone expects it to last, and would cascade a table's rebuild into child rows.
+            // Reject it if no statement follows. The caller would assume that foreign keys stay off, and a later table
+            // rebuild would cascade deletes to child rows.
             if !has_tenant_ops(&ops[at + 1..]) {
                 return Err(Failure::Statement(SqlError::invalid(
                     "PRAGMA foreign_keys = OFF ends with its transaction: send it in one batch with the statements that need it",
@@ -132,7 +136,7 @@ fn handle_key_pragma(
             conn.enforce_foreign_keys(false)?;
             *is_off = true;
         }
-        // It took effect before the first op.
+        // Under older rules, `ops` has already turned foreign keys off.
         Some(KeyPragma::Enforce(false)) if keys_off_position(ops, rules) == Some(at) => {
             *is_off = true
         }
@@ -142,7 +146,7 @@ fn handle_key_pragma(
                 conn.enforce_foreign_keys(true)?;
             }
         }
-        // Checks stay deferred until the transaction ends, because SQLite would discard pending violations.
+        // Ignore it and keep checks deferred, because SQLite would discard pending violations.
         Some(KeyPragma::Defer(false)) => {}
         _ => return Ok(None),
     }
@@ -220,7 +224,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         before: done,
     };
     if gone || conn.used_search() {
-        // Only the end of the transaction makes every full-text table drop its buffered terms.
+        // Roll back the whole transaction, because only that makes every full-text table drop its buffered terms.
         if !gone {
             internal(conn, "ROLLBACK", &[])?;
         }
@@ -246,7 +250,7 @@ fn run_op(
     bytes_left: &mut usize,
 ) -> Result<OpDone, Failure> {
     let (format, session, sql) = statement_of(op, rules);
-    // An import turns foreign keys off. If a function does, its statements carry a session.
+    // Only imports may insert token lists. They turn foreign keys off and, unlike functions, send no session.
     let lists = if rules < SqlRules::Sessions {
         TokenLists::Anywhere
     } else if has_keys_off && session.is_none() && inserts_document(sql) {
@@ -260,7 +264,7 @@ fn run_op(
         None => conn.prepare(sql)?,
     };
     if statement.is_explain() != 0 {
-        // Its output depends on this process's memory.
+        // EXPLAIN is not deterministic: its output depends on this process's memory.
         return Err(Failure::Statement(Connection::no_explain()));
     }
     if op.kind == OpKind::Query && !statement.readonly() {
@@ -277,14 +281,14 @@ fn run_op(
     raw::begin_statement(conn.sql(), session.unwrap_or_default(), lists);
     let changes = conn.sql().total_changes();
     let begun = Instant::now();
-    let note = |statement: &Statement<'_>| {
+    let add_timing = |statement: &Statement<'_>| {
         if platform.is_none() {
-            conn.note(sql, statement, begun);
+            conn.add_timing(sql, statement, begun);
         }
     };
     let rows = if statement.column_count() == 0 && op.kind != OpKind::Query {
         let ran = conn.run_tenant(|| statement.raw_execute());
-        note(&statement);
+        add_timing(&statement);
         ran.map_err(|e| conn.failure(e))?;
         None
     } else {
@@ -293,7 +297,7 @@ fn run_op(
             bytes: *bytes_left,
         };
         let rows = conn.run_tenant(|| rows::collect(&mut statement, format, caps));
-        note(&statement);
+        add_timing(&statement);
         let rows = rows.map_err(|e| conn.failure(e))?;
         if rows.truncated {
             return Err(Failure::Statement(result_too_large(&rows)));
@@ -306,7 +310,7 @@ fn run_op(
     drop(platform);
     conn.observe_filled_table()?;
     conn.flush_search()?;
-    // SQLite keeps the count of the last INSERT, UPDATE or DELETE through other statements.
+    // Compare totals, because `changes()` keeps its old value after anything but INSERT, UPDATE or DELETE.
     let changed = conn.sql().total_changes() != changes;
     Ok(OpDone {
         kind: op.kind,

@@ -15,7 +15,7 @@ use crate::{EngineFault, compaction};
 impl Writer {
     pub(super) fn restore(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
         let begun = Instant::now();
-        // After a crash the next start deletes it, because no row names it.
+        // If a crash leaves this file behind, the next startup deletes it as unreferenced.
         let merged = self.path.with_extension("restore");
         let remove = || {
             let _ = std::fs::remove_file(&merged);
@@ -63,7 +63,7 @@ impl Writer {
         }]);
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, restore.file.sum, outcome, Duration::ZERO);
-        // The connection still has the quota of whichever entry it ran last.
+        // Lift the page quota left by the previous entry. `merge` has already checked the size.
         let limits = SqlLimits {
             pages: u32::MAX,
             ..transaction.limits

@@ -15,7 +15,7 @@ use crate::{EngineFault, compaction};
 impl Writer {
     pub(super) fn scrub(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
         let begun = Instant::now();
-        // After a crash the next start deletes them, because no row names them.
+        // If a crash leaves these files behind, the next startup deletes them as unreferenced.
         let draft = self.path.with_extension("draft");
         let scrubbed = self.path.with_extension("scrubbed");
         let remove = || {
@@ -49,7 +49,7 @@ impl Writer {
         };
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
-        // The connection still has the quota of whichever entry it ran last, and a merged index can be larger.
+        // Lift the page quota left by the previous entry, because merging an index can grow the database.
         let limits = SqlLimits {
             pages: u32::MAX,
             ..item.transaction.limits

@@ -22,7 +22,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum HistoryError {
     #[error("the time is in the future")]
     Future,
-    /// No reachable replica has a history that old. Carries the earliest time that one has, if any.
+    /// No reachable replica has a history that old. Carries the earliest available time, if any.
     #[error("the history does not reach back to that time")]
     Before(Option<Timestamp>),
     /// The restore is not possible as requested; nothing changed.
@@ -144,7 +144,7 @@ impl Histories<'_> {
         }
     }
 
-    /// Sends the request to the first replica that can build the past copy, starting with this node.
+    /// Tries each replica, starting with this node, until one can build the past copy and serve the request.
     async fn past(
         self,
         database: &DatabaseId,
@@ -195,14 +195,15 @@ impl Histories<'_> {
                 Ok(Response::Before(since)) => reaches.push(since),
                 Ok(Response::Rejected(error)) => return Err(HistoryError::Rejected(error)),
                 Ok(response) => return Ok((response, node)),
-                // A second restore would move the time that undoes the first.
+                // Do not try another replica. After `Unknown` the restore may have been applied, and repeating it would
+                // return the wrong `undo_at`.
                 Err(error @ (DataError::Unknown(_) | DataError::Busy(_))) => {
                     return Err(error.into());
                 }
                 Err(error) => failed = Some(error),
             }
         }
-        // A replica that failed may well have the history.
+        // Report a failure rather than `Before`, because the failed replica may have a long enough history.
         Err(match failed {
             Some(error) => error.into(),
             None if reaches.is_empty() => DataError::Unavailable(group).into(),
@@ -210,8 +211,8 @@ impl Histories<'_> {
         })
     }
 
-    /// This node's replica, once it has applied all acknowledged writes to a database that is not fenced.
-    pub(super) async fn caught_up(
+    /// Waits until the local replica has applied all acknowledged writes to the database. Fails if it is fenced.
+    pub(super) async fn wait_until_caught_up(
         self,
         group: GroupId,
         database: &DatabaseId,
@@ -238,9 +239,9 @@ impl Histories<'_> {
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Response, DataError> {
-        let replica = self.caught_up(group, database, deadline).await?;
+        let replica = self.wait_until_caught_up(group, database, deadline).await?;
         let id = database.clone();
-        self.on_files(&replica, database, move |databases| {
+        self.run_blocking(&replica, database, move |databases| {
             databases.histories().describe(&id)
         })
         .await

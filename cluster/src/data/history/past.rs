@@ -33,7 +33,7 @@ pub(in crate::data) struct CachedCopy {
     expires: Instant,
 }
 
-/// A copy, or the earliest time of a history that is too short for it.
+/// The copy, or the history's earliest time if the requested time is before it.
 type BuildResult = Result<TempCopy, Option<Timestamp>>;
 
 impl Histories<'_> {
@@ -49,7 +49,7 @@ impl Histories<'_> {
     ) -> Result<Response, DataError> {
         let unavailable = || DataError::Unavailable(group);
         let serve = async {
-            let replica = self.caught_up(group, id, deadline).await?;
+            let replica = self.wait_until_caught_up(group, id, deadline).await?;
             let slot = self
                 .groups
                 .0
@@ -99,7 +99,7 @@ impl Histories<'_> {
     }
 
     /// Runs blocking work for a database on a thread with SQLite's stack size, and bills its time.
-    pub(super) async fn on_files<T: Send + 'static>(
+    pub(super) async fn run_blocking<T: Send + 'static>(
         self,
         replica: &Replica,
         database: &DatabaseId,
@@ -125,7 +125,7 @@ impl Histories<'_> {
         })
     }
 
-    /// Dropping the future cancels the work, which holds the concurrency slot until it has stopped.
+    /// Builds the past copy. Dropping the future cancels the build, which keeps its concurrency slot until it stops.
     async fn build_past(
         self,
         replica: &Replica,
@@ -138,7 +138,7 @@ impl Histories<'_> {
         let (groups, id, slot) = (self.groups.clone(), database.clone(), Arc::clone(slot));
         let build = move |databases: &Databases| {
             let _slot = slot;
-            // An export needs two copies. Less free space than this would evict histories.
+            // Require space for two copies, as an export needs. Using the disk reserve would evict histories.
             if !disk::has_space_for_files(&groups.0.options.dir, 2 * databases.bytes_of(&id)) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
@@ -153,7 +153,7 @@ impl Histories<'_> {
                 Err(error) => Err(io::Error::other(error)),
             }
         };
-        self.on_files(replica, database, build).await
+        self.run_blocking(replica, database, build).await
     }
 
     async fn export_copy(
@@ -164,7 +164,7 @@ impl Histories<'_> {
         to: NodeId,
     ) -> Result<Response, DataError> {
         let strip = move |_: &Databases| make_plain(copy.path()).map(|bytes| (copy, bytes));
-        let (copy, bytes) = self.on_files(replica, id, strip).await?;
+        let (copy, bytes) = self.run_blocking(replica, id, strip).await?;
         let token = self
             .groups
             .0
@@ -205,7 +205,7 @@ impl Histories<'_> {
             read_copy(copy.path(), &queries, rows, bytes, until, &cancelled)
                 .map_err(io::Error::other)
         };
-        self.on_files(replica, id, read).await.map(Response::Rows)
+        self.run_blocking(replica, id, read).await.map(Response::Rows)
     }
 
     async fn cached_copy(self, id: &DatabaseId, at: Timestamp) -> Option<Arc<TempCopy>> {
@@ -225,7 +225,7 @@ impl Histories<'_> {
                 Some(_) => Ok(databases.histories().describe(&id)?.since),
                 None => Ok(None),
             };
-            let since = self.on_files(&replica, &cached.database, since).await;
+            let since = self.run_blocking(&replica, &cached.database, since).await;
             if since.is_ok_and(|since| since.is_some_and(|since| since <= at)) {
                 return Some(cached);
             }

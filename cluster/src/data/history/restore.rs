@@ -1,5 +1,5 @@
-//! Restores a database from a past copy: rehearses the restore, sends the copy to the replicas, and proposes the
-//! entry that uses it. Also deletes the copies that are no longer needed.
+//! Restores a database from a past copy: does a dry run, sends the copy to the replicas, and proposes the entry that
+//! uses it. Also deletes the copies that are no longer needed.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -17,9 +17,9 @@ use crate::data::{DataError, DataGroups, Expect, Inner, Replica, attempt_deadlin
 
 /// Tables that one restore may name.
 const TABLES_MAX: usize = 1000;
-/// Past copies of one database that a replica keeps for replay. Snapshots free them.
+/// The most past copies of one database that a replica keeps for replay. They are deleted after later snapshots.
 pub(in crate::data) const FILES_MAX: usize = 32;
-/// The longest time from the rehearsal to the entry. An unused copy is kept that long.
+/// The longest time from the dry run to the proposal. An unused copy is kept that long.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// How far the leader's clock may be ahead of this node's.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
@@ -88,7 +88,7 @@ impl Restores<'_> {
         let kept = self
             .groups
             .histories()
-            .on_files(replica, id, |databases| databases.restore_files().owners())
+            .run_blocking(replica, id, |databases| databases.restore_files().owners())
             .await?;
         if kept.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
             let message = format!(
@@ -121,7 +121,8 @@ impl Restores<'_> {
                 .await;
         let mut holders: Vec<NodeId> = sent.into_iter().flatten().collect();
         holders.push(self.groups.0.node);
-        // The other replicas rebuild the database from these. Only a leader with the copy can report the outcome.
+        // Require the copy on a quorum, from which other replicas can rebuild, and on the leader, which reports the
+        // outcome.
         let view = replica.group.view();
         let voters = view.voters.iter().filter(|voter| holders.contains(voter));
         let has_leader = view.leader.is_some_and(|leader| holders.contains(&leader));
@@ -156,7 +157,7 @@ impl Restores<'_> {
         }
     }
 
-    /// Finds errors before anything is sent. Returns the copy's length, checksum and version.
+    /// Does a dry run to find errors before anything is sent. Returns the copy's length, checksum and version.
     async fn rehearse(
         self,
         replica: &Replica,
@@ -184,12 +185,12 @@ impl Restores<'_> {
         };
         self.groups
             .histories()
-            .on_files(replica, database, rehearse)
+            .run_blocking(replica, database, rehearse)
             .await
     }
 
-    /// A full disk while applying would stop the group. The merged database is written twice: to a new file, and to
-    /// the write-ahead log.
+    /// Checks disk space in advance, because a full disk while applying would stop the group. The merged database is
+    /// written twice: to a new file, and to the write-ahead log.
     fn check_room(self, databases: &Databases, id: &DatabaseId, past: u64) -> io::Result<()> {
         let merged = past + databases.bytes_of(id);
         match disk::has_space_for_files(&self.groups.0.options.dir, 2 * merged) {
@@ -268,12 +269,12 @@ impl Restores<'_> {
         };
         self.groups
             .histories()
-            .on_files(replica, database, keep)
+            .run_blocking(replica, database, keep)
             .await
     }
 
-    /// Returns how many copies a group keeps. Two snapshots must follow a restore before its copy is deleted, and an
-    /// idle group would take only one, so it gets an entry that changes nothing.
+    /// Proposes a no-op in an idle group that keeps past copies, and returns their number. A copy is deleted only after
+    /// two more snapshots, and the second snapshot needs a new entry.
     async fn advance_snapshots(self, group: GroupId) -> Option<usize> {
         let replica = self.groups.replica(group)?;
         let databases = replica.machine.databases()?;
@@ -305,7 +306,7 @@ impl Restores<'_> {
         let unneeded = || {
             let machine = Arc::clone(&replica.machine);
             tokio::task::spawn_blocking(move || {
-                // A rebuild replays the log from any snapshot that is kept.
+                // Use the oldest retained snapshot, because a rebuild may replay the log from it.
                 let oldest = machine.saved().iter().map(|saved| saved.at).min();
                 machine.databases().map_or(Ok(Vec::new()), |databases| {
                     databases
@@ -317,7 +318,7 @@ impl Restores<'_> {
         if unneeded().await??.is_empty() {
             return Ok(());
         }
-        // A replica that is behind, as after a restart, has not yet met the entries that need a copy.
+        // Catch up first, because entries that are not applied yet may still need a copy.
         let raft = &replica.group;
         if raft.confirm(deadline).await.is_err()
             || !raft.wait_applied(raft.view().last, deadline).await

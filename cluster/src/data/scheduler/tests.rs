@@ -78,7 +78,7 @@ impl Fixture {
         self.state.applied(&id(name), &costs);
         let mut names = Vec::new();
         for ticket in done {
-            let granted = self.state.ended(&ticket, self.now);
+            let granted = self.state.finish_write(&ticket, self.now);
             names.extend(self.granted(granted));
         }
         names
@@ -91,7 +91,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_new_database_begins_small_and_cheap_writes_open_its_whole_window() {
+fn admission_window_starts_small_and_grows_with_cheap_writes() {
     let mut fixture = Fixture::new();
     let first = (0..WINDOW_MAX + 88).filter(|_| fixture.decide("busy", QUICK) == Some(true));
     assert_eq!(first.count(), 4, "the initial window");
@@ -202,7 +202,7 @@ fn accounts_are_bounded_and_expire() {
     );
     assert_eq!(fixture.state.accounts.len(), ACCOUNTS_MAX);
     for ticket in std::mem::take(&mut fixture.in_flight) {
-        fixture.state.ended(&ticket, fixture.now);
+        fixture.state.finish_write(&ticket, fixture.now);
     }
     assert_eq!(fixture.state.active, 0);
     fixture.pass(FORGET_DELAY);

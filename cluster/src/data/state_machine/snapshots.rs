@@ -9,17 +9,17 @@ use orama_sql::disk;
 
 /// The manifest key under which this module stores the group's applied index.
 pub(super) const AT: &[u8] = b"\0at";
-/// A snapshot is due after as many bytes of commands as it would write, within these bounds.
+/// A snapshot is due once new log entries are as large as the data it would write, clamped to this range.
 const SNAPSHOT_BYTES: RangeInclusive<u64> = (64 << 20)..=(1 << 30);
 /// A snapshot is due after this long, when there is anything new.
 const SNAPSHOT_SECONDS: u64 = 15 * 60;
-/// Snapshots are postponed while a database is fenced, because its rebuild may need the older backups. That ends at
-/// this multiple of the usual number of entries.
+/// Snapshots are postponed while a database is fenced, because its rebuild may need the older backups. Postponing stops
+/// at this multiple of `snapshot_entries`.
 const POSTPONE_MAX_FACTOR: u64 = 10;
-/// It also ends at this many bytes of commands.
+/// Postponing also stops at this many bytes of commands.
 const POSTPONE_MAX_BYTES: u64 = 4 << 30;
-/// It also ends if the snapshot would leave less free space than this. The log grows meanwhile, and on a full disk
-/// neither the log nor a snapshot can be written.
+/// Postponing also stops if the snapshot would leave less free space than this. The log grows meanwhile, and on a full
+/// disk neither the log nor a snapshot can be written.
 pub(in crate::data) const POSTPONE_MIN_FREE_BYTES: u64 = 512 << 20;
 
 /// A local snapshot, with everything before `at` in it.
@@ -41,7 +41,7 @@ impl Saved {
     }
 }
 
-/// A manifest as the databases wrote it, without the pair that was added here.
+/// The manifest without the [`AT`] pair.
 pub(super) fn without_index(manifest: &Manifest) -> Manifest {
     let pairs = manifest.iter().filter(|(key, _)| key != AT);
     pairs.cloned().collect()

@@ -21,7 +21,7 @@ fn files_with(dir: &Path, markers: &[&str]) -> String {
 
 async fn erased(site: &TestNode, markers: &[&str]) {
     let deadline = soon(90);
-    // Twice in a row, since a search misses a file that is being renamed.
+    // Require two clean searches in a row, because a search misses a file that is being renamed.
     let mut clean = 0;
     while clean < 2 {
         let found = files_with(site.dir.path(), markers);
@@ -153,7 +153,7 @@ async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
         write(&node, id, "CREATE TABLE t(a)").await;
         write(&node, id, &format!("INSERT INTO t VALUES ('{row}')")).await;
     }
-    // A directory cannot be deleted like a snapshot file.
+    // Block the erasure with a directory, on which deleting a snapshot file fails.
     let obstacle = site.dir.path().join("snapshots/00000001-1.damaged");
     std::fs::create_dir(&obstacle).unwrap();
     delete(&node, &gone).await;

@@ -101,7 +101,7 @@ async fn try_write(node: &Cluster, id: &DatabaseId, sql: &str) -> Result<Written
     node.data().execute(transaction(id, ops), soon(10)).await
 }
 
-/// Writes; tries again while nothing was done.
+/// Writes, and retries errors that guarantee the write was not applied.
 async fn write(node: &Cluster, id: &DatabaseId, sql: &str) -> Written {
     let deadline = soon(30);
     loop {

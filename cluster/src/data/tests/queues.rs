@@ -1,4 +1,4 @@
-//! One database's entry is held on every replica, and its neighbour is used meanwhile.
+//! Blocks one database's entry on every replica, and checks that another database of the group keeps working.
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
@@ -10,7 +10,7 @@ use orama_raft::QueueKey;
 const COUNT: &str = "SELECT count(*) AS c FROM t";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_neighbour_writes_and_reads_on_every_replica_while_an_entry_is_held() {
+async fn blocked_entry_does_not_block_other_databases() {
     let (_sites, nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -90,7 +90,7 @@ async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_th
     tokio::spawn(async move { data.execute(insert, soon(10)).await });
     until("the entry is held", || replica.group.is_applying(queue)).await;
 
-    // More than the apply queues hold. Those that neither fit the window nor may wait are rejected.
+    // Send more than the apply queues hold. Writes beyond the scheduler's window and queue are rejected.
     let large = SqlValue::Text("x".repeat(1_000_000));
     let large = transaction(&slow, vec![op("INSERT INTO t VALUES (?)", vec![large])]);
     let flood = (0..48).map(|_| node.data().execute(large.clone(), soon(10)));

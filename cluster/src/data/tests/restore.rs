@@ -11,7 +11,7 @@ use crate::{ClusterOptions, HistoryError, Restored};
 
 const SUM: &str = "SELECT sum(n) AS s FROM t";
 
-/// Retries while nothing was done, as during an election.
+/// Retries errors that guarantee the request had no effect, as during an election.
 async fn retried<T, F>(request: impl Fn() -> F) -> Result<T, HistoryError>
 where
     F: Future<Output = Result<T, HistoryError>>,

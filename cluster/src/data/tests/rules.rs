@@ -7,7 +7,7 @@ use crate::membership::ClusterError;
 /// A release that knows the first rules only.
 const OLD: &str = "0.1.0";
 
-/// By which rules the replica of `node` judged the last transaction of a group.
+/// The rules of the group's last transaction on `node`.
 fn last_rules(node: &Cluster, group: GroupId) -> Option<SqlRules> {
     let machine = node.data().0.machines.read().get(&group).cloned()?;
     let to = node.data().0.groups.get(group)?.applied_index();
@@ -57,13 +57,13 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     for node in &nodes {
         assert_eq!(last_rules(node, group), Some(SqlRules::First));
     }
-    // The old one could not read it.
+    // Platform writes are rejected, because the old node could not decode them.
     let rejected = own(&nodes[0], &id).await.unwrap_err();
     assert!(rejected.to_string().contains("older release"), "{rejected}");
     let history = nodes[0].data().histories().describe(&id, soon(10)).await;
     assert!(matches!(history, Err(crate::HistoryError::Unsupported)));
 
-    // The last one is upgraded: it finds its old entries, and new ones follow the new rules.
+    // Upgrade the last old node. It keeps its old entries, and new entries use the new rules.
     nodes.pop().unwrap().shutdown().await;
     nodes.push(sites[2].join(&[&sites[0]]).await);
     until("all hear that the last member is new", || {

@@ -21,7 +21,7 @@ pub(super) async fn pair(nodes: &[&Cluster]) -> (DatabaseId, DatabaseId) {
     unreachable!()
 }
 
-/// Some tenths of a second.
+/// A write that takes a few hundred milliseconds.
 const LONG: &str = "INSERT INTO t SELECT sum(n) FROM (WITH RECURSIVE c(n) AS \
     (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 800000) SELECT n FROM c)";
 

@@ -27,10 +27,10 @@ pub(super) struct Shape {
     expression_bytes: u64,
     /// The size of each such column, by name.
     columns: BTreeMap<Name, u64>,
-    /// The same for the longest column whose name is not known.
+    /// The size of the longest column whose name is unknown.
     any: u64,
-    /// The same for the longest of all columns: a column without AS is named by the text of its
-    /// expression.
+    /// The size of the longest column. It applies to names that need quotes, because a column without AS is named by
+    /// the text of its expression.
     max_cost: u64,
 }
 
@@ -57,7 +57,7 @@ impl Shape {
         }
         self.any.max(self.columns.get(name).copied().unwrap_or(0))
     }
-    fn note(&mut self, name: &Name, cost: u64) {
+    fn record_cost(&mut self, name: &Name, cost: u64) {
         self.max_cost = self.max_cost.max(cost);
         match self.columns.get_mut(name) {
             Some(known) => *known = cost.max(*known),
@@ -67,7 +67,7 @@ impl Shape {
     fn add(&mut self, name: Option<&Name>, cost: u64) {
         self.max_cost = self.max_cost.max(cost);
         match name {
-            Some(name) => self.note(name, cost),
+            Some(name) => self.record_cost(name, cost),
             None => self.any = self.any.max(cost),
         }
         if self.columns.len() > COLUMNS_KNOWN {
@@ -86,7 +86,7 @@ impl<'a> FromIterator<&'a Shape> for Shape {
             all.any = all.any.max(shape.any);
             all.max_cost = all.max_cost.max(shape.max_cost);
             for (name, cost) in &shape.columns {
-                all.note(name, *cost);
+                all.record_cost(name, *cost);
             }
         }
         all
@@ -297,11 +297,11 @@ impl Units {
         Some(sum.saturating_mul(parts))
     }
     /// The size of an item with all referenced columns expanded. If a subquery's references cannot be counted, each of
-    /// its expanded bytes counts as one.
+    /// its expanded bytes counts as a reference.
     fn cost(&self, item: &Item, seen: &Shape, known: &[Option<Shape>]) -> u64 {
         let mut sum = item.length;
         for (name, times) in &item.names {
-            // The name after AS.
+            // The alias after AS is not a reference.
             let own = item.alias && item.last.as_ref() == Some(name);
             let times = times.saturating_sub(u64::from(own));
             sum = sum.saturating_add(seen.cost(name).saturating_mul(times));

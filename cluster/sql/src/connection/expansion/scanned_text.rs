@@ -130,7 +130,7 @@ impl ScannedText {
 pub(super) struct Weights<'a> {
     pub(super) texts: &'a BTreeMap<Vec<u8>, ScannedText>,
     pub(super) outer: &'a BTreeMap<Vec<u8>, u64>,
-    /// `None` while it is being computed. A self-reference copies nothing.
+    /// Expanded sizes by name. `None` while a size is being computed, so that a self-reference adds nothing.
     pub(super) known: BTreeMap<&'a [u8], Option<u64>>,
 }
 
@@ -169,7 +169,7 @@ impl<'a> Weights<'a> {
                         Some(None) if name.as_slice() != top => {
                             inside.insert(name.clone(), u64::MAX);
                         }
-                        // It names itself, or (after `main.`) the view that it hides.
+                        // The definition refers to itself, or (after `main.`) to the view that it shadows.
                         Some(None) => {
                             if let Some(weight) = self.outer.get(name.as_slice()) {
                                 inside.insert(name.clone(), *weight);

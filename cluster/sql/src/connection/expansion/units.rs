@@ -21,9 +21,9 @@ pub(super) struct Item {
     /// SELECTs in it.
     pub(super) units: Vec<usize>,
     pub(super) tokens: usize,
-    /// Whether the last token is a name after AS that was taken for a column.
+    /// Whether the last token is an alias after AS, which `names` has counted as a column reference.
     pub(super) alias: bool,
-    /// The last token, if it is a name: that of the column, if it has one.
+    /// The last token, if it is a name. For a named result column, this is the column's name.
     pub(super) last: Option<Name>,
     pub(super) star: bool,
 }
@@ -89,8 +89,8 @@ pub(super) struct Units {
     pub(super) unbounded: bool,
 }
 
-/// The names in the bracket that ends before a token.
-fn listed(tokens: &[Token<'_>]) -> Vec<Name> {
+/// The names in the parenthesized list at the end of `tokens`.
+fn trailing_name_list(tokens: &[Token<'_>]) -> Vec<Name> {
     let Some(Token::Other(b')')) = tokens.last() else {
         return Vec::new();
     };
@@ -126,7 +126,7 @@ impl Units {
         let named = match tokens.first() {
             Some(first) if first.is(b"create") => view
                 .and_then(|at| tokens[..at].split_last())
-                .map_or(Vec::new(), |(_, before)| listed(before)),
+                .map_or(Vec::new(), |(_, before)| trailing_name_list(before)),
             _ => Vec::new(),
         };
         all.units.push(Unit::new(None, 0, named, 0));
@@ -149,7 +149,7 @@ impl Units {
                     Some(_) => {
                         let words: [&[u8]; 3] = [b"materialized", b"not", b"as"];
                         let end = tokens[..at].iter().rposition(|token| !token.among(&words));
-                        listed(&tokens[..end.map_or(0, |end| end + 1)])
+                        trailing_name_list(&tokens[..end.map_or(0, |end| end + 1)])
                     }
                     None => Vec::new(),
                 };
@@ -166,7 +166,7 @@ impl Units {
                     item.units.push(id);
                 }
                 if let Some(item) = unit.item() {
-                    item.note(token, before, None);
+                    item.add_token(token, before, None);
                 }
                 brackets.push((at_unit, level, context));
                 all.units.push(Unit::new(Some(at_unit), depth, named, at));
@@ -205,7 +205,7 @@ impl Units {
                 *part.tables.entry(name.to_vec()).or_default() += 1;
             }
             if let Some(item) = unit.item() {
-                item.note(token, before, next);
+                item.add_token(token, before, next);
             }
         }
         all
@@ -247,7 +247,7 @@ impl Unit {
 }
 
 impl Item {
-    fn note(&mut self, token: &Token<'_>, before: Option<&Token<'_>>, next: Option<&Token<'_>>) {
+    fn add_token(&mut self, token: &Token<'_>, before: Option<&Token<'_>>, next: Option<&Token<'_>>) {
         self.length = self.length.saturating_add(token.length() as u64);
         let is_dot = |token: Option<&Token<'_>>| matches!(token, Some(Token::Other(b'.')));
         self.tokens += 1;

@@ -118,7 +118,7 @@ fn warm_and_fresh_connections_have_equal_effects() {
     assert_eq!((&row[0], &row[0]), (&row[1], &row[2]));
     assert_eq!(row[0], Value::Text("2023-11-14 22:13:21".into()));
     assert_eq!(row[3], Value::Real(1_700_000_001.123));
-    // Another stamp, other values.
+    // A different stamp gives different random values.
     let random = |number| entry(&warm, number, "SELECT random()").unwrap();
     assert_eq!(random(7), random(7));
     assert_ne!(random(7), random(8));
@@ -169,7 +169,7 @@ fn plans_do_not_depend_on_connection_history() {
                 Ok(format!("{:?}", row?))
             });
             let rows = rows.unwrap().map(Result::unwrap);
-            // It counts how often the schema was loaded.
+            // Ignore the Transaction opcode, which includes a count of schema loads.
             let rows = rows.filter(|row| !row.contains("\"Transaction\""));
             plans.push(rows.collect::<Vec<_>>());
         }

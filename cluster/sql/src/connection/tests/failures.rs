@@ -11,7 +11,7 @@ const MANY: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM
      INSERT INTO t (a) SELECT hex(zeroblob(1000)) FROM c";
 
 #[test]
-fn a_disk_that_is_full_or_fails_is_not_the_statements_fault() {
+fn full_or_failing_disk_is_a_replica_fault() {
     for (errno, full) in [(ENOSPC, true), (EIO, false)] {
         // The cache overflows while the statement runs, or the commit writes all of it.
         for sql in [MANY, "INSERT INTO t (a) VALUES (1)"] {
@@ -37,7 +37,7 @@ fn a_disk_that_is_full_or_fails_is_not_the_statements_fault() {
 }
 
 #[test]
-fn a_database_over_its_quota_is_the_statements_fault() {
+fn exceeding_the_quota_fails_only_the_statement() {
     let db = TestFile::new();
     let conn = db.writer();
     let small = SqlLimits {
@@ -186,7 +186,7 @@ fn maximum_rowid_is_rejected() {
         "INSERT INTO t (a) VALUES (1)",
         "INSERT INTO t (a) VALUES (1), (2)",
         "UPDATE t SET id = id + 1",
-        // The second row gets a number that SQLite draws, and fails for it on most replicas.
+        // The second row gets a random rowid, so its own error would differ between replicas.
         "INSERT INTO c (id) VALUES (9223372036854775807), (NULL)",
     ] {
         let error = rejected(entry(&conn, 3, sql));

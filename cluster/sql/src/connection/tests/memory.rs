@@ -237,7 +237,7 @@ fn scratch_files_of_reads_are_counted_together() {
         let mut statement = conn.prepare(sort).unwrap();
         let mut rows = statement.raw_query();
         assert!(rows.next().unwrap().is_some());
-        // Others may read meanwhile and hold something too.
+        // Only a lower bound, because concurrent tests share the counter.
         assert!(raw::read_memory() >= 8 * MIB, "{}", raw::read_memory());
     }
     conn.end_read();

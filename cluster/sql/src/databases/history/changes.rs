@@ -12,11 +12,11 @@ use crate::tokens::Tokens;
 
 /// Changes that are listed per database.
 const CHANGES_MAX: usize = 200;
-/// Changes with the same text, so that an application's routine statements leave room for the others.
+/// The limit of changes with the same text, so that routine statements do not evict all others.
 const REPEATS_MAX: usize = 10;
-/// An INSERT is listed from this many rows.
+/// An INSERT is listed only if it adds at least this many rows.
 const INSERTED_ROWS_MIN: u64 = 100;
-/// The smallest change is evicted first. A sweeping one counts as at least this many rows.
+/// Eviction removes the change with the fewest rows. A schema or whole-table change counts as at least this many.
 const SWEEPING_ROWS: u64 = 1000;
 
 /// Oldest first.
@@ -34,7 +34,7 @@ struct ListedChange {
 
 impl Changes {
     /// Lists the notable statements of an entry, and returns whether there were any. A replayed entry has no outcome.
-    pub(super) fn note(
+    pub(super) fn record_entry(
         &mut self,
         index: u64,
         at: Timestamp,
@@ -81,7 +81,7 @@ impl Changes {
     }
 
     fn add(&mut self, new: ListedChange) -> bool {
-        // The list may be ahead of the segments after a crash.
+        // Skip changes that are already listed: after a crash, the list may be ahead of the segments.
         if self.0.last().is_some_and(|last| last.origin >= new.origin) {
             return false;
         }
@@ -118,7 +118,7 @@ impl Changes {
     }
 }
 
-/// Names the restored tables, which the undo must name too.
+/// The text of a listed restore. It includes the tables, because undoing the restore needs the same list.
 fn restore_text(transaction: &SqlTransaction) -> String {
     let restore = transaction.ops.first().and_then(Restore::from_op);
     let tables = restore.map(|restore| restore.tables.join(", "));

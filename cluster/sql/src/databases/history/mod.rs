@@ -1,7 +1,7 @@
 //! Point-in-time recovery: base copies of a database and the entries after them, kept by each replica.
 //!
-//! History is secondary to the database. No failure here reaches a write: the history is deleted, and starts again
-//! with a later write. The crate's `OVERVIEW.md` explains the files and what happens in a crash.
+//! A failure here never fails a write: the history is deleted, and starts again with a later write. The crate's
+//! `OVERVIEW.md` explains the files and what happens in a crash.
 
 mod changes;
 mod past;
@@ -175,7 +175,7 @@ impl Histories<'_> {
                 };
                 let mut store = Box::new(Store::new(self.history_dir(slot), start, since));
                 if let Err(error) = store.load() {
-                    self.give_up(slot, &mut store, &error);
+                    self.discard_after_error(slot, &mut store, &error);
                 }
                 store
             })
@@ -190,13 +190,13 @@ impl Histories<'_> {
     ) -> Option<T> {
         let mut store = self.store(slot);
         let changed = change(&mut store).inspect_err(|error| {
-            self.give_up(slot, &mut store, error);
+            self.discard_after_error(slot, &mut store, error);
             store.paused_until = Some(Instant::now() + RETRY_AFTER);
         });
         changed.ok()
     }
 
-    fn give_up(&self, slot: &Slot, store: &mut Store, error: &io::Error) {
+    fn discard_after_error(&self, slot: &Slot, store: &mut Store, error: &io::Error) {
         if store.paused_until.is_none() && !slot.retired() {
             self.databases.metrics.history_lost.inc();
             tracing::warn!(database = %slot.id, %error, "a database's history was discarded; this node cannot restore it to an earlier time");
@@ -223,7 +223,7 @@ impl Histories<'_> {
         });
         for path in unsynced.unwrap_or_default() {
             match fs::File::open(path) {
-                // It has expired.
+                // The file has expired and was deleted.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 file => file?.sync_all()?,
             }

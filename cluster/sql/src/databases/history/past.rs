@@ -18,7 +18,7 @@ use crate::{EngineFault, Mark, Writer, disk, restores};
 
 /// Entries that are replayed in one transaction, between two checks for cancellation.
 const BATCH: usize = 64;
-/// Attempts, each of which a concurrent write or expiry may spoil.
+/// How often building a copy is attempted. A concurrent write or expiry can invalidate an attempt.
 const ATTEMPTS: usize = 3;
 
 /// Why a database's past state is not available from this replica.
@@ -45,7 +45,7 @@ impl From<EngineFault> for PastError {
 /// The files that lead to a past state.
 struct Replay {
     base: Base,
-    /// Open, so that it cannot expire.
+    /// The base copy, kept open so that it stays readable if it expires.
     file: File,
     segments: Vec<PathBuf>,
     /// The last entry in the segments.
@@ -97,7 +97,7 @@ impl Histories<'_> {
         self.sync(slot);
         let mut store = self.store(slot);
         if let Err(error) = store.flush() {
-            self.give_up(slot, &mut store, &error);
+            self.discard_after_error(slot, &mut store, &error);
         }
         if at < store.since() {
             return Ok(None);
@@ -199,7 +199,8 @@ impl Histories<'_> {
     }
 }
 
-/// Skips a rolled-back restore, whose past copy no longer exists. A successful restore is followed by a base.
+/// Skips a rolled-back restore, whose past copy no longer exists. A successful restore is never replayed, because a
+/// base is taken right after it.
 fn skip_failed(writer: Writer, restore: &Record<'_>, path: &Path) -> Result<Writer, PastError> {
     let follows = restore.previous == writer.mark().applied;
     let hash = restore.hash.filter(|_| restore.failed && follows);

@@ -14,7 +14,7 @@ use super::store::{Source, Store};
 use super::{Histories, gap, no_space};
 use crate::{Applied, EngineFault, Item, Mark, Writer, restores, scrubs};
 
-/// An open read transaction. It preserves the state before a write, which therefore need not wait for a copy.
+/// An open read transaction that preserves the state for a base copy, so that writes need not wait for the copy.
 pub(super) struct Pin {
     connection: rusqlite::Connection,
     /// The expected size of the copy.
@@ -43,7 +43,7 @@ impl Histories<'_> {
         if !self.is_enabled(&slot.id) {
             return writer.apply(items);
         }
-        // A base copy may be needed after replayed entries, after a restore and after a scrub.
+        // Split the batch where a base copy may be needed: after replayed entries, a restore or a scrub.
         let replayed = writer.mark().applied;
         let together = |a: &Item<'_>, b: &Item<'_>| {
             (a.index <= replayed) == (b.index <= replayed)
@@ -91,7 +91,7 @@ impl Histories<'_> {
         }
         if next.index > mark.applied && store.last != mark.applied {
             if store.is_recording() {
-                self.give_up(slot, store, &gap());
+                self.discard_after_error(slot, store, &gap());
             }
             (store.last, store.next_at) = (mark.applied, next.stamp.clock);
         }
@@ -99,7 +99,8 @@ impl Histories<'_> {
             if store.paused_until.is_some_and(|end| Instant::now() < end) {
                 return Ok(());
             }
-            // The file's time, or the clock of a node that catches up, may be later than the entry.
+            // Start no later than this entry. `next_at` may come from the file's mtime or the local clock, which can be
+            // later.
             store.next_at = store.next_at.min(next.stamp.clock);
             return self.add_base(slot, store, mark, next.stamp.clock);
         }
@@ -133,7 +134,7 @@ impl Histories<'_> {
         }
         if let Some(saved) = saved.filter(|saved| saved.applied == store.last) {
             let path = self.databases.backup_path(&slot.id, &saved);
-            // The backup may just have been deleted, or the file system may lack hard links.
+            // Fall through if linking fails: the backup may just have been deleted, or hard links may be unsupported.
             if store.add_base(Source::Link(&path, &saved), now).is_ok() {
                 return Ok(());
             }

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use super::no_space;
 use crate::disk;
 
-/// How long histories may exceed their share of the disk. The temporary copies of a recovery must not evict the
-/// history that it needs.
+/// How long histories may exceed their share of the disk, so that a recovery's temporary copies do not evict the
+/// history that it reads.
 const GRACE_MICROS: u64 = 10 * 60 * 1_000_000;
 
 /// The sizes of one group's histories.
@@ -68,8 +68,8 @@ impl Space {
         written
     }
 
-    /// Records a group's usage, and returns whether its largest history must shrink. Histories may use as much space
-    /// as they leave free, because snapshots, restores and uploads need room too.
+    /// Records a group's usage, and returns whether its largest history must shrink. Histories may use half of the
+    /// space available to them, because snapshots, restores and uploads need room too.
     pub(super) fn must_shrink(&self, dir: &Path, usage: Usage, now: Timestamp) -> bool {
         let spare = self.spare(dir);
         let mut groups = self.groups.lock();

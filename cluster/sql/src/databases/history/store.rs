@@ -28,7 +28,7 @@ use crate::{Applied, Item, Mark, disk};
 const BUFFER_BYTES: usize = 64 << 10;
 /// A segment is closed at this size.
 const SEGMENT_BYTES: u64 = 4 << 20;
-/// The largest bases do not count against the size limit, so that a large database has a history too.
+/// This many of the largest bases are exempt from the size limit, so that a large database has a history too.
 const UNCOUNTED_BASES: usize = 3;
 /// A base is taken when replaying from the last one would take this long.
 const REPLAY_TIME: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ impl Segment {
     }
 }
 
-/// Without a base there are no files, and only the present state is known.
+/// One database's history. Until it has a base, it has no files and only the present state is known.
 #[derive(Default)]
 pub(super) struct Store {
     pub(super) dir: PathBuf,
@@ -119,8 +119,8 @@ impl Store {
         }
     }
 
-    /// Reads the files, and truncates records that a crash left incomplete. They must reach the entry given to
-    /// [`Self::new`].
+    /// Reads the files, and truncates records that a crash left incomplete. Fails if the records end before the entry
+    /// given to [`Self::new`].
     pub(super) fn load(&mut self) -> io::Result<()> {
         let names = layout::names(&self.dir)?;
         for name in &names {
@@ -216,7 +216,7 @@ impl Store {
         self.bytes() - sizes.iter().rev().take(UNCOUNTED_BASES).sum::<u64>()
     }
 
-    /// Adds the entries that are new. `mark` is the database's after all of them.
+    /// Appends the entries that are not recorded yet. `mark` is the database's mark after the last item.
     pub(super) fn append(
         &mut self,
         items: &[Item<'_>],
@@ -235,7 +235,7 @@ impl Store {
                 continue;
             }
             let outcome = applied.outcome.as_ref();
-            self.changes_unwritten |= self.changes.note(item.index, at, item.transaction, outcome);
+            self.changes_unwritten |= self.changes.record_entry(item.index, at, item.transaction, outcome);
             self.replay_time += applied.took;
             let record = Record {
                 previous,
@@ -256,7 +256,7 @@ impl Store {
 
     /// Writes the buffer without syncing it.
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        // First, because entries that are replayed after a crash have no row counts.
+        // Write the change list before the entries: replay after a crash cannot recover its row counts.
         if std::mem::take(&mut self.changes_unwritten) {
             let (path, mut bytes) = (self.dir.join(CHANGES), Vec::new());
             segment::write(&self.changes, &mut bytes)?;
@@ -302,7 +302,7 @@ impl Store {
         Ok(())
     }
 
-    /// Whether another base of this size is due. History expires from one base to the next.
+    /// Whether another base of this size is due. Regular bases are needed because history expires one base at a time.
     pub(super) fn wants_base(&self, options: &HistoryOptions, now: Timestamp, bytes: u64) -> bool {
         let Some(newest) = self.bases.last() else {
             return false;
@@ -313,7 +313,7 @@ impl Store {
         let half = options.max_bytes / 2;
         let old = now.0.saturating_sub(self.based_at.0) >= options.max_age_micros() / 4;
         let fits = || self.bases.len() < BASES_MAX && self.base_bytes() + bytes <= half;
-        // A large database leaves one uncounted base for a restore, or for a log that outgrows the limit.
+        // Reserve one of the `UNCOUNTED_BASES` for a restore, or for a log that outgrows the limit.
         self.log_bytes_after(newest.index) >= half
             || ((old || self.replay_time >= REPLAY_TIME)
                 && (self.bases.len() + 1 < UNCOUNTED_BASES || fits()))

@@ -87,7 +87,7 @@ fn files_are_checked_after_an_unclean_shutdown() {
     fs::write(&files[0], bytes).unwrap();
     let databases = open(&killed);
     assert!(databases.unclean);
-    // SELECT 1 touches nothing of it.
+    // SELECT 1 reads no damaged page, so only the integrity check can make it fail.
     let error = run_read(&databases, &id("aa"), "SELECT 1").unwrap_err();
     assert!(error.contains("fenced"), "{error}");
     assert_eq!(

@@ -197,7 +197,7 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
             state ^= state << 17;
             state % n
         };
-        // The model has no history and no mishaps. The clocks span 20 hours, so several bases are taken.
+        // The model has no history and no injected faults. The clocks span 20 hours, so several bases are taken.
         let (mut fixture, mut model) = (Fixture::new(limited(1 << 30)), Fixture::new(limited(0)));
         fixture.clock -= 20 * HOUR;
         let (mut moments, mut synced) = (Vec::new(), Vec::new());
@@ -261,7 +261,7 @@ fn the_first_mistake_after_an_upgrade_or_a_snapshot_can_be_undone() {
         let before = fixture.now();
         let manifest = (how != "copied").then(|| fixture.databases.save().unwrap());
         fixture.restart(HistoryOptions::default());
-        // An idle database has no files, and its past is its present.
+        // An idle database has no history files, and all its past states equal the current one.
         assert_eq!(fixture.at(fixture.since().unwrap()).unwrap(), before);
         assert!(fixture.files("").is_empty() && fixture.is_before(filled));
         if let (Some(manifest), "installed") = (&manifest, how) {

@@ -21,7 +21,7 @@ fn save_during_writes_is_current_and_consistent() {
             let mut index = 1;
             while running.load(Ordering::Relaxed) {
                 index += 1;
-                // One row for each entry: a copy in the middle of one would have another number.
+                // Each entry replaces the only row with its index, so a copy with a partial entry would be detected.
                 write_ok(
                     &databases,
                     &one,

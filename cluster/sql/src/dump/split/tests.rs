@@ -183,7 +183,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn double_quotes_stay_only_around_certain_names() {
+fn double_quoted_text_is_redacted_unless_it_must_be_a_name() {
     for (sql, shown) in [
         (
             r#"update "a""b" set "c" = "x", "d" = lower("x""y") where "t"."id" in ("x", "y")"#,

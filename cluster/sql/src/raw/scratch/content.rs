@@ -52,8 +52,8 @@ impl Content {
         let Some(more) = end.checked_sub(self.len()).filter(|more| *more > 0) else {
             return Ok(());
         };
-        // A journal has a separate limit. An earlier entry may have grown the file, which must not affect this entry,
-        // since it reuses the file from the start.
+        // Check a journal against the current entry's journal limit. Each entry reuses the file from the start, so
+        // growth by earlier entries must not count.
         if self.journal {
             let current = CURRENT.with_borrow(Arc::clone);
             if end > current.limits.journal {
@@ -114,7 +114,7 @@ impl Content {
         Ok(())
     }
 
-    /// Moves the file to the disk, because memory is denied for this reason.
+    /// Spills the file to disk. Fails with the memory denial `why` if there is no directory to spill to.
     fn move_to_disk(&mut self, scratch: &Scratch, why: Denied) -> Result<(), c_int> {
         let (Some(dir), Bytes::Memory(bytes)) = (&scratch.limits.dir, &self.bytes) else {
             return Err(scratch.deny(why));

@@ -38,7 +38,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn ids_issued_under_a_later_name_count_and_older_entries_replay_as_before() {
+fn renamed_table_keeps_its_id_counter_except_under_older_rules() {
     for (rules, next) in [(SqlRules::Search, "2"), (SqlRules::CheckedRestores, "3")] {
         let mut db = Replica::new();
         db.rules = rules;

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Statements that work together and against each other. `#` becomes a number.
+/// Statements that depend on and conflict with each other. `#` becomes a number.
 const STATEMENTS: &[&str] = &[
     "INSERT INTO t(a, b) VALUES(#, 'b' || #)",
     "INSERT INTO t(a, b) VALUES(#, random()) RETURNING id, b",
@@ -89,8 +89,8 @@ fn any_transaction() -> impl Strategy<Value = SqlTransaction> {
     })
 }
 
-/// Applies everything in batches of these lengths, over and over. A zero opens the file again,
-/// and repeats the entry before.
+/// Applies all entries, cycling through the batch sizes in `cuts`. A zero reopens the file and replays the previous
+/// entry.
 fn apply(entries: &[SqlTransaction], cuts: &[usize]) -> (Vec<Applied>, Mark, Vec<String>) {
     let mut db = Db::new();
     let items: Vec<_> = (1..).zip(entries).map(|(i, t)| item(i, t)).collect();
@@ -120,7 +120,7 @@ fn apply(entries: &[SqlTransaction], cuts: &[usize]) -> (Vec<Applied>, Mark, Vec
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        // More by PROPTEST_CASES.
+        // Set PROPTEST_CASES to run more cases.
         cases: ProptestConfig::default().cases.max(256) - crate::test_size(224, 160),
         ..ProptestConfig::default()
     })]

@@ -1,4 +1,4 @@
-//! A crash leaves a prefix of the write-ahead log: mark, hash and contents belong together.
+//! A crash leaves a prefix of the write-ahead log. Mark, hash and contents must be consistent for every prefix.
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn entries() -> Vec<SqlTransaction> {
     all
 }
 
-/// The rows that are there after an entry, if all is well.
+/// The expected row count after an entry.
 fn rows_after(applied: u64) -> u64 {
     (2..=applied).filter(|i| !matches!(i % 7, 3 | 5)).count() as u64
 }
@@ -59,7 +59,7 @@ fn every_wal_prefix_is_a_consistent_state() {
             let rows = dump(&path).len().saturating_sub(1) as u64;
             assert_eq!(rows, rows_after(mark.applied), "cut at {cut}");
 
-            // Replay from the beginning comes to the same end.
+            // A full replay reaches the same final state.
             let applied = writer.apply(&items).unwrap();
             assert_eq!(
                 applied.iter().filter(|a| a.outcome.is_none()).count() as u64,

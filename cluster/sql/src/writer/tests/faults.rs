@@ -7,7 +7,7 @@ const ENOSPC: i32 = 28;
 const EIO: i32 = 5;
 
 #[test]
-fn a_disk_that_fails_applies_nothing() {
+fn disk_failure_rolls_back_the_batch() {
     let entries: Vec<_> = (0..8)
         .map(|i| {
             transaction(vec![

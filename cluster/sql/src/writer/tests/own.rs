@@ -127,7 +127,7 @@ fn under(db: &mut Db, rules: SqlRules, ops: Vec<SqlOp>) -> SqlOutcome {
 }
 
 #[test]
-fn a_phone_that_two_users_registered_stays_with_the_later_one() {
+fn duplicate_push_token_keeps_the_latest_registration() {
     let mut db = Db::new();
     let devices = "INSERT INTO _orama_devices (id, user, device, provider, token, created_at, updated_at) \
         VALUES ('1', 'ada', 'd', 'expo', 't', 1, 1), ('2', 'bob', 'd', 'expo', 't', 2, 2), \
@@ -223,7 +223,7 @@ fn usage_of_asynchronous_invocations_includes_rows_of_earlier_releases() {
 }
 
 #[test]
-fn array_rows_need_their_rules() {
+fn array_rows_are_rejected_under_older_rules() {
     let mut db = Db::new();
     db.done(vec![exec("CREATE TABLE t(a)")]);
     let ops = vec![

@@ -194,7 +194,7 @@ fn distances_match_a_model_and_no_text_breaks_the_parser() {
 }
 
 #[test]
-fn a_transaction_that_queues_an_event_has_the_functions_and_few_platform_tables() {
+fn mixed_transaction_has_vector_functions_and_creates_only_needed_tables() {
     let mut db = Db::new();
     db.done(vec![
         query("SELECT vec_length('[1]')"),

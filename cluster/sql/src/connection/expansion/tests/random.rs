@@ -3,7 +3,7 @@
 use super::times;
 use crate::connection::Connection;
 
-/// Stands in a statement for a table.
+/// The placeholder for a table name in generated statements.
 const TABLE: char = '\u{1}';
 
 struct Random(u64);
