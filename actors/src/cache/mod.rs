@@ -189,7 +189,7 @@ impl Cache {
         Ok(removed == ChangeResult::Removed(true))
     }
 
-    /// Removes the entries whose keys a regular expression matches anywhere, as many as [`Self::scan`] finds.
+    /// Removes the entries whose keys match an unanchored regex, up to the key limit of [`Self::scan`].
     ///
     /// # Errors
     /// Some entries may already be removed. It is safe to retry.
@@ -243,7 +243,7 @@ impl Cache {
         Ok(changed?)
     }
 
-    /// The keys of a map that a regular expression matches anywhere.
+    /// Lists a map's keys that match an unanchored regex.
     pub async fn scan(
         &self,
         namespace: &Namespace,

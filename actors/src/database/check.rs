@@ -53,7 +53,7 @@ pub(super) fn statements<'a>(
     }
     let mut bytes = 0usize;
     for (index, statement) in statements.enumerate() {
-        // A single statement needs no number in its path.
+        // Errors omit the `ops[i]` prefix if there is only one statement.
         let path = |field: &str| match count {
             1 => field.to_owned(),
             _ => format!("ops[{index}].{field}"),
@@ -61,7 +61,7 @@ pub(super) fn statements<'a>(
         if statement.sql.trim().is_empty() {
             return Err(SqlError::invalid(format!("{} is empty", path("sql"))));
         }
-        // Only the platform chooses the format of rows.
+        // Reject the internal row format prefix, which only the platform may add.
         if statement.sql.starts_with(RowFormat::ARRAYS_PREFIX) {
             return Err(SqlError::invalid(format!(
                 "{}: it holds a NUL character",

@@ -17,12 +17,12 @@ pub(super) trait Databases: Send + Sync + 'static {
         ceiling
     }
 
-    /// The newest rules that all members know.
+    /// The newest SQL rules that all members support.
     fn rules(&self) -> SqlRules {
         SqlRules::NEWEST
     }
 
-    /// See [`MetaStore::confirm`]; the text is for the log.
+    /// See [`MetaStore::confirm`]. The error message is only logged.
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
 
     /// See [`DataGroups::execute`].
@@ -50,7 +50,7 @@ pub(super) trait Databases: Send + Sync + 'static {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<QueryResponse, DataError>>;
 
-    /// See [`DataGroups::export`]; with the platform's own tables [`DataGroups::export_whole`].
+    /// See [`DataGroups::export`]. With `whole`, [`DataGroups::export_whole`] includes the platform's tables.
     fn export<'a>(
         &'a self,
         database: &'a DatabaseId,

@@ -7,8 +7,8 @@ use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 
 use super::platform_op;
 
-/// SQLite's error when a token is not current. Only this text identifies it: the code and the statement index are also
-/// those of a deferred foreign key, and replicas send nothing else.
+/// SQLite's error for a stale fencing token. It is matched by text, because a deferred foreign key violation has the
+/// same error code and statement index.
 const SUPERSEDED: &str = "NOT NULL constraint failed: _orama_dispatch.epoch";
 
 /// Fails if another node has taken over the queue, or if the event has ended or been postponed.
@@ -33,7 +33,7 @@ pub(crate) fn check_epoch(epoch: u64) -> SqlOp {
     )
 }
 
-/// Whether one of these checks has failed. A tenant's trigger can raise the same text, and only fails itself.
+/// Whether a fencing check failed. A tenant's trigger can raise the same text, but that only fails its own transaction.
 pub(crate) fn is_superseded(error: &SqlError) -> bool {
     error.code == SqlCode::ConstraintViolation && error.message.contains(SUPERSEDED)
 }
@@ -50,7 +50,8 @@ pub(super) fn without_check(mut written: Written, count: usize) -> Result<Writte
             return Err(SqlError::new(SqlCode::Unavailable, message));
         }
         SqlOutcome::RolledBack { failed, before, .. } => {
-            // A deferred foreign key fails at the last statement.
+            // A deferred foreign key violation is reported at the appended check. Attribute it to the caller's last
+            // statement.
             let last = u32::try_from(count.saturating_sub(1)).unwrap_or(u32::MAX);
             *failed = last.min(*failed);
             before.truncate(*failed as usize);

@@ -71,7 +71,7 @@ pub struct SqlCaller<'a> {
     pub request_id: &'a RequestId,
     /// With a token, writes are rejected once their attempt is superseded.
     pub fence: Option<Fence>,
-    /// The state that a function's earlier calls have left.
+    /// The SQL session state from the invocation's earlier calls.
     pub session: Option<&'a SqlSession>,
 }
 

@@ -32,7 +32,7 @@ pub(crate) enum Headroom {
     Platform,
 }
 
-/// A statement on the platform's tables. Its text is never made from a request.
+/// A statement on the platform's tables. The SQL is static, so it cannot contain user input.
 pub(crate) fn platform_op(sql: &'static str, args: Vec<SqlValue>) -> SqlOp {
     SqlOp {
         kind: OpKind::Own,
@@ -78,8 +78,8 @@ impl Sql {
         limits
     }
 
-    /// Like [`Self::execute`], for statements of which some are the platform's own. It is not counted as a
-    /// call.
+    /// Like [`Self::execute`], for transactions that include platform statements. It is not counted in the SQL call
+    /// metrics.
     pub(crate) async fn execute_internal(
         &self,
         caller: SqlCaller<'_>,

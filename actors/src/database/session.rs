@@ -1,5 +1,5 @@
 //! Makes `last_insert_rowid()` and `changes()` work across the calls of an invocation, which may use different
-//! connections and nodes. A statement that calls them carries their values.
+//! connections and nodes. The current values are sent as a prefix of each statement that uses them.
 
 use orama_cluster::{SessionUse, SqlQuery, turns_foreign_keys_off};
 use orama_proto::sql::{OpKind, SessionState, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules};
@@ -8,7 +8,7 @@ use super::{Sql, SqlCaller};
 use crate::hostfn::sql_session::{SessionValues, SqlSession};
 
 impl SqlSession {
-    /// Like SQLite, it keeps the rowid of an insert that was rolled back.
+    /// Updates the session after a transaction. Like SQLite, it keeps the rowid of an insert that was rolled back.
     pub(super) fn record(&self, uses: &[SessionUse], outcome: &SqlOutcome) {
         let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = outcome;
         let mut known = self.0.lock();
@@ -59,7 +59,7 @@ impl Call {
         }
         let mut state = SessionState::default();
         if statement.reads_rowid {
-            // The call's own INSERT may have been ignored.
+            // Pass the earlier rowid even after an INSERT in this call, because that INSERT may have been ignored.
             let rowid = self.known.rowid.or(self.has_inserted.then_some(0));
             state.rowid = rowid.ok_or_else(|| unknown("last_insert_rowid", "INSERT"))?;
         }
@@ -106,10 +106,11 @@ impl Sql {
             let follows_insert = call.has_inserted;
             let mut state = call.state_for(statement)?;
             if state.rowid != 0 && follows_insert && !self.has_sessions() {
-                // During an upgrade, it sees only the inserts of its own transaction.
+                // Until all nodes support sessions, the statement sees only the inserts of its own transaction.
                 state.rowid = 0;
             }
-            // A replica never interprets text as a token list in a statement that has a session.
+            // Also attach a session to inserts that look like an import, so that replicas do not parse their text as a
+            // dump's FTS token list.
             if state != SessionState::default() || (resembles_import && statement.sets_rowid) {
                 self.attach(state, &mut op.sql)?;
             } else if caller.session.is_some() && !statement.sets_changes {

@@ -42,8 +42,8 @@ impl Access {
 }
 
 impl Sql {
-    /// Runs texts atomically. A text may have several statements: the last one gets its arguments and gives its
-    /// result.
+    /// Runs SQL strings atomically. If a string has several statements, the last statement takes the arguments and
+    /// provides the result.
     pub(super) async fn run_statements(
         &self,
         caller: SqlCaller<'_>,

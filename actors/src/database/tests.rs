@@ -171,7 +171,7 @@ async fn a_transaction_gets_its_database_and_limits() {
 }
 
 #[tokio::test]
-async fn building_an_index_alone_may_take_longer() {
+async fn single_index_build_gets_a_higher_limit() {
     let fixture = Fixture::new(0, true, true);
     let index = "/* slow */ create UNIQUE index i ON t(a)";
     let many = SQL_INDEX_STEPS_MAX;
@@ -253,7 +253,7 @@ async fn requests_over_a_limit_are_not_sent() {
             "1000022 bytes, the limit is 983040",
         ),
         (
-            // Small values alone can be too much for an entry.
+            // Many small values can exceed the size limit of a log entry.
             vec![op("S", vec![SqlValue::Integer(i64::MIN); 1_000]); 100],
             SqlCode::PayloadTooLarge,
             "1000100 bytes",

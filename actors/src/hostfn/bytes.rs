@@ -10,7 +10,7 @@ use crate::runtime::memory::{Slice, split};
 
 /// The longest name or key that a guest may pass. No valid name is longer.
 const NAME_MAX_BYTES: u32 = 64 * 1024;
-/// A guest that has no memory for a response of this size has none for an error message either.
+/// If allocating a result up to this size fails, no error message is returned instead: it would not fit either.
 const SMALL_BYTES: usize = 64 * 1024;
 
 /// Copies `bytes` into memory that the guest's allocator provides. Returns pointer and length packed, the
@@ -22,8 +22,8 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
     let Ok(len) = u32::try_from(bytes.len()) else {
         return Ok(0);
     };
-    // Taken out while it runs: an allocator that calls a function which needs
-    // the allocator would otherwise nest fibers without end.
+    // Mark the allocator as busy while it runs. Otherwise it could recurse without limit by calling a host function
+    // that allocates.
     let allocator = match std::mem::replace(&mut caller.data_mut().allocator, Allocator::Busy) {
         Allocator::Ready(function) => function,
         Allocator::Export(export) => {
@@ -56,7 +56,7 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
     let allocated = allocator.call_async(&mut *caller, len).await;
     caller.data_mut().allocator = Allocator::Ready(allocator);
     match allocated {
-        // The guest exited or ran out of time, which ends it wherever it happens.
+        // An exit or a timeout stops the guest, even inside the allocator.
         Err(e) if e.is::<Stop>() => Err(e),
         Err(e) => {
             let text = format!(

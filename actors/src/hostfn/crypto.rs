@@ -1,5 +1,5 @@
-//! Hashes and signatures. The JavaScript engine uses `crypto_sign` for random signatures, and `web_call` for the rest.
-//! Scripts that were deployed before 0.2.13 use all of these functions.
+//! Hashes and signatures. The JavaScript engine uses `crypto_sign` for randomized signatures, and `web_call` for the
+//! rest. Scripts that were deployed before 0.2.13 use all of these functions.
 
 use orama_proto::limits::MIB;
 use orama_web::{Error, crypto};
@@ -11,7 +11,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 
-/// The maximum number of bytes of one argument. The guest's thread does nothing else meanwhile.
+/// The size limit of an argument, which bounds how long a call blocks the guest's thread.
 const DATA_MAX_BYTES: usize = 16 * MIB;
 
 pub(crate) const FAMILY: &[Import] = &[
@@ -32,7 +32,7 @@ fn algorithm(name: &[u8]) -> &str {
     std::str::from_utf8(name).unwrap_or_default()
 }
 
-/// Computes something from ranges of the guest's memory. A failure is a line in its log.
+/// Runs `work` on slices of the guest's memory. On failure, logs a warning and returns `None`.
 fn compute<const N: usize, T>(
     caller: &mut Caller<'_, Guest>,
     function: &str,

@@ -7,7 +7,8 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Slice, split};
 
-/// Turns a line of `log_error` into a warning. A new import would keep scripts from running on older nodes.
+/// A prefix byte that makes `log_error` log a warning. There is no separate import, because older nodes could not link
+/// it.
 const WARNING: u8 = 0xff;
 
 pub(crate) const FAMILY: &[Import] = &[

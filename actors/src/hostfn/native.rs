@@ -9,7 +9,7 @@ use orama_proto::api::host_call::HostAnswer;
 use super::CallerContext;
 use crate::runtime::import::Import;
 
-/// The test prints an error as a warning.
+/// The result of a host call. The calling test prints an `Err` as a warning.
 pub(crate) type NativeResult = Result<HostAnswer, String>;
 
 pub(crate) struct NativeCall<'a> {

@@ -23,7 +23,7 @@ impl Default for SqlSession {
 }
 
 impl SqlSession {
-    /// For a workflow, whose earlier steps may have run in another invocation.
+    /// Marks the values as unknown. Workflows need this, because earlier steps may have run in another invocation.
     pub(crate) fn forget(&self) {
         *self.0.lock() = SessionValues::default();
     }

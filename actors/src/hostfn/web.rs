@@ -11,7 +11,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{GuestMemory, Slice, split};
 
-/// The size limit of an argument. The guest's thread does nothing else while it is processed.
+/// The size limit of an argument, which bounds how long a call blocks the guest's thread.
 const ARGUMENT_MAX_BYTES: usize = 16 * MIB;
 
 pub(crate) const FAMILY: &[Import] = &[

@@ -30,7 +30,7 @@ fn compatibility(caller: &mut Caller<'_, Guest>) -> u32 {
     u32::from(caller.data().is_workers())
 }
 
-/// The exchange with a client that takes the response while the guest runs.
+/// The HTTP exchange, if the function has `compatibility: workers` and the response can be streamed.
 fn client(guest: &Guest) -> Option<Arc<HttpExchange>> {
     let http = guest.http_request.as_ref()?;
     (http.streams() && guest.is_workers()).then(|| Arc::clone(http))
@@ -42,7 +42,7 @@ fn finish(caller: &mut Caller<'_, Guest>, is_complete: u32) {
     let guest = caller.data_mut();
     let (client, is_complete) = (client(guest), is_complete != 0);
     let applies = guest.is_workers() && !guest.has_responded;
-    // The result of a reactor is only known when it returns.
+    // Reactors cannot finish early, because their result is only known when they return.
     let (true, Stdout::Result(output)) = (applies, &mut guest.stdout) else {
         return;
     };
@@ -79,7 +79,7 @@ fn disconnect(caller: &mut Caller<'_, Guest>) -> u32 {
     })
 }
 
-/// An operation without frames that ends when the client has room for more of the body. Returns 0 if it has now.
+/// Starts an operation that completes when more of the body can be written. Returns 0 if that is already possible.
 fn writable(caller: &mut Caller<'_, Guest>) -> u32 {
     let guest = caller.data_mut();
     let Some(client) = client(guest).filter(|client| !client.is_writable()) else {
@@ -87,7 +87,7 @@ fn writable(caller: &mut Caller<'_, Guest>) -> u32 {
     };
     operations::start(guest, |_| async move {
         if !client.writable().await {
-            // The guest learns of that from its other operation.
+            // The client disconnected. Stay pending, because the `disconnect` operation reports this.
             std::future::pending::<()>().await;
         }
         Ok(())

@@ -42,7 +42,7 @@ const BLOCKED: &[(IpNet, &str)] = &[
     (v6(0xfc00, 0, 7), "a private address"),
     (v6(0xfe80, 0, 10), "a link-local address"),
     (v6(0xff00, 0, 8), "a multicast address"),
-    // Teredo and similar networks, which lead to other addresses.
+    // Teredo and similar networks, which tunnel to other addresses.
     (v6(0x2001, 0, 23), "a reserved address"),
     (v6(0x2001, 0xdb8, 32), "an address for documentation"),
     (v6(0x3fff, 0, 20), "an address for documentation"),
@@ -80,7 +80,7 @@ fn without_nat64(address: IpAddr) -> IpAddr {
     }
 }
 
-/// The fixed address of some names, whatever a resolver says.
+/// The address that is assumed for a well-known host name, regardless of DNS.
 fn well_known(name: &str) -> Option<IpAddr> {
     if name == "localhost" || name.ends_with(".localhost") {
         return Some(Ipv4Addr::LOCALHOST.into());
@@ -159,8 +159,8 @@ impl Egress {
         Self { open }
     }
 
-    /// Checks a URL whose host is an address, since the HTTP client resolves nothing then. [`Url`] has
-    /// normalised every way to write one: `0x7f.1`, `2130706433`, `127.0.0.1.`.
+    /// Checks a URL whose host is an IP literal, which bypasses the resolver's check. [`Url`] has already normalised
+    /// forms such as `0x7f.1`, `2130706433` and `127.0.0.1.`.
     pub(super) fn check_url(&self, url: &Url) -> Result<(), BlockedAddress> {
         let host = url.host_str().unwrap_or_default();
         let address = host.trim_start_matches('[').trim_end_matches(']').parse();

@@ -89,7 +89,7 @@ impl Failure {
                 None => break,
             }
         }
-        // Some errors of TLS end with the address of the library's manual.
+        // Strip the documentation link from the end of some TLS errors.
         let cause = cause.to_string();
         let cause = cause.split(": https://docs.rs").next().unwrap_or_default();
         let text = match (error.is_connect(), status) {

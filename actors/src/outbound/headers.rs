@@ -36,7 +36,7 @@ pub(super) fn parse(headers: &[(String, String)]) -> Result<HeaderMap, Failure> 
                 "{name:?} is not a valid header name"
             )));
         };
-        // The value may be a credential, so it is not repeated.
+        // The value may be a credential, so the error omits it.
         let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) else {
             return Err(Failure::request(format!(
                 "the value of header {name:?} has a line end or another control character"

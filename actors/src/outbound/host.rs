@@ -53,7 +53,7 @@ struct FetchResponse<'a> {
     headers: BTreeMap<String, Vec<Cow<'a, str>>>,
     /// The body as text. Bytes that are not UTF-8 are replaced.
     body: Cow<'a, str>,
-    /// The exact bytes, when the text does not have all of them.
+    /// The exact bytes, if the body is not valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     body_base64: Option<String>,
 }
@@ -106,7 +106,7 @@ async fn fetch(
 pub(super) fn trace(guest: &Guest, request: &mut Request) -> Span {
     let id = &guest.request_id;
     let span = Span::fetch(id, &request.method, &request.url);
-    // A function that traces by itself names its own span.
+    // Keep a `traceparent` header that the function set itself.
     let is_traceparent = |(name, _): &(String, _)| name.eq_ignore_ascii_case(TraceParent::HEADER);
     if let Some(parent) = span.context().or_else(|| id.parent())
         && !request.headers.iter().any(is_traceparent)

@@ -2,7 +2,7 @@
 //! allowed, and these ports must be blocked individually.
 //!
 //! - The mesh port is blocked here, using the members' recorded addresses.
-//! - The metrics port rejects requests with the header [`OF_FUNCTIONS`]. That also covers addresses that the cluster
+//! - The metrics port rejects requests with [`FUNCTION_HEADER`]. That also covers addresses that the cluster
 //!   does not know, such as that of a router in front of a node.
 
 use std::net::IpAddr;
@@ -32,9 +32,9 @@ pub(super) async fn is_mesh(members: &Members, lookup: Lookup, url: &Url) -> boo
     if machines.is_empty() {
         return false;
     }
-    let requested = found(lookup, host(url)).await;
+    let requested = resolve_host(lookup, host(url)).await;
     for machine in machines {
-        let member_addresses = found(lookup, &machine).await;
+        let member_addresses = resolve_host(lookup, &machine).await;
         if member_addresses
             .iter()
             .any(|address| requested.contains(address))
@@ -49,7 +49,7 @@ fn host(url: &Url) -> &str {
     url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }
 
-/// The members whose mesh uses the port of a URL, by address or name.
+/// The host names and IP addresses of the members whose mesh port is the URL's port.
 fn machines(members: &Members, url: &Url) -> Vec<String> {
     let port = format!("/tcp/{}", url.port_or_known_default().unwrap_or_default());
     let members = members();
@@ -60,7 +60,7 @@ fn machines(members: &Members, url: &Url) -> Vec<String> {
 }
 
 /// The addresses of a machine; none when its name cannot be resolved.
-async fn found(lookup: Lookup, machine: &str) -> Vec<IpAddr> {
+async fn resolve_host(lookup: Lookup, machine: &str) -> Vec<IpAddr> {
     match machine.parse() {
         Ok(address) => vec![address],
         Err(_) => lookup(machine.to_owned()).await.unwrap_or_default(),

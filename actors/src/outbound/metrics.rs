@@ -23,7 +23,7 @@ orama_proto::metrics! {
 }
 
 impl Metrics {
-    /// Counts a request that begins. It ends when the result is dropped.
+    /// Counts a request as running until the returned guard is dropped.
     pub(super) fn begin(&self) -> Running<'_> {
         self.running.inc();
         Running {
@@ -41,7 +41,7 @@ pub(super) struct Running<'a> {
 }
 
 impl Running<'_> {
-    /// The last result that was noted is counted: a stream may fail after its head, or be cancelled.
+    /// Sets the result that is counted on drop. A later call replaces it, since a stream may fail after its headers.
     pub(super) fn record<T>(&mut self, result: &Result<T, Failure>) {
         let result = match result.as_ref().map_err(|failure| &failure.problem) {
             Ok(_) => "answered",

@@ -70,7 +70,7 @@ pub struct Response {
 enum Mode {
     /// As a whole, within the timeout of a request.
     Buffered,
-    /// At the pace of its reader, who decides how long to wait.
+    /// As a stream with backpressure and no timeout.
     Stream { follows_redirects: bool },
     /// As a stream that is upgraded to a WebSocket.
     WebSocket,
@@ -83,7 +83,7 @@ struct Redirects {
 }
 
 tokio::task_local! {
-    /// reqwest has one redirect policy for a whole client. It runs in the request's future, where it finds this.
+    /// Per-request redirect settings. They are task-local because reqwest has only one redirect policy per client.
     static REDIRECTS: Redirects;
 }
 
@@ -188,7 +188,7 @@ impl Outbound {
         let (method, url) = (method(&request.method)?, url(&request.url)?);
         let mut headers = headers::parse(&request.headers)?;
         headers.insert(FUNCTION_HEADER, HeaderValue::from_static("1"));
-        // Brotli is decoded too, but not asked for: its decoder may need 16 MiB for each response.
+        // Request only gzip by default. Brotli is supported, but its decoder may need 16 MiB per response.
         headers
             .entry(ACCEPT_ENCODING)
             .or_insert(HeaderValue::from_static("gzip"));
@@ -233,7 +233,7 @@ impl Outbound {
         if !request.body.is_empty() {
             sent = sent.body(request.body);
         }
-        // A server may close a keep-alive connection just as it is reused.
+        // Retry idempotent requests once, because a server may close a keep-alive connection just as it is reused.
         let retry = sent.try_clone().filter(|_| is_idempotent);
         let redirects = Redirects {
             are_followed: match mode {
@@ -321,7 +321,7 @@ fn build(
     lookup: Lookup,
     mode: Mode,
 ) -> Result<Client, reqwest::Error> {
-    // Fails only when a provider is installed already, which is as good.
+    // Ignore the error: it only means that a provider is already installed.
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let builder = || {
@@ -375,7 +375,7 @@ fn method(text: &str) -> Result<Method, Failure> {
         text => Method::from_bytes(text.to_ascii_uppercase().as_bytes()),
     };
     match method {
-        // CONNECT asks for a tunnel, not a response.
+        // Reject CONNECT, because tunnels are not supported.
         Ok(method) if method != Method::CONNECT => Ok(method),
         _ => Err(Failure::request(format!(
             "{text:?} is not a supported HTTP method"

@@ -89,7 +89,7 @@ impl Pending {
         }
         let head = text(caller, "the JSON of the request", head, 2 * TEXT_MAX_BYTES)?;
         let size = head.len() + body.len as usize;
-        // The parser's message may quote a credential.
+        // Report only the column, because the parser's message may quote a credential.
         let head: RequestHead = serde_json::from_str(&head).map_err(|error| {
             let at = error.column();
             format!("the request must be JSON such as {{\"url\":\"…\",\"headers\":[[\"a\",\"b\"]]}}: see column {at}")
@@ -111,8 +111,8 @@ impl Pending {
         })
     }
 
-    /// Sends the request and waits for the response's head. Only this takes one of the invocation's slots, so
-    /// responses that are read late or never do not hold up other requests.
+    /// Sends the request and waits for the response headers. The invocation's slot is then released, so that unread
+    /// bodies do not block other requests.
     pub(super) async fn send<'a>(
         self,
         outbound: &'a Outbound,
@@ -161,7 +161,7 @@ async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Res
         )));
     }
     frames.send(HEAD, head(&begun)).await?;
-    // These may name an encoding, although there is nothing to decode.
+    // Do not read a body: these responses have none, even if they carry `Content-Encoding`.
     if only_head || matches!(status, 204 | 304) {
         return Ok(());
     }

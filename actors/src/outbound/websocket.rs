@@ -28,7 +28,7 @@ use crate::runtime::operations::{self, BufferReservation, Failed, Frames};
 /// The kinds of frames after the head, in both directions.
 const TEXT: u8 = 2;
 const BINARY: u8 = 3;
-/// Its data is that of the protocol's Close frame: nothing, or a big-endian code and a reason.
+/// The payload is that of a WebSocket Close frame: empty, or a big-endian code and a reason.
 const CLOSE: u8 = 4;
 
 const MESSAGE_MAX_BYTES: usize = MIB;
@@ -38,7 +38,7 @@ const CLOSE_MAX_BYTES: usize = 125;
 /// How long the closing handshake may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The memory of queued messages is counted, which bounds the channel.
+/// A queued message. Its memory reservation bounds the otherwise unbounded channel.
 type Outgoing = (Message, BufferReservation);
 
 /// The WebSockets of an invocation, by descriptor.
@@ -64,8 +64,8 @@ pub(super) async fn websocket_start(
     Ok(descriptor)
 }
 
-/// Queues a message. Returns 0 when the guest's log says why not. After the connection has ended, messages are
-/// discarded, as in a browser.
+/// Queues a message. On failure, logs the reason and returns 0. After the connection has ended, messages are discarded,
+/// as in a browser.
 pub(super) fn websocket_send(
     caller: &mut Caller<'_, Guest>,
     descriptor: u32,
@@ -169,7 +169,7 @@ async fn send(
 ) -> Failed {
     while let Some((message, _held)) = outgoing.recv().await {
         let is_last = message.is_close();
-        // The receiving side reports a broken connection, after the messages that arrived before.
+        // Leave it to `receive` to report a broken connection, after it has delivered the pending messages.
         if sink.send(message).await.is_err() || is_last {
             break;
         }

@@ -133,7 +133,7 @@ impl Push {
                 rows.into_iter().map(Device::from).collect()
             }
         };
-        // Expo needs no settings.
+        // Expo devices can be notified even if push is not configured.
         let expo = |device: &Device| device.provider == Provider::Expo;
         if !services.any() && !devices.iter().any(expo) {
             return Ok(PushReport {
@@ -198,7 +198,7 @@ impl Push {
             let rejected = |why| ApiError::validation(format!("ntfy_base_url rejected: {why}"));
             checked.map_err(rejected)?;
         }
-        // Otherwise this could undo a change that another node has just acknowledged.
+        // Catch up first, so that stale settings do not overwrite a change made through another node.
         self.meta.catch_up().await?;
         let entry = self.meta.existing_namespace(namespace)?;
         let mut settings = self.settings(namespace).await?;

@@ -107,21 +107,21 @@ pub(super) fn parse_receipts(response: &Response) -> Option<HashMap<String, Atte
     let receipts = reported.data.into_iter();
     Some(
         receipts
-            .map(|(id, receipt)| (id, ended(receipt, response.status)))
+            .map(|(id, receipt)| (id, to_attempt(receipt, response.status)))
             .collect(),
     )
 }
 
 pub(super) fn parse_response(response: &Response) -> Attempt {
     let reported: TicketResponse = serde_json::from_slice(&response.body).unwrap_or_default();
-    ended(
+    to_attempt(
         reported.errors.into_iter().next().unwrap_or(reported.data),
         response.status,
     )
 }
 
 /// Interprets a ticket or a receipt.
-fn ended(ticket: Ticket, status: u16) -> Attempt {
+fn to_attempt(ticket: Ticket, status: u16) -> Attempt {
     if status == 200 && ticket.status == "ok" {
         return Attempt::Accepted(Some(ticket.id).filter(|id| !id.is_empty()));
     }

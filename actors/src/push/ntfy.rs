@@ -24,7 +24,7 @@ pub(super) fn request(
     topic: &str,
     notification: &Notification,
 ) -> Result<Request, DeliveryError> {
-    // Without a text, ntfy shows the word "triggered".
+    // Fall back to the data or the title, because ntfy shows an empty body as "triggered".
     let (title, body) = match (&*notification.body, &notification.data) {
         ("", Some(data)) => (&*notification.title, data.to_string()),
         ("", None) => ("", notification.title.clone()),

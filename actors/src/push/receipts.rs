@@ -41,7 +41,7 @@ pub(super) struct Receipts {
 }
 
 impl Receipts {
-    /// Returns false when too many wait already.
+    /// Queues a ticket. Returns false if the queue is full.
     fn add(&self, ticket: Ticket) -> bool {
         let mut waiting = self.waiting.lock();
         let has_room = waiting.len() < WAITING_MAX;
@@ -98,7 +98,7 @@ impl Sender {
         let mut gone = Vec::new();
         let mut tickets = self.receipts.due(self.receipt_delay / 60).await;
         while let Some(first) = tickets.first() {
-            // One request is about one project of Expo.
+            // Group tickets by namespace and service, because a request covers one Expo project.
             let (namespace, service) = (first.namespace.clone(), first.service.clone());
             let (mut same, others): (Vec<_>, Vec<_>) = tickets
                 .into_iter()

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 /// The URL of Expo's service.
 const EXPO: &str = "https://exp.host/--/api/v2/push/send";
 
-/// A secret text. It is zeroized when dropped and has no `Debug`.
+/// A secret string. It is zeroized on drop and redacted in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Credential(Zeroizing<String>);
 
@@ -37,7 +37,7 @@ impl Credential {
     }
 }
 
-/// Only sealed settings are written with this.
+/// Writes the plaintext, so use it only for settings that are then encrypted.
 impl Serialize for Credential {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&self.0)
@@ -67,7 +67,7 @@ pub struct PushDefaults {
     pub expo_token: Credential,
     /// A URL to use in place of Expo's own.
     pub expo_url: Option<String>,
-    /// How long after a notification its receipt is read; Expo advises 15 minutes, which `None` means.
+    /// The delay before fetching a receipt. Defaults to the 15 minutes that Expo recommends.
     pub receipt_delay: Option<Duration>,
 }
 
@@ -118,7 +118,7 @@ impl Settings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Services {
     pub(super) ntfy: Option<Service>,
-    /// Expo takes notifications without a credential too, unless a project demands one.
+    /// Always available, because Expo needs no credential unless the project requires it.
     pub(super) expo: Service,
 }
 

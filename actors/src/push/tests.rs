@@ -253,7 +253,7 @@ async fn receipts_report_unregistered_devices() {
 #[tokio::test]
 async fn unresponsive_service_times_out_after_three_attempts() {
     let namespace = Namespace::parse("tenant").unwrap();
-    // A machine that is slow or busy needs a while to send a request at all.
+    // Retry with longer timeouts, because a busy machine may time out before it sends the request.
     for timeout in [50, 500, 5_000].map(Duration::from_millis) {
         let upstream = Upstream::start(|_| Reply::Stall(Vec::new())).await;
         let mut sender = sender();
@@ -272,7 +272,7 @@ async fn unresponsive_service_times_out_after_three_attempts() {
 }
 
 #[test]
-fn a_namespace_overrides_the_node_field_by_field() {
+fn namespace_settings_override_node_defaults_per_field() {
     let credential = |text: &str| Credential::new(Zeroizing::new(text.to_owned()));
     let node = PushDefaults {
         ntfy_url: Some("https://ntfy.node".into()),
@@ -302,7 +302,7 @@ fn a_namespace_overrides_the_node_field_by_field() {
         ntfy(Some("https://own"), None),
         ("https://own".into(), credential("own"))
     );
-    // The node's token is for the node's server.
+    // The node's token must not be sent to the namespace's own server.
     assert_eq!(ntfy(None, Some("")), ("https://own".into(), credential("")));
     assert_eq!(
         Services::resolve(&settings, &node).expo.token,

@@ -36,7 +36,7 @@ const TEMPORARY: &str = "tmp";
 /// Separates a module's content id from the name of its snapshot.
 const SNAPSHOT: char = '-';
 const FUNCTIONS: &str = "functions";
-/// Follows the content id of an engine for scripts.
+/// The file name suffix of a script engine.
 const ENGINE: &str = "-engine";
 
 #[derive(Serialize, Deserialize)]
@@ -242,8 +242,8 @@ impl Cache {
         Ok(())
     }
 
-    /// Deletes modules that are not in `keep`, and the engines and states of scripts that are not `in_memory`, if
-    /// that is known. Returns how many.
+    /// Deletes modules that are not in `keep`. If `in_memory` is given, also deletes the script engines and states that
+    /// are not in it. Returns the number deleted.
     pub(crate) fn sweep(
         &self,
         keep: &HashSet<ContentId>,
@@ -268,7 +268,7 @@ impl Cache {
                 false => keep.contains(&cid) && !(is_idle && self.path(&name, SCRIPT).exists()),
             };
             if name == CodeName::functions(&cid) {
-                // No snapshot has taken them since the module was compiled.
+                // Delete leftover compiled functions that no snapshot has used.
                 self.remove(&name)?;
             } else if !is_kept {
                 self.remove(&name)?;

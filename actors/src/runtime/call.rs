@@ -79,8 +79,8 @@ pub enum GuestError {
     Instance(String),
 }
 
-/// A guest that exits with one of these codes has a failure that it expected. The code is the HTTP status, and the
-/// last line of its stderr is the message for its caller. So every language can do this without a host function.
+/// Exit codes that signal an expected failure. The code is the HTTP status, and the last line of stderr is the message.
+/// This works in any language without a host function.
 pub(super) const EXPECTED_FAILURES: std::ops::Range<i32> = 400..600;
 
 impl GuestError {

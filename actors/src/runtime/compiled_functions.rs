@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 use wasmtime::CacheStore;
 
-/// A smaller module is compiled again in less time than it takes to store its functions.
+/// The minimum module size for caching functions. Smaller modules are faster to recompile.
 pub(super) const WORTH_KEEPING_BYTES: usize = 128 * KIB;
 const VERSION: u8 = 1;
 

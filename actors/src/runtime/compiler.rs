@@ -43,8 +43,8 @@ const USUAL_PER_THREAD: usize = 8 * MIB;
 const USUAL_SIZE_FACTOR: usize = 64;
 /// The maximum number of threads of one compiler, which bounds its memory on a machine with many CPUs.
 const THREADS_MAX: usize = 8;
-/// The kernel limits the address space, of which the compiler never uses this much. The allocator maps a segment for
-/// each thread.
+/// Added to the compiler's memory rlimit, which also counts address space that is mapped but never touched. The
+/// allocator maps a segment for each thread.
 const UNTOUCHED: usize = 64 * MIB;
 const UNTOUCHED_PER_THREAD: usize = 32 * MIB;
 /// How long a compilation waits for its memory.
@@ -187,7 +187,7 @@ pub(super) struct MachineCode {
     pub(super) code: Vec<u8>,
     /// The code of each function by itself (see `compiled_functions.rs`), or no bytes.
     pub(super) functions: Vec<u8>,
-    /// The node's memory that is reserved for as long as these exist.
+    /// The memory reservation that covers both buffers.
     _memory: Option<Reservation>,
 }
 
@@ -201,8 +201,8 @@ impl From<Vec<u8>> for MachineCode {
     }
 }
 
-/// Starts the child process once it has memory, which is also its limit. A module for which the usual amount is
-/// not enough gets the most that is allowed.
+/// Reserves memory and runs the child process with that limit. If the child runs out of memory, retries with the
+/// maximum.
 async fn with_memory(
     program: &Path,
     task: &Task,
@@ -242,7 +242,7 @@ async fn in_child(
     let mut child = command
         // The compiler must not see the node's keys and tokens.
         .env_clear()
-        // Else the program's allocator takes 1 GiB at once, which its limit counts although most is never used.
+        // Disable eager commit: mimalloc would map 1 GiB up front, which counts against the memory limit.
         .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
         .env(THREADS, CpuShares::for_this_machine().threads.to_string())
         .stdin(Stdio::piped())
@@ -265,8 +265,7 @@ async fn in_child(
             }
             drop(stdin);
         };
-        // Each closes its pipe when it has reached its limit, so that a child that writes too much does not
-        // wait for ever.
+        // Each reader closes its pipe at its size limit, so that a child that writes too much cannot block forever.
         let ((), code_read, error_read) = tokio::join!(
             write_input,
             take(CODE_MAX_BYTES as u64 + 1, stdout, &mut code),

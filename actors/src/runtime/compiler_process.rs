@@ -30,12 +30,12 @@ pub(super) const EXIT_REJECTED: u8 = 1;
 /// The job of the child process.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) enum Task {
-    /// Writes its machine code.
+    /// Writes the module's machine code.
     #[default]
     Compile,
-    /// Writes its machine code, then its [`CompiledFunctions`], then the length of these in eight bytes.
+    /// Writes the machine code, the encoded [`CompiledFunctions`], and their length as a `u64`.
     CompileAndKeep,
-    /// Writes its machine code. This many bytes of [`CompiledFunctions`] come before the module.
+    /// Like `Compile`, but stdin starts with this many bytes of cached [`CompiledFunctions`].
     CompileAgain(usize),
     /// Runs the module with this function name and seed to the end of its start-up, and writes its call stack.
     Suspend(FunctionName, StartUp, u64),
@@ -55,7 +55,7 @@ pub fn compile_stdin() -> u8 {
             .write_all(why.as_bytes())
             .map(|()| EXIT_REJECTED),
     };
-    // The node does not read the output any more.
+    // The write fails if the node has closed the pipe.
     written.unwrap_or(EXIT_REJECTED)
 }
 

@@ -20,7 +20,7 @@ pub(crate) const MAX_TABLE_ELEMENTS: usize = 65_536;
 pub(crate) const WASM_STACK_BYTES: usize = 512 * 1024;
 /// The stack of the fiber on which a guest runs. It has room for the guest's stack and for host functions.
 pub(super) const FIBER_STACK_BYTES: usize = 1024 * 1024;
-/// The additional stacks that one script may use for deep recursion (see `script/stacks.rs`), and all together.
+/// The limits on additional stacks for deep recursion (see `script/stacks.rs`): per instance, and per node.
 pub(super) const STACKS_PER_INSTANCE: u32 = 24;
 pub(super) const SPARE_STACKS: u32 = 2048;
 /// Memory for managing one instance. It grows with the functions in a module's table and with its globals.
@@ -73,7 +73,7 @@ fn config(max_instances: u32, share: WarmShares, scan: Enabled) -> Config {
         .wasm_backtrace_max_frames(None)
         .max_wasm_stack(WASM_STACK_BYTES)
         .async_stack_size(FIBER_STACK_BYTES)
-        // Only component-model tasks need it, and it costs at every store.
+        // Disabled because only the component model needs it, and it adds overhead to every `Store`.
         .concurrency_support(false)
         // Guests for WASI preview 1 do not need these features, and they are not tested here.
         .wasm_threads(false)

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-/// A guest waits while the client has this much to read, so a slow client takes no more memory.
+/// The backpressure threshold: the guest blocks while this many bytes are unread.
 const UNREAD_MAX_BYTES: usize = 64 * KIB;
 
 /// A message from a running guest: a whole response, or its head, a chunk of its body, or its end.
@@ -50,16 +50,17 @@ struct State {
     /// The head or the whole response, until it is taken.
     first: Option<ResponsePart>,
     unread: Vec<u8>,
-    /// Whether the response is complete, once nothing more will be added.
+    /// `None` while the response is open, then whether it completed or was aborted.
     end: Option<bool>,
     has_begun: bool,
     client_has_left: bool,
-    /// Set while a guest runs that is not stopped when its client leaves.
+    /// Whether the running guest continues after its client disconnects.
     survives: bool,
     peer: Option<Arc<str>>,
 }
 
-/// All attempts of an invocation share it. It allocates nothing until a guest sends a part.
+/// The request and response state that all attempts of an invocation share. It allocates no buffer until a guest sends
+/// a part.
 pub struct HttpExchange {
     /// [`orama_proto::http::RequestHead`] as JSON, if the function reads it.
     pub(crate) request: Option<Arc<str>>,
@@ -207,7 +208,8 @@ impl HttpExchange {
         self.state.lock().survives
     }
 
-    /// Resolves when the invocation is to be dropped, because its client has left and no guest handles that.
+    /// Resolves when the invocation should be cancelled: the client has disconnected, and the guest does not handle
+    /// disconnects.
     pub async fn abandoned(&self) {
         let check = |state: &mut State| (state.client_has_left && !state.survives).then_some(());
         self.when(&self.left, check).await;

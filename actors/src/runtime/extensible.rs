@@ -1,4 +1,4 @@
-//! Runs a guest whose host functions move its deadline, and have work to do after it has ended. Workflows need both.
+//! Runs a guest with a movable deadline and a completion callback. Workflows need both.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -15,7 +15,7 @@ use super::guest::{Guest, HostState};
 pub(crate) type Epilogue =
     Box<dyn for<'a> FnOnce(&'a mut HostState, &'a mut Outcome) -> BoxFuture<'a, ()> + Send>;
 
-/// The part of a guest that only such an invocation has.
+/// The additional state of a guest with a movable deadline.
 pub(crate) struct Extension {
     /// A copy of the guest's deadline, which can be read while the guest runs.
     deadline: Arc<Mutex<Instant>>,
@@ -33,7 +33,7 @@ impl Guest {
         deadline
     }
 
-    /// Does nothing in an ordinary invocation.
+    /// Moves the deadline. Does nothing unless the deadline was made movable.
     pub(crate) fn move_deadline(&mut self, to: Instant) {
         if let Some(extension) = &self.extension {
             (self.deadline.at, *extension.deadline.lock()) = (to, to);
@@ -41,7 +41,8 @@ impl Guest {
     }
 }
 
-/// The future's result, or `None` at the deadline. Only the future moves that, so a change needs no wake-up.
+/// The future's result, or `None` at the deadline. Only `future` moves the deadline, so resetting the timer after each
+/// poll is enough.
 pub(super) async fn until<F: Future>(deadline: &Mutex<Instant>, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     let mut timer = pin!(tokio::time::sleep_until(Instant::now().into()));

@@ -31,7 +31,7 @@ use super::wasi::Stdio;
 /// read yet".
 pub(crate) const MONOTONIC_START_NANOS: u64 = 1_000_000_000;
 
-/// When a guest must have ended, and the limit that this follows from.
+/// A guest's deadline, and the timeout that it was computed from.
 #[derive(Clone, Copy)]
 pub(crate) struct Deadline {
     pub(crate) at: Instant,
@@ -105,7 +105,7 @@ impl Stopwatch {
         }
     }
 
-    /// Returns the sum so far.
+    /// Ends the current interval, and returns the total.
     pub(crate) fn stop(&mut self) -> Duration {
         if let Some(since) = self.since.take() {
             self.total += since.elapsed();
@@ -213,11 +213,11 @@ impl Guest {
         self.mailbox = mailbox;
         self.account.set_reservation(reserved);
         self.stdout = Stdout::Result(Output::default());
-        // No descriptor was left open, so their numbers start again and never run out.
+        // Restart descriptor numbering so that it never overflows. An idle instance has no open descriptors.
         self.operations = Operations::default();
     }
 
-    /// Starts the guest's clock.
+    /// Creates the state for a call, and starts its timeout.
     pub(crate) fn new(
         call: Call,
         allocator: Allocator,

@@ -92,8 +92,8 @@ fn reads_memory_size(wasm: &[u8]) -> bool {
         .any(|payload| matches!(payload, Payload::CodeSectionEntry(body) if reads_size(&body)))
 }
 
-/// The new size is the old one doubled several times. TinyGo's heap grows by doubling the memory, so that from
-/// another size it would end further below the function's limit.
+/// Raises the declared size by doubling it. TinyGo also grows its memory by doubling, so this does not change the
+/// largest heap that fits the function's limit.
 fn small_start(declared: u64) -> u64 {
     let mut pages = declared;
     while pages > 0

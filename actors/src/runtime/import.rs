@@ -1,7 +1,6 @@
 //! The functions that a guest may import. Linking and validation both follow from this list.
 //!
-//! WASI belongs to the runtime. All other functions are in the [`ImportTable`] that the runtime is created
-//! with, so it knows none of them.
+//! The runtime itself defines only WASI. All other host functions are passed to it in an [`ImportTable`].
 
 use orama_proto::topology::Release;
 use wasmtime::{FuncType, Linker, Val, ValType};
@@ -33,7 +32,7 @@ impl WasmType {
     }
 }
 
-/// Converts a Rust parameter for a guest.
+/// Maps a Rust type to its WebAssembly type.
 pub(crate) trait WasmValue {
     const TYPE: WasmType;
 }

@@ -77,7 +77,7 @@ impl MemoryAccount {
         self.linear + self.stacks + GUEST_BYTES
     }
 
-    /// Whether another invocation might have less than half of the limit for itself.
+    /// Whether the instance has hit its memory limit or used more than half of it.
     pub(super) fn is_over_half(&self) -> bool {
         self.hit_limit || self.peak > self.limit / 2
     }
@@ -95,14 +95,14 @@ impl MemoryAccount {
     pub(crate) fn keep(&self, output: usize) -> Result<(), Stop> {
         match output {
             0..=UNCOUNTED_OUTPUT => Ok(()),
-            _ => self.cover(self.linear + output),
+            _ => self.reserve(self.linear + output),
         }
     }
 
     /// Reserves memory for this number of additional stacks.
     pub(crate) fn count_stacks(&mut self, stacks: u32) -> Result<(), Stop> {
         self.stacks = self.stacks.max(stacks as usize * WASM_STACK_BYTES);
-        self.cover(self.linear)
+        self.reserve(self.linear)
     }
 
     /// Returns the result with its part of the reserved memory, which is held until the result is sent.
@@ -116,7 +116,7 @@ impl MemoryAccount {
         }
     }
 
-    fn cover(&self, bytes: usize) -> Result<(), Stop> {
+    fn reserve(&self, bytes: usize) -> Result<(), Stop> {
         let bytes = bytes + self.stacks + GUEST_BYTES;
         let covered = |reserved: &Arc<Reservation>| reserved.grow_to(bytes);
         match self.reserved.as_ref().is_none_or(covered) {
@@ -133,7 +133,7 @@ impl ResourceLimiter for MemoryAccount {
         desired: usize,
         maximum: Option<usize>,
     ) -> Result<bool, wasmtime::Error> {
-        // A guest that grows its memory has already used the headroom.
+        // Headroom is free at instantiation. On growth it counts against the limit, unless the guest never uses it.
         let headroom = self.headroom.bytes as usize;
         let counted = match current == 0 || self.headroom.unused {
             true => desired.saturating_sub(headroom),
@@ -151,9 +151,9 @@ impl ResourceLimiter for MemoryAccount {
             true => counted,
             false => desired,
         };
-        // The guest is stopped here. Otherwise its language's runtime would report -1 as if the function's own
-        // limit were reached.
-        self.cover(linear)?;
+        // If the node is out of memory, stop the guest. Returning -1 from `memory.grow` would look like the function's
+        // own limit.
+        self.reserve(linear)?;
         self.linear = linear;
         self.peak = self.peak.max(counted);
         Ok(true)

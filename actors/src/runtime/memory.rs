@@ -73,7 +73,7 @@ impl GuestMemory<'_> {
     }
 }
 
-/// Two u32 cannot overflow a 64-bit usize, and the crate is for 64-bit machines only.
+/// Start and end offsets. The sum cannot overflow, because only 64-bit targets are supported.
 fn range(ptr: u32, len: u32) -> (usize, usize) {
     (ptr as usize, ptr as usize + len as usize)
 }
@@ -87,7 +87,7 @@ pub(crate) fn offset(ptr: u32, offset: u32) -> Result<u32, Fault> {
 pub(crate) fn split<'a>(caller: &'a mut Caller<'_, Guest>) -> (GuestMemory<'a>, &'a mut Guest) {
     let memory = match caller.data().memory {
         Some(memory) => memory,
-        // Reached from a start function, which runs before the instance is handed over.
+        // The memory is not cached yet when a start function calls the host during instantiation.
         None => match caller.get_export("memory") {
             Some(Extern::Memory(memory)) => memory,
             // Validation demands the export; without memory every range faults.

@@ -83,7 +83,7 @@ pub struct RuntimeOptions {
     pub warm_memory: usize,
     /// The maximum number of loaded modules that are kept in memory.
     pub max_loaded_modules: usize,
-    /// The memory of the node, of which compilers take some.
+    /// The node's memory budget, which compilers also draw from.
     pub memory: Arc<MemoryBudget>,
 }
 
@@ -233,7 +233,8 @@ impl Runtime {
             memory.record_peak_in(&module.recent);
         }
         let start = snapshot.as_ref().unwrap_or(module);
-        // A suspended run leaves promises that never settle, and module-level state would mix runs.
+        // Workflows never reuse instances: a suspended run leaves pending promises, and global state would leak between
+        // runs.
         let is_reusable = module.is_reusable && call.trigger != Trigger::Workflow;
         let outcome = if call.function.spec.options.reuse && is_reusable {
             reuse::run(&self.inner.idle, module, start, call, partial).await

@@ -97,11 +97,11 @@ impl Modules {
         })
     }
 
-    /// A module in memory; `now` is the time of its use.
+    /// Looks up a loaded module, and sets its last use to `now`.
     pub(crate) fn loaded(&self, cid: &ContentId, now: u64) -> Option<Arc<PreparedModule>> {
         let loaded = self.loaded.read();
         let entry = loaded.get(cid)?;
-        // Most calls find the stamp set already and leave the cache line shared.
+        // Write the timestamp only if it changed, to avoid cache line contention.
         if entry.used.load(Ordering::Relaxed) != now {
             entry.used.store(now, Ordering::Relaxed);
         }
@@ -199,7 +199,7 @@ impl Modules {
     pub(crate) async fn sweep(self: &Arc<Self>, keep: HashSet<ContentId>) -> u64 {
         let mut in_memory: HashSet<_> = self.loaded.read().keys().copied().collect();
         in_memory.extend(self.engines.in_use());
-        // At the node's start no script is loaded yet, so nothing shows which are needed.
+        // The first sweep keeps idle scripts, because no script is loaded yet at startup.
         let was_swept = self.was_swept.swap(true, Ordering::Relaxed);
         let swept = self.retain(keep, was_swept.then_some(in_memory)).await;
         swept.unwrap_or_else(|error| {
@@ -280,7 +280,7 @@ impl Modules {
             Cached::Module(module) => module,
             Cached::Absent => return Err(lost("it has vanished")),
             Cached::Damaged(why) => return Err(lost(&why)),
-            // Limits of the pool that validation does not foresee, such as too many globals.
+            // The module exceeds a pool limit that validation does not check, such as the number of globals.
             Cached::Incompatible(why) => {
                 return Err(ModuleError::Invalid(format!(
                     "the module exceeds the limits of an instance: {why}"

@@ -31,13 +31,13 @@ pub(super) use metrics::register as register_metrics;
 pub(crate) const OPEN_MAX: usize = 1000;
 /// The maximum number of operations of an invocation that hold a [`Frames::slot`].
 pub(crate) const RUNNING_MAX: usize = 32;
-/// An operation waits while the guest has this much of it to read. A larger frame is sent alone.
+/// The backpressure threshold: an operation pauses while this many bytes are unread. A larger frame is sent alone.
 const UNREAD_MAX_BYTES: usize = 128 * KIB;
 /// The memory of a frame besides its data.
 const FRAME_OVERHEAD: usize = 128;
 /// The kind of the last frame of an operation that failed. Its data is the message.
 const FAILURE: u8 = 0;
-/// The descriptors before it are the standard streams.
+/// Descriptors 0 to 2 are the standard streams.
 const FIRST_DESCRIPTOR: u32 = 3;
 
 /// Why an operation failed, as a message for the function's author.
@@ -58,7 +58,7 @@ struct Frame {
 
 impl Frame {
     fn new(kind: u8, data: Bytes, room: Option<(BufferReservation, OwnedSemaphorePermit)>) -> Self {
-        // The data fits into the guest's memory.
+        // The length fits in a `u32`, because the function's memory limit bounds the data.
         let [a, b, c, d] = u32::try_from(data.len()).unwrap_or(u32::MAX).to_le_bytes();
         Self {
             unread: std::io::Cursor::new([kind, a, b, c, d]).chain(data),
@@ -118,7 +118,7 @@ pub(super) struct Descriptor {
 impl Descriptor {
     fn accept(&mut self, received: Option<Option<Frame>>) {
         self.has_ended = !matches!(received, Some(Some(_)));
-        // A task that panicked must not look like one that has sent everything.
+        // If the channel closed without an end marker, the task panicked. Report a failure instead of EOF.
         let broken = || Some(Frame::new(FAILURE, "internal error".into(), None));
         self.frame = received.unwrap_or_else(broken);
     }
@@ -225,7 +225,7 @@ fn state(guest: &mut Guest) -> &mut Open {
     open
 }
 
-/// Called when the guest reads or awaits its operations: its memory may have grown, and they have used CPU time.
+/// Updates the buffer limit and bills the operations' CPU time. Called when the guest reads or awaits its operations.
 pub(super) fn update_accounts(guest: &mut Guest) {
     state(guest).cpu_time.hand_over();
 }
@@ -259,7 +259,7 @@ pub(crate) fn fail(guest: &mut Guest, failed: impl Into<Failed>) -> u32 {
 }
 
 fn end(sender: &mpsc::UnboundedSender<Option<Frame>>, result: Result<(), Failed>) {
-    // The guest may have closed the descriptor.
+    // Ignore send errors, because the guest may have closed the descriptor.
     if let Err(Failed(message)) = result {
         let _ = sender.send(Some(Frame::new(FAILURE, message.into(), None)));
     }

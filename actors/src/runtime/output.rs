@@ -53,7 +53,7 @@ impl Log {
         } else {
             cut
         };
-        if self.full(kept) {
+        if self.is_full(kept) {
             self.dropped += 1;
             return;
         }
@@ -62,7 +62,7 @@ impl Log {
             // A replacement character can be longer than the invalid bytes.
             text.truncate(text.floor_char_boundary(LOG_LINE_MAX_BYTES));
         }
-        if self.full(text.as_bytes()) {
+        if self.is_full(text.as_bytes()) {
             self.dropped += 1;
             return;
         }
@@ -104,8 +104,8 @@ impl Log {
         Some(text.trim_end().to_owned())
     }
 
-    /// Whether the log is too full for a line. A panic message comes last, so it has a reserve.
-    fn full(&self, text: &[u8]) -> bool {
+    /// Whether the log is too full for a line. Panic messages get extra space, because they come last.
+    fn is_full(&self, text: &[u8]) -> bool {
         let is_fatal = FATAL_PREFIXES
             .iter()
             .any(|by| text.starts_with(by.as_bytes()));
@@ -143,7 +143,7 @@ impl LineStream {
 
     /// Adds a chunk of the stream.
     pub(crate) fn write(&mut self, bytes: &[u8], log: &mut Log) {
-        self.remember(bytes);
+        self.update_tail(bytes);
         let mut rest = bytes;
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
             if self.partial.is_empty() {
@@ -184,7 +184,7 @@ impl LineStream {
             .extend_from_slice(&bytes[..bytes.len().min(room)]);
     }
 
-    fn remember(&mut self, bytes: &[u8]) {
+    fn update_tail(&mut self, bytes: &[u8]) {
         let last = &bytes[bytes.len().saturating_sub(DETAIL_MAX_BYTES)..];
         let excess = (self.tail.len() + last.len()).saturating_sub(DETAIL_MAX_BYTES);
         self.tail.drain(..excess);
@@ -194,7 +194,7 @@ impl LineStream {
 
 fn push_line(level: LogLevel, line: &[u8], log: &mut Log) {
     let line = line.strip_suffix(b"\r").unwrap_or(line);
-    // Blank lines would only use up the limit.
+    // Skip blank lines, so that they do not count against the limit.
     if !line.is_empty() {
         log.push_bytes(level, line);
     }
@@ -206,7 +206,7 @@ pub(crate) fn panic_text(output: &[u8]) -> Option<&[u8]> {
     let panic = |bytes: &[u8]| bytes == PANIC.as_bytes();
     let end = &output[output.len().saturating_sub(LOG_LINE_MAX_BYTES)..];
     let last = end.windows(PANIC.len()).rposition(panic)?;
-    // The message may hold the word again, so the line's first one counts.
+    // Start at the line's first `panic: `, because the message itself may contain that prefix.
     let line = end[..last].iter().rposition(|byte| *byte == b'\n');
     let line = &end[line.map_or(0, |newline| newline + 1)..];
     let first = line.windows(PANIC.len()).position(panic)?;

@@ -39,13 +39,13 @@ pub(crate) struct SocketExports {
     pub(crate) open: ModuleExport,
     pub(crate) frame: ModuleExport,
     pub(crate) close: ModuleExport,
-    /// Allocates memory for messages to the guest, which keeps it.
+    /// The allocator for messages to the guest. The host never frees them.
     pub(crate) input: ModuleExport,
 }
 
 pub struct PreparedModule {
     pub(crate) pre: InstancePre<Guest>,
-    /// Set for a script. `pre` and `memory` are then those of its state, and all other exports its engine's.
+    /// Set for a script. `pre` and `memory` then refer to the state module, and all other exports to the engine.
     pub(crate) script: Option<Script>,
     pub(crate) mode: Mode,
     pub(crate) sockets: Option<SocketExports>,
@@ -76,8 +76,7 @@ impl std::fmt::Debug for PreparedModule {
 }
 
 impl PreparedModule {
-    /// Links a module that passed validation. This fails when the module does not fit this node, although a
-    /// node of another version has accepted it.
+    /// Links a validated module. This can still fail if a different release validated it.
     pub(crate) fn link(linker: &Linker<Guest>, compiled: &Compiled) -> Result<Self, String> {
         Self::link_with(linker, compiled, None)
     }
@@ -93,7 +92,7 @@ impl PreparedModule {
             .as_ref()
             .map_or(module, |script| &script.engine.module);
         let description = script.as_ref().map(|script| &script.description);
-        // Done now, so that the first call is not slower.
+        // Build the memory image now, so that the first call does not pay for it.
         module
             .initialize_copy_on_write_image()
             .map_err(|e| format!("{e:#}"))?;

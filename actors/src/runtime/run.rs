@@ -41,7 +41,7 @@ pub(super) async fn run(
     if running.store.data().trigger == Trigger::Workflow {
         return Box::pin(run_extensible(module, &mut running)).await;
     }
-    // A guest that computes is stopped by a tick, and one that waits by this timer.
+    // This timeout stops a guest that waits for I/O. Epoch interruption stops a CPU-bound guest.
     let ended = timeout(limit, drive(module, &mut running.store))
         .await
         .unwrap_or(Err(Failure::Timeout));

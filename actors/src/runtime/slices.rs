@@ -1,9 +1,8 @@
 //! Fairness within one worker thread.
 //!
-//! A guest runs in slices of one tick. After each slice, other ready tasks of this thread come first. After its
-//! first few slices a guest counts as long, and must also hold the thread's single slow-lane permit. So however
-//! many long guests there are, only one of them runs before short ones get their next slice. Within the slow
-//! lane the namespaces take turns, however many guests each has there.
+//! A guest runs in slices of one tick, and yields to the thread's other tasks after each slice. After its first few
+//! slices, a guest counts as long-running and needs the thread's single slow-lane permit. Short guests therefore wait
+//! for at most one long-running guest. Within the slow lane, namespaces are scheduled round-robin.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -119,7 +118,7 @@ impl Lane {
             // The semaphore is closed only when the worker ends, and then the guest may run on.
             let own = gate.acquire_owned().await.ok();
             let permits = turn.acquire_owned().await.ok().zip(own);
-            // The yield must follow the permits. Otherwise one tick would wake all long guests, and they would run back
+            // Yield after acquiring the permits. Otherwise one tick would wake all long guests, and they would run back
             // to back. tokio's yield lets the I/O driver run before this task.
             yield_now().await;
             *held.lock() = permits;

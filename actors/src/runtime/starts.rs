@@ -48,8 +48,8 @@ impl Start {
     }
 }
 
-/// Whether a function's snapshot is made before its first call. An instance that serves a client starts once for
-/// many frames, and has no use for one.
+/// Whether to create a function's snapshot before its first call. Persistent WebSocket functions get none, because they
+/// start only once per connection.
 pub fn wants_snapshot(spec: &FunctionSpec) -> bool {
     spec.options.snapshot != Some(false) && !spec.options.ws_persistent
 }

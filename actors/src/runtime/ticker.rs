@@ -53,7 +53,7 @@ impl Ticker {
     /// Counts a running guest, and wakes the clock if it sleeps.
     pub(crate) fn enter(&self) -> Running<'_> {
         self.state.running.fetch_add(1, Ordering::SeqCst);
-        // Pairs with the order in `tick`: either it sees this guest or this sees it asleep.
+        // `tick` sets `asleep` before it reads `running`, and this does the reverse, so no wake-up is lost.
         if self.state.asleep.load(Ordering::SeqCst) {
             self.thread.unpark();
         }

@@ -1,10 +1,9 @@
 //! Decides which finished instances leave their memory resident for the next ones.
 //!
-//! The pool resets the pages that an instance wrote to and keeps them, which spares the next call its page faults.
-//! It keeps the same amount in each of its slots and never gives any back. Thousands of slots with an equal share
-//! of the limit would each have too little, although few are ever used at once. So every slot may keep much, and
-//! an instance gives its pages back to the kernel before it is dropped when its function is seldom called, or
-//! when the pool keeps enough already.
+//! The pool keeps an instance's pages resident after resetting them, so the next call has no page faults. It has only a
+//! per-slot limit, and dividing the node's budget among thousands of slots would leave each too little. So the per-slot
+//! limit is high, and this module enforces the budget: an instance returns its pages to the kernel if its function is
+//! rarely called or the budget is used up.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
@@ -70,8 +69,8 @@ pub(crate) struct LastCall(AtomicU64);
 pub(super) struct WarmMemory {
     pool: Option<PoolingAllocatorMetrics>,
     shares: WarmShares,
-    /// Instances that can keep their memory before the pool must be asked again, which takes a lock for each
-    /// CPU.
+    /// How many more instances may keep their memory before the pool's usage is queried again. That query takes one
+    /// lock per CPU.
     allowance: AtomicUsize,
     began: Instant,
 }
@@ -114,15 +113,15 @@ impl WarmMemory {
         let Some(pool) = &self.pool else {
             return false;
         };
-        // A burst of calls fills only half of the limit. Its slots stay unused for long, and must leave room for
-        // the calls after it.
+        // During a burst, use only half of the limit. The burst's slots then sit idle, and must leave room for later
+        // calls.
         let limit = match pool.memories() > self.shares.full_slots() / 4 {
             true => self.shares.memories / 2,
             false => self.shares.memories,
         };
         let free = limit.saturating_sub(pool.unused_memory_bytes_resident());
         let fitting = free.checked_div(self.shares.memory).unwrap_or(0);
-        // Half of them, since other threads may be doing the same.
+        // Claim only half of the free space, because other threads may be claiming it too.
         allowance.store(fitting / 2, Ordering::Relaxed);
         fitting > 0
     }

@@ -130,7 +130,7 @@ impl SecretStore for Secrets {
         ) else {
             return Ok(None);
         };
-        // A guest may call this in a loop.
+        // Rate-limit the log, because a guest may call this in a loop.
         static LIMITER: LogLimiter = LogLimiter::new();
         match self.vaults.open(&entry, name, &sealed).await {
             Ok(value) => {

@@ -12,7 +12,7 @@ use orama_proto::{GroupId, Namespace, Topic};
 
 use super::{Client, Inner, LIVE_STATE_TIMEOUT};
 
-/// An entry counts for this long after it expires, to allow for clock skew and replication delay.
+/// An expired entry counts against the key limit for this long, to allow for clock skew and replication delay.
 const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
 
 /// The entries of a client, and the live state groups that have held any of them.
@@ -112,7 +112,7 @@ impl Inner {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
         let map = self.map(&client.namespace, MapKind::Ephemeral, &topic, deadline);
         let map = map.await?;
-        // Locked until the entry is set. A client that leaves meanwhile waits, and then removes it.
+        // Hold the lock until the entry is set, so that a concurrent disconnect waits and then removes the entry.
         let mut owned = client.owned.lock().await;
         let entry = (topic, key);
         owned.check_key_limit(&entry)?;

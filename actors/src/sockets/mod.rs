@@ -45,7 +45,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 const RENEWED_AT_ONCE: usize = 64;
 /// The pause before removing a client's data is retried.
 const CLEANUP_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The longest such pause, after many tries.
+/// The maximum backoff between cleanup attempts.
 const CLEANUP_RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// Holds this node's clients, and routes requests to the clients of other nodes. Cheap to clone.
@@ -172,7 +172,7 @@ async fn leave(cluster: &Cluster, gone: DisconnectedClients, groups: Option<BTre
     loop {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
         match cluster.live().leave(gone, groups.as_ref(), deadline).await {
-            // Clients could set nothing while there were older nodes.
+            // `OlderRelease` means that clients could not set any state, so there is nothing to remove.
             Ok(()) | Err(LiveError::OlderRelease) => return,
             Err(error) => {
                 tracing::debug!(?gone, %error, "the state of disconnected clients is not removed yet");
@@ -211,7 +211,7 @@ impl ClientConnection {
 
     /// Waits for the next item to send. Call it once the previous item is being written.
     pub async fn next(&self) -> Outgoing {
-        // Only the socket calls this, and never twice at once.
+        // The lock is uncontended, because only the socket's task calls this.
         let mut waiting = self.waiting.lock().await;
         tokio::select! {
             // In this order, so that busy topics do not delay the responses of functions.
@@ -261,7 +261,7 @@ impl ClientConnection {
 }
 
 impl Client {
-    /// Whether a frame is sent as a binary one, unless the function has chosen.
+    /// Whether to send a binary frame: the function's choice, or else the type of the last frame received.
     fn is_binary(&self, chosen: Option<bool>) -> bool {
         chosen.unwrap_or_else(|| self.last_frame_binary.load(Ordering::Relaxed))
     }
@@ -283,7 +283,7 @@ impl Client {
 impl Drop for ClientConnection {
     fn drop(&mut self) {
         self.forget();
-        // The client's request was cancelled, or its thread ends.
+        // Clean up in the background if `leave` did not finish, for example because the request was cancelled.
         if !self.left.load(Ordering::Relaxed)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {

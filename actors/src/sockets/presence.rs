@@ -1,4 +1,4 @@
-//! Presence on topics: the clients that named themselves when they subscribed.
+//! Presence on topics, for clients that subscribed with a member ID.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -72,7 +72,7 @@ impl ClientConnection {
         let group = inner.cluster.live().group_with(&map);
         owned.record_group(group).map_err(ApiError::validation)?;
         owned.present = Some(own.clone());
-        // The client still gets its messages when others cannot see it yet. This is retried later.
+        // A failure here does not fail the subscription. The next renewal retries the update.
         match inner.cluster.live().change(own, deadline).await {
             Ok(ChangeResult::OutOfMemory) => {
                 static LIMITER: LogLimiter = LogLimiter::new();

@@ -137,7 +137,7 @@ impl Inner {
 
 const NO_SUCH_CLIENT: &str = "there is no such client any more";
 
-/// The response for a disconnected client. Removing its data succeeds, since that happens anyway.
+/// The response for a disconnected client. Removal commands succeed, because the disconnect removes its data anyway.
 fn disconnected_response(order: &ClientCommand) -> ClientResponse {
     match order {
         ClientCommand::Unbridge(_) | ClientCommand::Clear { .. } => ClientResponse::Done,

@@ -1,8 +1,8 @@
 //! The files of a namespace: quotas, records, and enough copies of each file. `orama_cluster::files` stores the
 //! bytes.
 //!
-//! A file is recorded in the namespace's own database, with the nodes that have it. It is recorded only when
-//! they have all of it, so that every recorded file can be read.
+//! The namespace's database records each file and its *holders*, the nodes that store a copy. The record is written
+//! only after the copies are complete, so every recorded file can be read.
 
 mod errors;
 pub(crate) mod host;
@@ -99,7 +99,7 @@ struct Inner {
     uploads: Arc<Semaphore>,
     uses: Arc<LastUses>,
     signer: Signer,
-    /// Whether the node's files are still needed, as last checked while it leaves.
+    /// The cached result of `may_leave`, and when it was computed.
     needed: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
 }
 
@@ -136,7 +136,7 @@ impl Storage {
         self.0.used(caller).await
     }
 
-    /// Begins an upload, whose length may be known.
+    /// Begins an upload. `announced` is its length, if known.
     ///
     /// # Errors
     /// An upload that cannot fit is rejected here.
@@ -195,7 +195,7 @@ impl Storage {
         self.0.find(caller, cid).await.map(|(record, _)| record)
     }
 
-    /// Lists files by their content ids, after a given one.
+    /// Lists files in content ID order, starting after the cursor `after`.
     pub async fn list(
         &self,
         caller: SqlCaller<'_>,
@@ -204,7 +204,8 @@ impl Storage {
         self.0.list(caller, after).await
     }
 
-    /// Lists the files whose names start with `prefix`, by name and content id, after a given pair of these.
+    /// Lists the files whose names start with `prefix`, ordered by name and content ID. `after` is the pagination
+    /// cursor.
     pub async fn list_by_name(
         &self,
         caller: SqlCaller<'_>,
@@ -373,7 +374,7 @@ impl Inner {
             .zip(copied)
             .filter_map(|(node, has)| has.then_some(*node));
         let mut holders = Vec::from_iter(holders);
-        // Further nodes are tried, because the disks of the first ones may be full.
+        // Try more nodes until there are enough copies and zones. The preferred nodes may have full disks.
         loop {
             let mut left = Vec::from_iter(self.reachable().into_keys());
             let zones = placement::zones(&left, &locations).min(2);

@@ -1,5 +1,5 @@
-//! Chooses the members that hold a file: in as many zones as possible, and otherwise by a hash of file and member. So
-//! each member gets its share, and a new member takes over only its own.
+//! Chooses the members that hold a file: in as many zones as possible, and otherwise by rendezvous hashing. This
+//! spreads files evenly, and moves few files when a member joins.
 
 use std::collections::BTreeSet;
 

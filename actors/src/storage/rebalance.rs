@@ -18,7 +18,7 @@ use super::replication::{AT_ONCE, MOVE, Nodes};
 use super::{Inner, StorageError};
 use crate::database::{SqlCaller, platform_op};
 
-/// How long one database's files are moved before missing copies and other databases get their turn.
+/// The time limit for rebalancing one database, so that repairs and other databases are not delayed.
 const TURN: Duration = Duration::from_secs(2);
 const PAGE: &str = "SELECT cid, holders FROM _orama_files WHERE cid > ?1 ORDER BY cid LIMIT 500";
 

@@ -129,7 +129,8 @@ impl Inner {
         }
     }
 
-    /// Records which nodes have files, also when the database is full: a copy that is not recorded is deleted.
+    /// Updates the holders of files. This may exceed the database's size limit, because the sweep deletes unrecorded
+    /// copies.
     pub(super) async fn record_holders(
         &self,
         database: &DatabaseId,
@@ -228,7 +229,7 @@ impl Inner {
         caller: SqlCaller<'_>,
         cid: &str,
     ) -> Result<bool, StorageError> {
-        // Without this check, the statement would create the tables for nothing.
+        // Look the file up first, because even an empty DELETE would create the platform's tables.
         match self.find(caller, cid).await {
             Err(StorageError::NotFound(_)) => return Ok(false),
             found => found?,

@@ -26,7 +26,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the placement of all files is checked while the nodes stay the same, because a move may have failed.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(3600);
-/// Files whose new copies are recorded together.
+/// The number of files that one repair query returns.
 const PAGE: u64 = 64;
 /// Files that are copied at the same time.
 pub(super) const AT_ONCE: usize = 8;
@@ -61,7 +61,7 @@ struct Row {
 /// The members, by their roles in replication.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(super) struct Nodes {
-    /// Nodes whose copies count: members that stay and were not lost.
+    /// Nodes whose copies count towards the replication factor: members that are neither leaving nor lost.
     pub(super) count: BTreeSet<NodeId>,
     /// Nodes that can take copies now.
     pub(super) take: BTreeSet<NodeId>,
@@ -82,7 +82,7 @@ struct LastCheck {
 struct Pass {
     began: Instant,
     nodes: Nodes,
-    /// The file after which it continues; `None` when it has ended.
+    /// The cursor: the last content ID checked, or `None` when the pass is complete.
     after: Option<String>,
 }
 
@@ -148,7 +148,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Works on the passes that have not ended, but not for long: missing copies are more urgent.
+    /// Continues the unfinished rebalancing passes for a limited time, because repairs are more urgent.
     async fn continue_passes(&self, passes: &mut HashMap<DatabaseId, Pass>) {
         let until = Instant::now() + DATABASE_COPY_TIMEOUT;
         let mut open = Vec::from_iter(passes.iter_mut().filter(|(_, pass)| pass.after.is_some()));
@@ -230,8 +230,8 @@ impl Inner {
         Ok((missing, self.used(caller).await?))
     }
 
-    /// Makes one more copy of each file of a set if it lacks one, and records the nodes that have it now,
-    /// without those that leave. Returns how many files got a copy.
+    /// Adds one copy of each file in an under-replicated set, and removes leaving nodes from the recorded holders.
+    /// Returns the number of files copied.
     async fn copy_set(
         &self,
         caller: SqlCaller<'_>,
@@ -250,7 +250,7 @@ impl Inner {
             let Some(last) = rows.last() else {
                 break;
             };
-            // Files that cannot be copied now do not delay the others.
+            // Advance the cursor even if copies fail, so that they do not block the remaining files.
             after = last.cid.clone();
             let files = rows.iter().filter_map(|row| FileId::parse(&row.cid).ok());
             let files: Vec<FileId> = files.collect();
@@ -274,7 +274,7 @@ impl Inner {
         Ok(copied)
     }
 
-    /// Returns the nodes that have the file now and stay; `None` when no copy could be made.
+    /// Copies a file if it is under-replicated, and returns its new holders. Returns `None` if the copy failed.
     async fn copy_one(&self, id: FileId, copying: &CopyJob<'_>) -> Option<(FileId, Vec<NodeId>)> {
         let CopyJob {
             database,
@@ -302,7 +302,7 @@ impl Inner {
         None
     }
 
-    /// Whether `to` has a verified copy afterwards.
+    /// Copies a file to `to` from a reachable holder. Returns whether `to` now has a verified copy.
     pub(super) async fn copy_from_any(
         &self,
         database: &DatabaseId,
@@ -349,12 +349,12 @@ impl Inner {
         {
             return needed.clone();
         }
-        let needed = self.is_needed().await;
+        let needed = self.check_holds_no_files().await;
         *known = Some((Instant::now(), needed.clone()));
         needed
     }
 
-    async fn is_needed(&self) -> Result<(), String> {
+    async fn check_holds_no_files(&self) -> Result<(), String> {
         let groups = (1..=self.cluster.topology().data_groups)
             .map(GroupId)
             .collect();
@@ -376,7 +376,7 @@ impl Inner {
 struct CopyJob<'a> {
     database: &'a DatabaseId,
     current: &'a [NodeId],
-    /// The source nodes whose copies count.
+    /// The current holders that are neither leaving nor lost.
     healthy: &'a [NodeId],
     lacks: bool,
     nodes: &'a Nodes,

@@ -1,5 +1,4 @@
-//! Deletes files from this node's disk that are not recorded to be here: they were removed, they moved to other
-//! nodes, or their upload ended before they were recorded.
+//! Deletes local files whose records do not list this node: deleted files, moved files, and aborted uploads.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
@@ -15,7 +14,7 @@ use super::{Inner, Storage, StorageError};
 use crate::database::SqlCaller;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
-/// A younger file may be about to be recorded, since making its copies may take ten minutes.
+/// Newer files are never swept, because replication may take ten minutes before a file is recorded.
 const SWEEP_MIN_AGE: Duration = Duration::from_secs(900);
 /// Files that are looked up in one query.
 const LOOKUP_BATCH: usize = 500;
@@ -60,7 +59,8 @@ impl Storage {
 }
 
 impl Inner {
-    /// A node that was cut off may not know of a namespace whose files it holds.
+    /// Confirms that the metadata is current. Otherwise a partitioned node could mistake a new namespace for a deleted
+    /// one.
     async fn confirm_metadata(&self) -> Result<(), String> {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         let confirmed = self.cluster.meta().confirm(deadline).await;
@@ -118,7 +118,7 @@ impl Inner {
             .map_err(|e| e.to_string())
     }
 
-    /// The files that are not recorded to be here.
+    /// The files whose records do not list this node as a holder.
     async fn unused(
         &self,
         database: &DatabaseId,

@@ -196,7 +196,7 @@ impl Mesh {
             _ => self.shared.links.is_linked(node),
         }
     }
-    /// Like [`Self::linked`], but false a second after the link has fallen silent, and not only when it ends.
+    /// Like [`Self::linked`], but also false if the link is still open and its probe is a second overdue.
     pub fn is_responsive(&self, node: NodeId) -> bool {
         self.shared.health.route(node) != Some(Route::Stalled) && self.linked(node)
     }
@@ -208,7 +208,7 @@ impl Mesh {
             Some(_) => false,
         }
     }
-    /// Whether the node's own link has had no outage for about half a minute.
+    /// Whether the direct link to the node has had no outage for about half a minute.
     pub fn is_stable(&self, node: NodeId) -> bool {
         self.shared.health.is_stable(node)
     }
@@ -220,7 +220,7 @@ impl Mesh {
     pub fn link_states_of_peers(&self) -> BTreeMap<NodeId, Arc<LinkStates>> {
         self.shared.health.reports()
     }
-    /// How far the peers' clocks are ahead of this node's. A step of this node's clock shows at once.
+    /// How far the peers' clocks are ahead of this node's. A jump of the local clock is reflected immediately.
     pub fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
         self.shared.health.clocks_ahead_ms()
     }
@@ -262,7 +262,7 @@ impl Mesh {
             Some(Route::Blocked) => Err(CallError::NotSent(to)),
             Some(Route::Relayed { relay, .. }) if relay::fits(lane, &body) => {
                 let call = relay::call(shared, [relay, to], lane, service, body, deadline);
-                // Boxed, so that direct calls do not carry its state.
+                // Boxed, so that the future of a direct call stays small.
                 Box::pin(call).await
             }
             _ => {

@@ -258,7 +258,7 @@ impl Link {
         match reached.as_deref() {
             Ok(State::Ended(end)) => Err(end.clone()),
             Ok(_) => Ok(()),
-            // The sender is in `self`.
+            // Unreachable, because `self` owns the sender.
             Err(_) => Err(CloseReason::closed()),
         }
     }
@@ -312,12 +312,12 @@ impl Link {
         self.retired.load(Ordering::Relaxed)
     }
 
-    /// Whether no call of this node is in flight on it.
+    /// Whether the link has no outbound call in flight.
     pub(super) fn is_idle(&self) -> bool {
         !self.clients.iter().any(Client::is_busy)
     }
 
-    /// Whether a call of either side is in flight on it.
+    /// Whether the link has a call in flight in either direction.
     pub(super) fn is_in_use(&self) -> bool {
         !self.is_idle() || self.servers.iter().any(|server| server.is_busy())
     }

@@ -1,4 +1,4 @@
-//! Judges each link by its probes, and chooses the route to each peer. All callers share this view.
+//! Tracks each link's health with probes, and chooses the route to each peer. All callers share this view.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -22,13 +22,13 @@ const LAG_MIN: Duration = Duration::from_millis(60);
 const RETRANSMISSION_DELAY: Duration = Duration::from_millis(180);
 /// A link whose probe is this late is down.
 const STALL_DELAY: Duration = Duration::from_secs(1);
-/// How long a probe may take; beyond it the link has ended.
+/// The timeout of a probe. An unresponsive link is closed before it expires.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(12);
 /// A node has this long to connect before its link is reported as down.
 const CONNECT_GRACE: Duration = Duration::from_secs(2);
-/// More than a jumbo frame, so that a link which drops large packets does not pass.
+/// Probes on unstable links are padded beyond a jumbo frame, to detect links that drop large packets.
 const PADDING_BYTES: usize = 10_000;
-/// The usual round trip is the shortest of this many.
+/// The baseline round-trip time is the minimum of this many recent probes.
 const ROUND_TRIPS_KEPT: usize = 6;
 
 // Flap damping, as in BGP. A slow probe adds 1 to a link's penalty, and 40 good ones (20 s) halve it.
@@ -78,9 +78,9 @@ pub(super) enum Route {
         relay: NodeId,
         is_healthy: bool,
     },
-    /// There is no better way than the degraded link.
+    /// The direct link is degraded, but there is no healthy relay.
     Degraded,
-    /// The link is missing or its probe is late, and there is no other way.
+    /// The direct link is missing or its probe is overdue, and there is no relay.
     Stalled,
     /// The link has failed recently. It is not used before a probe has passed.
     Blocked,
@@ -95,7 +95,7 @@ struct PeerHealth {
     /// When the link was last up, and when it was last healthy.
     up_at: Instant,
     healthy_at: Instant,
-    /// The peer's own links, and when the probe for them was sent.
+    /// The peer's last reported link states, and when that probe was sent.
     report: Option<(Instant, Arc<LinkStates>)>,
     /// The peer's clock at an instant.
     clock: Option<(Instant, Timestamp)>,
@@ -130,7 +130,7 @@ impl PeerHealth {
     }
 
     /// Records a probe. `has_excuse` means that CPU shortage or a bulk transfer may have delayed it.
-    fn note_probe(&mut self, took: Duration, has_excuse: bool) {
+    fn record_probe(&mut self, took: Duration, has_excuse: bool) {
         let usual = self.usual_round_trip();
         if self.round_trips.is_empty() || took < usual + usual / 4 + RETRANSMISSION_DELAY {
             self.set_penalty(self.penalty * DECAY);
@@ -147,7 +147,7 @@ impl PeerHealth {
     }
 }
 
-/// The route to `to`, unless its link is healthy or there is nothing to choose.
+/// The route to `to`, or `None` if the peer is unknown or its direct link is healthy.
 fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> Option<Route> {
     let direct = peers.get(&to)?;
     if direct.is_up && !direct.is_degraded {
@@ -156,11 +156,11 @@ fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> 
     let relays = peers.iter().filter_map(|(relay, first)| {
         let (sent_at, links) = first.report.as_ref()?;
         let second = links.get(&to)?;
-        // An earlier report may list a node that has died since.
+        // Ignore reports from before the direct link failed, because the target itself may have died since.
         let is_current = *sent_at > direct.healthy_at;
         let works = is_current && first.is_up && second.is_up && second.accepts_relays;
         let degraded = u8::from(first.is_degraded) + u8::from(second.is_degraded);
-        // Different pairs of nodes prefer different relays.
+        // Break ties by XOR of the IDs, which spreads node pairs over the relays.
         works.then_some((degraded, relay.0 ^ me.0 ^ to.0, *relay))
     });
     Some(match relays.min() {
@@ -176,7 +176,7 @@ fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> 
 
 pub(super) struct LinkHealth {
     peers: Mutex<HashMap<NodeId, PeerHealth>>,
-    /// Empty on a healthy network.
+    /// The routes to peers without a healthy direct link.
     routes: RwLock<HashMap<NodeId, Route>>,
     /// The last tick, and the last tick that was late.
     ticks: Mutex<(Instant, Option<Instant>)>,
@@ -238,12 +238,13 @@ impl LinkHealth {
         last.elapsed() >= TICK + LAG_MIN || late.is_some_and(|at| at.elapsed() <= time)
     }
 
-    /// Counts an outage if a link has ended while its probe was late. A peer that restarts closes its link instead.
-    pub(super) fn note_end(&self, link: &Link) {
+    /// Counts an outage if a link ended while its probe was overdue. A peer's restart closes the link promptly, and is
+    /// not counted.
+    pub(super) fn record_close(&self, link: &Link) {
         let Some(waited) = link.probe_age() else {
             return;
         };
-        // This process may have been suspended.
+        // Do not penalize the link if this process was suspended.
         let was_running = !self.has_lagged_within(TICK);
         if let Some(peer) = self.peers.lock().get_mut(&link.node)
             && peer.is_stall(waited)
@@ -265,7 +266,8 @@ impl LinkHealth {
         Box::pin(std::future::ready(encoded.map(Bytes::from)))
     }
 
-    /// Updates the state of each link, and the routes to kept nodes. Returns whether a route has changed.
+    /// Updates each link's state, and the routes to the nodes passed to `keep_connected`. Returns whether a route has
+    /// changed.
     fn update(&self, shared: &Shared) -> bool {
         let now = Instant::now();
         let targets: Vec<NodeId> = shared.rediallers.lock().keys().copied().collect();
@@ -324,7 +326,7 @@ pub(super) async fn monitor(shared: Arc<Shared>) {
     }
 }
 
-/// Sends one probe. A release without probes responds with `Busy`, which proves the link as well.
+/// Sends one probe. An older release without probes responds with `Busy`, which also shows that the link works.
 pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
     let (health, sent_at) = (&shared.health, Instant::now());
     let padding = match health.is_stable(link.node) {
@@ -349,7 +351,7 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
         || was_transferring
         || link.is_transferring();
     if let Some(peer) = health.peers.lock().get_mut(&link.node) {
-        peer.note_probe(took, has_excuse);
+        peer.record_probe(took, has_excuse);
         if let Some(report) = report {
             peer.report = Some((sent_at, Arc::new(report.links)));
             if !peer.is_stall(took) {

@@ -11,7 +11,7 @@ const OUTAGE: Duration = Duration::from_secs(2);
 fn after(probes: impl IntoIterator<Item = Duration>) -> PeerHealth {
     let mut peer = PeerHealth::new(Instant::now());
     for took in [FAST].into_iter().chain(probes) {
-        peer.note_probe(took, false);
+        peer.record_probe(took, false);
     }
     peer
 }
@@ -43,7 +43,7 @@ fn packet_loss_degrades_a_link_but_distance_and_cpu_shortage_do_not() {
     assert!(!after(times(100, Duration::from_millis(300))).is_degraded);
     let mut busy = after([]);
     for took in [FAST, OUTAGE].repeat(20) {
-        busy.note_probe(took, true);
+        busy.record_probe(took, true);
     }
     assert!(busy.is_stable());
 }

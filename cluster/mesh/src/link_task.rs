@@ -26,7 +26,7 @@ const SILENT_TICKS: u32 = 6;
 /// A peer that still sends is considered dead after this many ticks without a response. Either requests do not reach
 /// it, or its send queue is overloaded.
 const NO_RESPONSE_TICKS: u32 = 20;
-/// How long a request to retire a link may take; beyond it the link has ended.
+/// The timeout of a request to retire a link. An unresponsive link is closed before it expires.
 const RETIRE_TIMEOUT: Duration = Duration::from_secs(12);
 /// The timeout of the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ pub(super) async fn run(link: Arc<Link>, mut streams: mpsc::Receiver<Opened>, sh
     tasks.abort_all();
     shared.metrics.ended(end.reason);
     if !end.intentional {
-        shared.health.note_end(&link);
+        shared.health.record_close(&link);
     }
     let last = shared.links.remove(&link);
     let name = link.peer().map(|peer| peer.name).unwrap_or_default();

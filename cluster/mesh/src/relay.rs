@@ -12,7 +12,7 @@ use orama_proto::NodeId;
 use super::shared::Shared;
 use super::{BoxFuture, CallError, Declined, Incoming, Lane, Service};
 
-/// The hop, the service and a node.
+/// The header's size: hop (1 byte), service (1 byte) and node ID (8 bytes).
 const HEADER_BYTES: usize = 10;
 
 // The first byte of a relay's response. If the target declines, so does the relay.
@@ -82,7 +82,7 @@ fn outcome(error: &CallError) -> Bytes {
     })
 }
 
-/// Serves either hop. `None` tells the caller that nothing was done.
+/// Handles a relayed call, as the relay or as the target. `None` rejects it as `Busy`.
 pub(super) fn serve(
     shared: &Arc<Shared>,
     lane: Lane,
@@ -90,7 +90,8 @@ pub(super) fn serve(
 ) -> Option<BoxFuture<'static, Result<Bytes, Declined>>> {
     let Incoming { from, deadline, .. } = incoming;
     let (hop, service, node, body) = decode(&incoming.body)?;
-    // A node that was removed from the cluster may still know its secret, and must not speak for a member.
+    // Accept only nodes passed to `keep_connected`. A removed node may still know the cluster secret, and could
+    // impersonate a member.
     if !shared.rediallers.lock().contains_key(&from) {
         return None;
     }
@@ -121,7 +122,7 @@ pub(super) fn serve(
 mod tests {
     proptest::proptest! {
         #[test]
-        fn any_bytes_are_rejected_or_encoded_again(hop in 0u8..3, service in 0u8..24, rest: Vec<u8>) {
+        fn decodable_relay_messages_round_trip(hop in 0u8..3, service in 0u8..24, rest: Vec<u8>) {
             let bytes = [&[hop, service], &rest[..]].concat().into();
             if let Some((hop, service, node, body)) = super::decode(&bytes) {
                 assert_eq!(super::encode(hop, service, node, &body), bytes);

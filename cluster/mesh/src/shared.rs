@@ -188,7 +188,7 @@ impl Shared {
     /// Waits until the mesh is shut down.
     pub(super) async fn closed(&self) {
         let mut closed = self.closed.subscribe();
-        // The sender is in `self`.
+        // This cannot fail, because `self` owns the sender.
         let _ = closed.wait_for(|closed| *closed).await;
     }
 }

@@ -28,17 +28,16 @@ use crate::runtime::slices;
 use request::{finish, query_batch, start, statements, transaction};
 pub use store::SqlStore;
 
-/// Database failures that are logged per invocation, so that a function that retries keeps room for its own
-/// lines.
+/// The maximum number of database errors logged per invocation, so that a retry loop cannot fill the function's log.
 const LOGGED_ERRORS_MAX: u32 = 100;
 
-/// Bytes of a statement in the log of a function whose time ended meanwhile.
+/// How much of the pending statement is logged when a function times out.
 const SQL_SHOWN_BYTES: usize = 500;
 
 /// The database state of one invocation.
 #[derive(Default)]
 pub(crate) struct DatabaseUse {
-    /// The log index of its last write. Its reads see at least that.
+    /// The log index of the invocation's last write, for read-your-writes consistency.
     pub(crate) written: u64,
     /// How many failures were logged.
     pub(crate) logged_errors: u32,
@@ -94,7 +93,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
 async fn query(mut caller: Caller<'_, Guest>, store: Store, sql: Slice, args: Slice) -> HostResult {
     let result = read_one(&mut caller, &*store, sql, args).await;
     let rows = database::single_result(&result).and_then(|rows| match rows.truncated {
-        // The guest would take half of the rows for all of them.
+        // Fail, because the guest could not tell a truncated result from a complete one.
         true => Err(database::cut(rows)),
         false => Ok(rows),
     });
@@ -397,7 +396,7 @@ pub(crate) fn log_write_error(
     }
 }
 
-/// Logs an error for the function's author. The text never holds a value.
+/// Logs an error for the function's author. The message never includes argument values.
 fn log_error(caller: &mut Caller<'_, Guest>, function: &str, op: Option<usize>, error: &SqlError) {
     let logged_errors = &mut caller
         .data_mut()

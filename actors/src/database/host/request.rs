@@ -1,7 +1,7 @@
 //! The host functions that take a list of statements, in their blocking and their asynchronous form.
 //!
 //! `db_start` runs a request as an operation without frames, and `db_finish` returns its envelope. An invocation has
-//! one such request at a time: the guest keeps the queue, and with it the order of its statements.
+//! one such request in flight. The guest queues further requests, which keeps its statements in order.
 
 use std::task::Poll;
 use std::time::Instant;
@@ -28,8 +28,8 @@ use crate::runtime::{operations, slices};
 
 /// The result of `db_start` for a request that has already ended. No operation has this descriptor.
 const ENDED: u32 = 1;
-/// Every this many requests, one is an operation even if it could end at once. A script that queries in a loop thus
-/// returns to its event loop, where its timers and other operations continue.
+/// Every Nth request runs asynchronously even if it could complete immediately, so that a script that queries in a loop
+/// still yields to its timers and other operations.
 const OPERATION_EVERY: u32 = 32;
 
 /// The first argument of `db_start`.
@@ -48,7 +48,7 @@ enum Request {
 
 enum Response {
     Queries(Result<QueryResponse, SqlError>),
-    /// With the kinds of its ops.
+    /// The result, and the kind of each op.
     Transaction(Result<Written, SqlError>, Vec<OpKind>),
     Statements(ReadOrWrite),
 }
@@ -220,7 +220,7 @@ pub(super) async fn start(
     begin_wait(guest, sql);
     let starts = &mut guest.host_state.get_or_default::<StartCount>().0;
     *starts = (*starts + 1) % OPERATION_EVERY;
-    // A cheap read on a single node waits for nothing, and an operation would cost more than the read.
+    // Poll once before spawning: a cheap local read completes immediately, and costs less than an operation.
     if *starts != 0 && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
         return Ok(ENDED);
     }
@@ -231,7 +231,7 @@ pub(super) async fn start(
     let Some(task) = unspawned else {
         return Ok(descriptor);
     };
-    // No descriptor is free, and the request may already have begun.
+    // No descriptor is free. The request may already have started, so block until it completes.
     slices::wait(&mut caller, task).await;
     Ok(ENDED)
 }

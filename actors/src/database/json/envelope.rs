@@ -43,7 +43,7 @@ pub fn execute_envelope(result: &Result<Written, SqlError>) -> Vec<u8> {
         Ok(SqlOutcome::Committed(done)) => match done.as_slice() {
             [done] => {
                 let mut out = Object::with_capacity(rows_bytes(done));
-                out.changed(done);
+                out.exec_result(done);
                 out.end()
             }
             _ => failed(&unexpected_results()),
@@ -87,7 +87,7 @@ pub fn transaction_envelope(result: &Result<Written, SqlError>, kinds: &[OpKind]
         OpResult::Done(done) => {
             out.kind(done.kind);
             match (done.kind, &done.rows) {
-                (OpKind::Exec, _) => out.changed(done),
+                (OpKind::Exec, _) => out.exec_result(done),
                 (OpKind::Query | OpKind::Own, Some(rows)) => out.rows(rows),
                 (OpKind::Query | OpKind::Own, None) => out.raw("rows", b"[]"),
             }
@@ -103,8 +103,8 @@ pub fn transaction_envelope(result: &Result<Written, SqlError>, kinds: &[OpKind]
     out.end()
 }
 
-/// The result of `exec_and_publish`: that of a transaction, with the message's number if there is one, and why
-/// current subscribers did not get it.
+/// The result of `exec_and_publish`: a transaction envelope plus the message's sequence number and delivery error, if
+/// any.
 pub(crate) fn published_envelope(
     result: &Result<Written, SqlError>,
     kinds: &[OpKind],
@@ -113,7 +113,7 @@ pub(crate) fn published_envelope(
     let mut out = Object {
         out: transaction_envelope(result, kinds),
     };
-    // Continues the other object by removing its closing brace.
+    // Reopen the transaction envelope by removing its closing brace.
     out.out.pop();
     if let Some((sequence, _)) = published {
         out.number("seq", sequence);
@@ -194,7 +194,7 @@ pub(crate) fn array_write_envelope(result: &Result<Written, SqlError>) -> Vec<u8
         if let Some(rows) = &done.rows {
             out.describe(rows);
         }
-        out.changed(done);
+        out.exec_result(done);
     });
     out.flag("committed", true);
     out.end()
@@ -310,11 +310,11 @@ impl Object {
         }
     }
 
-    /// The columns of rows that are arrays, and whether the guest needs to search the values for BLOBs.
+    /// Writes the column names for array rows, and a `blobs` flag if any value is a BLOB.
     fn describe(&mut self, rows: &Rows) {
         self.key("columns");
         let _ = serde_json::to_writer(&mut self.out, &rows.columns);
-        // In text, these quotes would be escaped.
+        // This cannot match inside a string value, where the quotes would be escaped.
         const BLOB: &[u8] = b"{\"blob\":";
         if rows.json.windows(BLOB.len()).any(|bytes| bytes == BLOB) {
             self.flag("blobs", true);
@@ -322,13 +322,13 @@ impl Object {
     }
 
     fn rows(&mut self, rows: &Rows) {
-        self.shown(rows);
+        self.raw_rows(rows);
         if rows.truncated {
             self.error(&cut(rows));
         }
     }
 
-    fn shown(&mut self, rows: &Rows) {
+    fn raw_rows(&mut self, rows: &Rows) {
         // An empty result is always written as `[]`, even if another node sent no bytes.
         match rows.json.is_empty() {
             true => self.raw("rows", b"[]"),
@@ -336,14 +336,14 @@ impl Object {
         }
     }
 
-    fn changed(&mut self, done: &OpDone) {
+    fn exec_result(&mut self, done: &OpDone) {
         self.number("rows_affected", done.rows_affected);
         if done.last_insert_id != 0 {
             self.number("last_insert_id", done.last_insert_id);
         }
         if let Some(rows) = &done.rows {
-            self.shown(rows);
-            // This has no `error`, because callers would think that the write did not happen.
+            self.raw_rows(rows);
+            // Report truncation as a flag: an `error` would suggest that the write failed.
             if rows.truncated {
                 self.flag("rows_cut", true);
             }

@@ -13,10 +13,9 @@ use super::value::{Text, args, elements, kind, not_json, present, quote_for_erro
 /// How unknown fields are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnknownFields {
-    /// They are ignored. They may belong to a later release, and functions are not deployed again with every
-    /// upgrade.
+    /// Ignore them, so that a function built for a later release still works.
     Ignored,
-    /// They are an error, because a misspelt field would otherwise have no effect.
+    /// Reject them, so that a misspelt field is noticed.
     Rejected,
 }
 
@@ -215,7 +214,7 @@ fn members<'a>(
     match (first_error, read) {
         (Some(error), _) => Err(error),
         (None, Ok(())) => Ok(()),
-        // It was read as JSON before; names of fields are only decoded now.
+        // The JSON syntax was already validated, so only decoding a field name can fail here.
         (None, Err(_)) => Err(SqlError::invalid(format!(
             "{location}: a field name has an invalid Unicode escape"
         ))),

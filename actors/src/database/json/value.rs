@@ -18,7 +18,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Characters of a name from the request that an error shows.
+/// Error messages truncate user-supplied names to this length.
 const SHOWN_MAX_CHARS: usize = 100;
 
 /// Reads a JSON array of arguments; empty text and `null` mean none. Integers stay exact to 64 bits, booleans
@@ -107,7 +107,7 @@ pub(super) fn string<'a>(raw: &'a RawValue, path: &str) -> Result<Cow<'a, str>, 
     }
 }
 
-/// The elements of an array, at most `max`. Further ones are only counted.
+/// Returns the first `max` elements of an array, and its full length.
 pub(super) fn elements<'a>(
     raw: &'a RawValue,
     max: usize,

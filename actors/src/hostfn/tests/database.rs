@@ -372,7 +372,7 @@ async fn a_function_that_fails_in_a_loop_does_not_fill_its_log() {
 }
 
 #[tokio::test]
-async fn while_a_reactor_initialises_there_is_no_database() {
+async fn sql_is_rejected_during_reactor_initialization() {
     let database: Arc<FakeDatabase> = Arc::default();
     let outcome = run(
         &database,

@@ -52,7 +52,7 @@ impl Job {
         (load.delay().as_secs_f64() + cpu / load.cores()).max(cpu)
     }
 
-    /// The peer that would finish first, if that is clearly sooner than here. Of equal peers, the first is taken.
+    /// The peer that would finish first, if that is clearly sooner than this node. Ties go to the first peer.
     pub(super) fn sooner<T>(
         &self,
         here: CpuLoad,
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn work_counts_relative_to_the_size_of_a_node() {
+    fn load_is_weighted_by_cpu_capacity() {
         let peers = [worker(8, 250), worker(30, 2_000)];
         assert_eq!(route(load(40, 1_000), &peers), Some(1));
     }

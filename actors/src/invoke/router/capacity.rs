@@ -11,8 +11,8 @@ use super::metrics::LocalReason;
 use crate::admission::cpu::{Cost, FunctionCost};
 use crate::invoke::worker::Request;
 
-/// The work that events may queue on each node. It outlasts a period of the kernel's CPU quota (100 ms), in which a
-/// node may be paused, and the time that the leader takes to read more events.
+/// How much CPU work events may queue on each node. It must cover a CPU throttling period (100 ms) and the time that
+/// the leader takes to read more events.
 const EVENT_QUEUE: Duration = Duration::from_millis(200);
 /// Extra events per node, so that the next event starts as soon as a long one ends.
 const EVENTS_PER_NODE: usize = 2;
@@ -80,10 +80,10 @@ impl Router {
     }
 }
 
-/// By Little's law: the rate at which the nodes finish events, times the time for which each is unfinished.
+/// The event concurrency by Little's law: throughput times the latency of an event.
 fn events_at_once(cost: Option<Cost>, waiting_now: usize, nodes: &[CpuLoad]) -> usize {
     let Some(cost) = cost else {
-        // Until the first event has ended, their number grows only while they wait.
+        // The cost is unknown until an event completes, so raise concurrency only as events block on I/O.
         return 2 * (waiting_now + EVENTS_PER_NODE);
     };
     let cores: f64 = nodes.iter().map(CpuLoad::cores).sum();
@@ -91,7 +91,7 @@ fn events_at_once(cost: Option<Cost>, waiting_now: usize, nodes: &[CpuLoad]) -> 
     // The current count exceeds the average when a service that the function calls has just become slow.
     let waiting = (rate * cost.waiting.as_secs_f64()).max(waiting_now as f64);
     let queued = rate * EVENT_QUEUE.as_secs_f64();
-    // A function that computes for long needs an event for each core.
+    // Allow at least one event per core, even for long computations.
     let running = cores.ceil() + (EVENTS_PER_NODE * nodes.len()) as f64;
     (waiting + queued + running) as usize
 }
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_function_gets_more_events_only_while_they_wait() {
+    fn concurrency_grows_with_blocked_events_if_cost_is_unknown() {
         assert_eq!(at_once(None, 0, 1), 4);
         assert_eq!(at_once(None, 4, 1), 12);
     }

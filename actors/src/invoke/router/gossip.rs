@@ -52,7 +52,7 @@ async fn rounds(shared: Arc<Shared>) {
         return;
     };
     let mut ticks = tokio::time::interval(REPORT_INTERVAL);
-    // After the process was paused, one round is enough.
+    // Do not catch up on ticks that were missed while the process was paused.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let draining = async {
         match shared.invoker() {
@@ -70,7 +70,7 @@ async fn rounds(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
-            // Reported at once, so that other nodes send nothing more.
+            // Report a drain immediately, so that peers stop forwarding to this node.
             () = &mut draining, if open => open = false,
         }
         round(&shared, &peers);
@@ -119,7 +119,7 @@ fn send_report(shared: &Shared, peers: &Arc<dyn Peers>, peer: &Arc<PeerLoad>, bo
         let call = peers.call(peer.id, Lane::Heartbeat, Service::Load, body, deadline);
         match call.await {
             Ok(_) => peer.report_took(sent.elapsed()),
-            // The peer's missing reports and its link show the same, so this is not worth a warning.
+            // Not a warning: the link state and the report age already reveal an unreachable peer.
             Err(error) => tracing::trace!(%error, "a peer did not accept a load report"),
         }
         drop(report_in_flight);

@@ -1,8 +1,7 @@
 //! Handles requests of other nodes: their load reports, and the invocations that they forward.
 //!
-//! A forwarded invocation is accepted at once or not at all. It waits neither for a slot nor for its module, only
-//! for the CPU. So a caller that has sent its request either learns soon that nothing was started, or must assume
-//! that something was.
+//! A forwarded invocation is accepted or rejected immediately. It never waits for a slot or its module, only for the
+//! CPU. Without a prompt rejection, the sender must assume that the function has started.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
@@ -71,7 +70,7 @@ impl Handler for Invocations {
         if let Some(received) = shared.receive_part(incoming.from, &incoming.body) {
             return received;
         }
-        let received = shared.take(incoming.from, &incoming.body);
+        let received = shared.try_start(incoming.from, &incoming.body);
         Box::pin(async move {
             let (reply, output, _request) = match received? {
                 StartResult::NotStarted(why) => {
@@ -120,7 +119,7 @@ impl Handler for Invocations {
 
 impl Shared {
     /// Starts the function, or returns the reason why it cannot start.
-    fn take(self: &Arc<Self>, from: NodeId, body: &Bytes) -> Result<StartResult, Declined> {
+    fn try_start(self: &Arc<Self>, from: NodeId, body: &Bytes) -> Result<StartResult, Declined> {
         let declined = |outcome, why: String| {
             self.metrics.received(outcome);
             Err(Declined(why))
@@ -158,7 +157,7 @@ impl Shared {
             .resolve(&head.namespace, &head.function, version)
             .filter(|f| f.function_id == head.function_id && f.wasm_cid == head.wasm_cid);
         let Some(function) = function else {
-            // One of the two nodes has stale metadata. Only the origin may decide which.
+            // One of the two nodes has stale metadata, so leave the invocation to the origin node.
             return not_started(ReceivedResult::NotReady, NotStarted::NotReady);
         };
         if invoker.runtime.loaded(&function.wasm_cid).is_none() {
@@ -216,8 +215,8 @@ impl Shared {
         }
     }
 
-    /// Runs the function on one of the threads, with its retries and records. `origin` takes the parts of its
-    /// response.
+    /// Runs the function on a background thread, with its retries and records. A streaming response is relayed to
+    /// `origin`.
     fn run(
         self: &Arc<Self>,
         invoker: Arc<Invoker>,

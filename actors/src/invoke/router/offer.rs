@@ -31,7 +31,7 @@ const NEXT_HOP: u8 = 1;
 pub(crate) enum Reason {
     /// This node's CPU is busy. Only peers that would finish clearly sooner are tried.
     Cpu(Job),
-    /// This node has no free slot. When two peers have none either, the whole cluster is busy.
+    /// This node has no free slot. If two peers have none either, the whole cluster is assumed to be busy.
     Slots,
     /// This node lacks the module. All peers with a free slot are tried, because any of them may have it.
     Module,
@@ -72,8 +72,7 @@ impl OfferResult {
     }
 }
 
-/// Records an attempt that was lost with its node: when it was sent, how long ago that is, and the error that
-/// the client would get.
+/// Records an attempt whose peer stopped responding. Takes the start time, the elapsed time and the client's error.
 pub(crate) type OnLost<'a> = &'a (dyn Fn(Timestamp, Duration, &ApiError) + Send + Sync);
 
 /// The outcome of an offer to one peer.
@@ -115,7 +114,7 @@ impl Router {
             let Request { id, function, .. } = offer.request;
             let span = Span::forward(id, &function.name, &peer.name);
             if span.context().is_some() {
-                // The body names the span of the call that carries it.
+                // Encode the body again for each peer, because it contains this attempt's span ID.
                 body = None;
             }
             let body = match &body {
@@ -253,7 +252,7 @@ impl Shared {
                 peer.mark_busy()
             }
             SentResult::NamespaceBusy => peer.mark_namespace_busy(&function.namespace),
-            // A peer of another version may decline all our requests.
+            // Treat a decline like a missing module, because a peer on another release may decline every retry too.
             SentResult::NotReady | SentResult::Declined => {
                 peer.mark_module_missing(function.wasm_cid)
             }
@@ -277,7 +276,7 @@ fn encode(
         http_request,
         ..
     } = offer.request;
-    // An older member would decline the invocation, which matters more than its `traceparent`.
+    // Omit `traceparent` until all members support it, because an older member would decline the invocation.
     let mut peers = shared.peers.iter();
     let parent = span
         .context()

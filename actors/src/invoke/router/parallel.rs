@@ -18,7 +18,7 @@ use crate::invoke::{Invoke, InvokeOutput};
 /// How often a waiting call looks for a free slot. It stays out of the admission queue, which is for clients.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A slot on this node, and one of the namespace's slots in the cluster if those are limited.
+/// Acquires a local slot without waiting, plus a cluster-wide slot if the namespace has a concurrency quota.
 fn free_slot(invoker: &Invoker, invoke: &Invoke) -> Option<(Slot, Option<Running>)> {
     let namespace = &invoke.namespace;
     let function = invoker.catalog.resolve(namespace, &invoke.name, None)?;
@@ -60,7 +60,7 @@ impl Router {
         let Some((slot, running)) = free else {
             return self.run_for_guest(parent, invoke).await;
         };
-        // On another thread, so that calls that compute use all cores.
+        // Run on another thread, so that CPU-bound calls use all cores.
         let (mut sender, receiver) = oneshot::channel();
         threads.run(move |busy| {
             actix::spawn(async move {

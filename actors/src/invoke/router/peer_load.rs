@@ -45,7 +45,7 @@ struct State {
     cpu: Option<CpuLoad>,
     /// The shortest recent round trip of a report.
     round_trip: Option<Duration>,
-    /// Counts reports, so that invocations from before the newest are not subtracted from it.
+    /// Incremented with each report, so that invocations sent before the report do not decrement `sent`.
     round: u64,
     /// Invocations that were sent since the report and have not ended.
     sent: u32,
@@ -120,7 +120,7 @@ impl PeerLoadTable {
         members.iter().any(|p| p.id == node && p.reads_cpu_load())
     }
 
-    /// The CPU loads of the peers that may be offered an invocation now: of this module and namespace, if given.
+    /// The CPU loads of the eligible peers. See [`PeerLoad::eligible`].
     pub(super) fn cpu_loads(&self, target: Option<(&ContentId, &Namespace)>) -> Vec<CpuLoad> {
         let (members, now) = (self.members.load(), Instant::now());
         let candidates = members.iter().filter_map(|p| p.candidate(target, now));
@@ -146,7 +146,8 @@ impl PeerLoad {
         Some(now.saturating_duration_since(at))
     }
 
-    /// The member's load if it may be offered an invocation now: of this module and namespace, if given.
+    /// The member's load, if it can accept an invocation now. With `target`, it must not have rejected that module or
+    /// namespace.
     pub(super) fn eligible(
         &self,
         target: Option<(&ContentId, &Namespace)>,
@@ -262,8 +263,8 @@ impl Drop for SentInvocation {
         if state.round == self.round {
             state.sent = state.sent.saturating_sub(1);
         } else if let Some((report, _)) = &mut state.report {
-            // The invocation has ended since the report that counts it. If it had ended just before the report,
-            // the load is too low by one, and the peer rejects an invocation at worst.
+            // A newer report counts this invocation as running, so subtract it there. If the report already excluded
+            // it, the estimate is one too low, which at worst causes a rejected offer.
             report.running = report.running.saturating_sub(1);
         }
     }

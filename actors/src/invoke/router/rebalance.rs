@@ -1,4 +1,4 @@
-//! Decides when this node closes HTTP keep-alive connections, so that the load balancer gives them to others.
+//! Decides when this node closes HTTP keep-alive connections, so that the load balancer moves clients to other nodes.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 const BUSY_PERCENT: u32 = 70;
 /// A peer is much less busy when its utilization is below this percentage of this node's.
 const MUCH_LESS_PERCENT: u32 = 60;
-/// Rounds of load reports for which that must hold: 2 s.
+/// The number of report rounds (2 s) that the imbalance must last.
 const SUSTAINED_ROUNDS: u32 = 8;
 /// Connections that are closed in one round: 20 a second.
 const CLOSED_PER_ROUND: u32 = 5;
@@ -45,7 +45,7 @@ impl Rebalancer {
 mod tests {
     use super::*;
 
-    /// The connections that are closed in so many rounds, when each has a hundred responses.
+    /// Counts the connections closed over `rounds` rounds of 100 responses each.
     fn closed(rebalancer: &Rebalancer, rounds: u32, own: u8, least: Option<u8>) -> u32 {
         let round = |_| {
             rebalancer.round(own, least);

@@ -1,4 +1,4 @@
-//! Brings the response of a forwarded invocation to its origin while the guest still runs.
+//! Streams the response of a forwarded invocation back to the origin node while the guest still runs.
 //!
 //! The call that forwarded the invocation stays open until the guest ends. Meanwhile the peer sends each part of the
 //! response in a call of its own, to which the origin replies when its client has room for more.
@@ -69,7 +69,7 @@ pub(super) struct Relay<'a> {
 impl Drop for Relay<'_> {
     fn drop(&mut self) {
         let http = self.relays.0.lock().remove(&self.key);
-        // Only the peer's last part says that a response is complete.
+        // Abort a response that is still open. Only the peer's last part can complete it.
         if let Some(http) = http.filter(|http| http.has_begun()) {
             http.end(false);
         }
@@ -160,7 +160,7 @@ impl Shared {
     async fn send_parts(&self, origin: NodeId, token: Token, http: &HttpExchange) -> bool {
         loop {
             let part = http.next().await;
-            // The guest has ended without a part, so the response to the origin's call has everything.
+            // The guest ended without streaming, so its whole result goes in the reply to the forwarding call.
             if !http.has_begun() {
                 return true;
             }

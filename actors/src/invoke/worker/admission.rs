@@ -101,10 +101,10 @@ impl Admission {
         let tenant = slots.try_acquire_owned().ok()?;
         let memory = memory.reserve(bytes)?;
         let node = Arc::clone(&self.node).try_acquire_owned().ok()?;
-        Some(self.occupied(node, tenant, memory, ticket))
+        Some(self.new_slot(node, tenant, memory, ticket))
     }
 
-    fn occupied(
+    fn new_slot(
         &self,
         node: OwnedSemaphorePermit,
         tenant: OwnedSemaphorePermit,
@@ -120,8 +120,8 @@ impl Admission {
         }
     }
 
-    /// Memory for a function that another guest calls in its own slot. It is granted at once or rejected,
-    /// because the waiting guest holds memory itself. `None` when that guest has just been stopped.
+    /// Reserves memory for a nested call that runs in its caller's slot. It never waits, because the caller holds
+    /// memory and could deadlock. Returns `None` if the caller has just been stopped.
     ///
     /// # Errors
     /// [`Rejection`], which is counted here.
@@ -146,7 +146,7 @@ impl Admission {
         }
     }
 
-    /// Keeps the namespace's entry while an instance of it exists that has no slot.
+    /// Keeps the namespace's entry alive for an instance that holds no slot.
     pub(super) fn pin_namespace(self: &Arc<Self>, namespace: &Namespace) -> Option<Ticket> {
         self.enter(namespace).ok().map(|(ticket, ..)| ticket)
     }
@@ -203,7 +203,7 @@ impl Admission {
             Err(TryAcquireError::Closed) => return Err(Rejection::Draining),
             Err(TryAcquireError::NoPermits) => {
                 let _queued = ticket.queue()?;
-                bounded(until, slots.acquire_owned(), Rejection::NamespaceBusy).await?
+                acquire_by(until, slots.acquire_owned(), Rejection::NamespaceBusy).await?
             }
         };
         let memory = match memory.reserve(bytes) {
@@ -219,10 +219,10 @@ impl Admission {
             Err(TryAcquireError::NoPermits) => {
                 let _queued = self.queue_for_node()?;
                 let acquire = Arc::clone(&self.node).acquire_owned();
-                bounded(until, acquire, Rejection::NodeBusy).await?
+                acquire_by(until, acquire, Rejection::NodeBusy).await?
             }
         };
-        Ok(self.occupied(node, tenant, memory, ticket))
+        Ok(self.new_slot(node, tenant, memory, ticket))
     }
 
     async fn wait_for_memory(
@@ -337,7 +337,7 @@ impl Admission {
     }
 }
 
-async fn bounded(
+async fn acquire_by(
     until: Instant,
     acquire: impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>>,
     late: Rejection,
@@ -373,7 +373,7 @@ impl Drop for Slot {
     }
 }
 
-/// Keeps a namespace's entry while it exists.
+/// Keeps a namespace's entry alive until dropped.
 pub(super) struct Ticket {
     admission: Arc<Admission>,
     namespace: Namespace,

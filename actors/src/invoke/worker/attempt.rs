@@ -43,7 +43,7 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// The exchange with a client that takes the response in parts.
+    /// The HTTP exchange, if the response can be streamed.
     pub(crate) fn streaming_client(&self) -> Option<&Arc<HttpExchange>> {
         self.http_request.as_ref().filter(|http| http.streams())
     }
@@ -65,8 +65,7 @@ impl Request {
             .is_some_and(|http| http.has_begun())
     }
 
-    /// The record of a forwarded attempt whose node never responded. Only that node has the details, and it may be
-    /// lost.
+    /// The record of a forwarded attempt whose peer never responded. It has no logs or output, which only the peer had.
     pub(super) fn lost(
         &self,
         started_at: Timestamp,
@@ -89,7 +88,7 @@ impl Request {
     fn record(&self, attempt: u32, end: AttemptEnd) -> InvocationRecord {
         let micros = u64::try_from(end.took.as_micros()).unwrap_or(u64::MAX);
         InvocationRecord {
-            // The journal sets it in the order of writing.
+            // The journal assigns the ID when it writes the record.
             id: String::new(),
             request_id: self.id.clone(),
             namespace: self.function.namespace.clone(),
@@ -104,7 +103,7 @@ impl Request {
             completed_at: Timestamp(end.started_at.0.saturating_add(micros)),
             duration_ms: micros / 1_000,
             status: end.status,
-            error_message: cut(end.error),
+            error_message: truncate_error(end.error),
             memory_used_mb: u32::try_from(end.memory_peak.div_ceil(MIB)).unwrap_or(u32::MAX),
             wasm_logs: end.logs,
             dropped_log_lines: end.dropped_log_lines,
@@ -161,7 +160,7 @@ impl Attempts<'_> {
         } = self.request;
         let (first, retries) = match self.request.lineage.attempt {
             0 => (1, function.spec.retry_count),
-            // The event's queue makes the other attempts.
+            // No retries here, because the event queue schedules them.
             number => (number, 0),
         };
         let last = first.saturating_add(retries);
@@ -192,7 +191,7 @@ impl Attempts<'_> {
             let error = match ended {
                 Err(unavailable) => {
                     open.unavailable(&unavailable);
-                    // After a failed attempt, "did not start" would be untrue.
+                    // If an earlier attempt ran, report its error instead of `NotStarted`.
                     return Err(failed.map_or(Failure::NotStarted(unavailable), Failure::Guest));
                 }
                 Ok(mut outcome) => {
@@ -279,10 +278,10 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             Err(error) => (InvocationStatus::Error, error.to_string()),
         };
         let (status, error) = outcome.logged_failure.take().unwrap_or((status, error));
-        self.with_guest(status, error, outcome)
+        self.record_outcome(status, error, outcome)
     }
 
-    fn with_guest(
+    fn record_outcome(
         &mut self,
         status: InvocationStatus,
         error: String,
@@ -308,10 +307,10 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
     }
 
     fn unavailable(mut self, error: &ApiError) {
-        self.without_guest(error.message.clone());
+        self.record_error(error.message.clone());
     }
 
-    fn without_guest(&mut self, error: String) {
+    fn record_error(&mut self, error: String) {
         self.attempts
             .account
             .failed_without_guest(self.clock.elapsed());
@@ -355,20 +354,20 @@ impl Drop for OpenAttempt<'_, '_> {
                 // At the end of a drain, the node cancels the remaining invocations.
                 true => "the node stopped, or the caller disconnected, before the response",
             };
-            // The guest was dropped before this, if there was one.
+            // A guest that started has been dropped by now, and has stored its partial outcome.
             let partial = self.attempts.partial.lock().take();
             match partial {
                 Some(partial) => {
                     // Partial output is discarded.
-                    let _ = self.with_guest(InvocationStatus::Error, why.to_owned(), partial);
+                    let _ = self.record_outcome(InvocationStatus::Error, why.to_owned(), partial);
                 }
-                None => self.without_guest(why.to_owned()),
+                None => self.record_error(why.to_owned()),
             }
         }
     }
 }
 
-fn cut(mut text: String) -> String {
+fn truncate_error(mut text: String) -> String {
     if text.len() > ERROR_MAX_BYTES {
         let end = text.floor_char_boundary(ERROR_MAX_BYTES);
         text.truncate(end);

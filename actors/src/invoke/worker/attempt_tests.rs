@@ -269,7 +269,7 @@ async fn backoff_holds_no_slot_and_ends_on_drain() {
 
 #[test]
 fn long_errors_are_cut_between_characters() {
-    let text = cut("é".repeat(ERROR_MAX_BYTES));
+    let text = truncate_error("é".repeat(ERROR_MAX_BYTES));
     assert!(text.len() <= ERROR_MAX_BYTES + 3 && text.ends_with('…'));
-    assert_eq!(cut("short".into()), "short");
+    assert_eq!(truncate_error("short".into()), "short");
 }

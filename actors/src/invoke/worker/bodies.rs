@@ -199,7 +199,7 @@ fn namespace_limit(total_kib: usize) -> usize {
 /// There is no memory for another body now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyMemoryFull {
-    /// Other bodies of the same namespace use its part.
+    /// The namespace has used up its share.
     Namespace,
     Node,
 }

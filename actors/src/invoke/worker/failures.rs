@@ -15,8 +15,8 @@ use crate::runtime::{GuestError, Outcome};
 /// The exit code with which a scheduled invocation fails without being retried.
 const EXIT_NO_RETRY: i32 = 1000;
 
-/// The error of an expected failure for a client that waits for it. For events and for other functions it is a failure
-/// like any other.
+/// The status and error that a waiting client gets for an expected failure. Returns `None` for events and nested calls,
+/// which treat it as an ordinary failure.
 pub(super) fn expected(error: &GuestError, request: &Request) -> Option<(u16, ApiError)> {
     let (status, message) = error.expected()?;
     let is_client = matches!(request.trigger, Trigger::Http | Trigger::Websocket);
@@ -38,7 +38,7 @@ pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
     let mut failure = errors::guest(error, &request.id, &request.function.name);
     let is_final = matches!(error, GuestError::Exit { code, .. } if *code == EXIT_NO_RETRY);
     if is_final && request.trigger == Trigger::Cron {
-        // With this code, the event queue of every release makes it a dead letter at once.
+        // This code makes the event queue of any release dead-letter the event without retries.
         failure.code = ErrorCode::ValidationFailed;
     }
     failure
@@ -66,7 +66,8 @@ pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
 pub(super) fn for_caller(mut error: ApiError, request: &Request) -> ApiError {
     let function = &request.function;
     let principal = &*request.principal;
-    // Events keep their errors for the owner. A caller from another namespace is anonymous here.
+    // Errors of events are not redacted, because only the owner sees them. A caller from another namespace is anonymous
+    // here.
     let reads_log = request.lineage.attempt > 0
         || matches!(principal, Principal::Admin | Principal::System)
         || principal.has_scope(Scope::Read);

@@ -19,7 +19,7 @@ const FIRST_OFFER_INTERVAL: Duration = Duration::from_millis(50);
 const LONGEST_OFFER_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Invoker {
-    /// Whether an invocation could start here within milliseconds once it may run.
+    /// Whether the module is already compiled on this node, so that it can start within milliseconds.
     pub(super) fn has_module(&self, request: &Request) -> bool {
         self.runtime.is_compiled(&request.function.wasm_cid)
     }
@@ -107,7 +107,7 @@ impl Invoker {
             bodies: &self.bodies,
             repeatable,
             within: match request.trigger {
-                // A step that begins late still has the function's whole timeout.
+                // Allow twice the time, because a step that starts late still gets the function's full timeout.
                 Trigger::Workflow => 2 * max_duration,
                 _ => max_duration,
             },

@@ -85,9 +85,9 @@ impl Invoker {
         name: &FunctionName,
         version: Option<u64>,
     ) -> Result<Arc<FunctionVersion>, ApiError> {
-        let function = self.found(namespace, name, version).await?;
+        let function = self.find_version(namespace, name, version).await?;
         resolve::check_invocable_by(&function, principal, None)?;
-        // Otherwise a client could bypass the restriction through a version from before it was added.
+        // Check the latest version too, so that a client cannot bypass `invocable_by` by requesting an older version.
         if version.is_some()
             && let Some(latest) = self.catalog.resolve(namespace, name, None)
         {
@@ -102,7 +102,7 @@ impl Invoker {
         Ok(function)
     }
 
-    async fn found(
+    async fn find_version(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
@@ -132,8 +132,8 @@ impl Invoker {
         resolve::resolve(&*self.catalog, namespace, name, version)
     }
 
-    /// Runs a function with its retries: on a peer that would finish clearly sooner, else on the calling thread when
-    /// it has a slot, else on a peer that has one, else here after a wait.
+    /// Runs a function with its retries. In order of preference: on a peer that would finish clearly sooner, in a free
+    /// local slot, in a peer's free slot, or locally after queueing.
     pub async fn invoke(&self, invoke: Invoke) -> Result<InvokeOutput, ApiError> {
         let _request = self.admission.begin();
         let Invoke {
@@ -146,9 +146,9 @@ impl Invoker {
         let function = match invoke.lineage.attempt {
             0 => self.target(principal, namespace, name, *version).await?,
             // Permission was checked before it was queued.
-            _ => self.found(namespace, name, *version).await?,
+            _ => self.find_version(namespace, name, *version).await?,
         };
-        // It counts on this node until it ends, wherever it runs.
+        // This node counts the invocation against the concurrency quota, even if a peer runs it.
         let _running = match **principal {
             Principal::Admin => None,
             _ => self.quotas.start_invocation(namespace.as_str()).await?,
@@ -205,8 +205,8 @@ impl Invoker {
         run.await.map_err(for_caller)
     }
 
-    /// Runs a function that a guest of its namespace calls, for the same caller. Without a `slot` it runs in
-    /// the guest's, because a guest that waited for a second slot while holding the first could wait for ever.
+    /// Runs a nested call from a guest in the same namespace, with the same principal. Without `slot`, it borrows the
+    /// calling guest's slot, because waiting for a second slot could deadlock.
     pub(crate) async fn invoke_for_guest(
         &self,
         parent: &FunctionName,
@@ -219,7 +219,7 @@ impl Invoker {
             version,
             ..
         } = &invoke;
-        let function = self.found(namespace, name, *version).await?;
+        let function = self.find_version(namespace, name, *version).await?;
         resolve::check_invocable_by(&function, &invoke.principal, Some(parent))?;
         let request = Request {
             id: invoke.request_id,
@@ -343,7 +343,7 @@ impl Invoker {
         }
     }
 
-    /// The load of this node. `closed` says only whether it shuts down.
+    /// The load of this node. Here `closed` only reflects shutdown; the router adds other causes.
     pub(crate) fn load(&self) -> LoadReport {
         let (running, _) = self.admission.load();
         LoadReport {

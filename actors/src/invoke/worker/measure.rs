@@ -1,4 +1,4 @@
-//! Runs a guest within the node's CPU accounts, and sheds load.
+//! Measures a guest's CPU usage, queues it for the CPU, and sheds load.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.
 pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);
-/// The pauses after which an invocation that waits for the CPU looks for a faster peer. They double, because under
-/// overload a thousand invocations wait.
+/// The backoff between searches for a faster peer while an invocation waits for the CPU. It is exponential, because a
+/// thousand invocations may be waiting under overload.
 const FIRST_OFFER_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_OFFER_PAUSE: Duration = Duration::from_secs(4);
 
@@ -76,7 +76,7 @@ impl Invoker {
         mut call: Call,
         partial: &PartialOutcome,
     ) -> Result<Outcome, ApiError> {
-        // The caller of a nested invocation has had its turn, and its timeout is running.
+        // A nested call skips the CPU queue: its caller has already queued, and the caller's timeout is running.
         let waits = turn.is_none() && !request.in_callers_slot && !cost.is_cheap();
         let mut meter = turn.map_or_else(|| Meter::new(&self.cpu.node, cost), |meter| *meter);
         if waits {
@@ -93,7 +93,7 @@ impl Invoker {
     /// Until when an invocation may wait for the CPU, and why it is rejected then.
     fn cpu_deadline(&self, request: &Request) -> (tokio::time::Instant, Rejection) {
         let limit = retry::cpu_wait(&request.function.spec, self.admission.limits().wait);
-        // The estimate on arrival is too low when the function's cost is unknown or the capacity falls.
+        // Also shed invocations that wait too long, because the delay may have been underestimated on arrival.
         let (limit, late) = match self.shedder_for(request) {
             Some(shedder) => (limit.min(2 * shedder.limit), Rejection::Overloaded),
             None => (limit, Rejection::CpuBusy),

@@ -23,7 +23,7 @@ pub(crate) trait Catalog: Send + Sync + 'static {
     /// Whether such a version exists that is not deleted, active or not.
     fn exists(&self, namespace: &Namespace, name: &FunctionName, version: Option<u64>) -> bool;
 
-    /// See [`MetaStore::confirm`]; the text is for the log.
+    /// See [`MetaStore::confirm`]. The error message is only logged.
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
 }
 

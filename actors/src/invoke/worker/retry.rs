@@ -36,8 +36,8 @@ pub(crate) fn backoff_before(spec: &FunctionSpec, retry: u32) -> Duration {
     pause(spec, retry, random())
 }
 
-/// The longest time that an invocation can take: all attempts take their whole time, all pauses are the
-/// longest, and every further attempt waits for the time `wait`.
+/// The worst-case duration of an invocation: every attempt uses its full timeout, every backoff has maximum jitter, and
+/// every retry queues for `wait`.
 pub(super) fn max_duration(spec: &FunctionSpec, wait: Duration) -> Duration {
     let attempt = Duration::from_secs(u64::from(spec.timeout_seconds)) + cpu_wait(spec, wait);
     let pauses: Duration = (0..spec.retry_count)
@@ -89,7 +89,7 @@ mod tests {
             ..FunctionSpec::default()
         };
         let wait = Duration::from_secs(3);
-        // 3 × 30 to run and as long for the CPU, pauses of 4 and 8 with a quarter on top, two waits, the margin.
+        // 3 × 30 s each of run time and CPU wait, backoffs of 4 s and 8 s plus 25 %, two queue waits, and the overhead.
         assert_eq!(
             max_duration(&spec, wait),
             Duration::from_secs(180 + 5 + 10 + 6 + 10)

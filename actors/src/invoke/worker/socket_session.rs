@@ -29,7 +29,7 @@ pub struct SocketSession {
     account: FunctionAccount,
     client: ClientId,
     session: Mutex<Session>,
-    /// Keeps the namespace's entry, since it may have no other invocation.
+    /// Keeps the namespace's admission entry alive between calls.
     _ticket: Option<Ticket>,
 }
 
@@ -95,7 +95,7 @@ impl SocketSession {
     pub async fn close(self, principal: &Arc<Principal>, why: &'static str) {
         if self.is_alive().await {
             let why = Bytes::from_static(why.as_bytes());
-            // An error is in the function's log.
+            // Errors are already written to the function's log.
             let _ = self.deliver(ClientEvent::Close, principal, why, true).await;
         }
     }

@@ -1,8 +1,8 @@
 //! The worker of each thread that runs functions.
 //!
-//! An invocation runs on the thread where its request arrived, or for other nodes on a thread kept for that. It
-//! uses the thread's [`WorkerState`] without any messages. The `InvocationWorker` actor shares that state,
-//! shows once a second that the thread is not blocked, and appears in the list of actors for operators.
+//! An invocation runs on the thread that received its request, or on a background thread if it was forwarded. It
+//! accesses the thread's [`WorkerState`] directly. The `InvocationWorker` actor only records a heartbeat every second,
+//! so that operators can spot a blocked thread in the actor list.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ struct ThreadWorker {
 /// The state of a thread that its invocations use.
 pub(super) struct WorkerState {
     name: String,
-    /// Only one guest at a time may continue after its first slices, so that long ones do not delay short ones.
+    /// Lets only one long-running guest run at a time, so that short invocations are not delayed.
     pub(super) slow_lane: Arc<SlowLane>,
     running: AtomicU64,
     handled: AtomicU64,
@@ -68,7 +68,7 @@ impl WorkerState {
         }
     }
 
-    fn turn(&self) {
+    fn record_heartbeat(&self) {
         let millis = u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.beat.store(millis, Ordering::Relaxed);
     }
@@ -79,7 +79,8 @@ impl WorkerState {
         Busy(Arc::clone(self))
     }
 
-    /// Whether the next invocation of a cheap function is measured. Reading the CPU clock is a system call.
+    /// Whether to measure the next cheap invocation. These are only sampled, because reading the CPU clock is a system
+    /// call.
     pub(super) fn takes_sample(&self) -> bool {
         self.handled
             .load(Ordering::Relaxed)
@@ -135,9 +136,9 @@ struct InvocationWorker(Arc<WorkerState>);
 impl Actor for InvocationWorker {
     type Context = Context<Self>;
     fn started(&mut self, ctx: &mut Self::Context) {
-        self.0.turn();
+        self.0.record_heartbeat();
         self.0.supervised.store(true, Ordering::Relaxed);
-        ctx.run_interval(HEARTBEAT_INTERVAL, |worker, _| worker.0.turn());
+        ctx.run_interval(HEARTBEAT_INTERVAL, |worker, _| worker.0.record_heartbeat());
     }
 }
 

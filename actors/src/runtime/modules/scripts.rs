@@ -56,7 +56,7 @@ impl Modules {
         let modules = self.clone();
         blocking(move || {
             let name = CodeName::engine(&id);
-            // Moved as a whole, so that its memory stays reserved.
+            // Move the whole struct into the closure, so that its memory reservation stays alive.
             let compiled = compiled;
             let stored = modules
                 .cache
@@ -87,7 +87,7 @@ impl Modules {
         }
     }
 
-    /// Links compiled code; a script's state with its engine.
+    /// Links compiled code. If it is a script's state, also loads the script's engine.
     pub(super) fn link(&self, compiled: &Compiled) -> Result<PreparedModule, String> {
         let Some(description) = Description::from_module(&compiled.module) else {
             return PreparedModule::link(&self.linker, compiled);

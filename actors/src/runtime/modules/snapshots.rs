@@ -32,7 +32,7 @@ impl Modules {
         let (start, result) = match self.snapshot(module, program, wasm).await {
             Ok(start) => (start, "ready"),
             Err(ModuleError::Invalid(why)) => (Start::Unsupported(why.into()), "refused"),
-            // The disk failed, or the node that has the module.
+            // A transient error, such as a disk failure or an unreachable peer, so retry later.
             Err(error) => {
                 tracing::warn!(function = %program.function, %error, "a snapshot cannot be created yet");
                 (Start::failed(), "failed")
@@ -101,11 +101,11 @@ impl Modules {
             .compiler
             .compile_again(&self.engine, wasm, &functions, &self.memory)
             .await;
-        // The module itself could be compiled, so the node must lack time or memory.
+        // Treat errors as transient: the original module compiled, so the node must lack time or memory.
         let compiled = code.map_err(|error| ModuleError::Unavailable(error.to_string()))?;
         let modules = self.clone();
         let stored = blocking(move || {
-            // Moved as a whole, so that its memory stays reserved.
+            // Move the whole struct into the closure, so that its memory reservation stays alive.
             let compiled = compiled;
             let stored = modules
                 .cache
@@ -117,7 +117,7 @@ impl Modules {
         start.ok_or_else(|| lost("it has vanished"))
     }
 
-    /// Uses a snapshot if it behaves like its module.
+    /// Verifies that a snapshot behaves like its module, and measures its start time.
     fn begin(
         &self,
         module: &PreparedModule,

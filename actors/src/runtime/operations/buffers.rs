@@ -9,16 +9,17 @@ use super::{Failed, metrics};
 use crate::budget::Reservation;
 use crate::runtime::limiter::MemoryAccount;
 
-/// Linear memory never shrinks, so a guest that once came close to its limit still gets this much.
+/// The minimum buffer allowance. Linear memory never shrinks, so a guest that once neared its limit would otherwise get
+/// none.
 const ROOM_MIN_BYTES: usize = MIB;
 
 /// The buffers of one invocation.
 pub(super) struct Buffers {
     limit_mb: u32,
-    /// The part of the limit that the guest's linear memory leaves.
+    /// The memory limit minus the guest's linear memory.
     room: AtomicUsize,
     used: AtomicUsize,
-    /// An empty reservation, from which the buffers get theirs.
+    /// An empty reservation, from which each buffer's reservation is split.
     budget: Option<Reservation>,
 }
 
@@ -46,7 +47,7 @@ impl Buffers {
     }
 
     pub(super) fn hold(self: &Arc<Self>, bytes: usize) -> Result<BufferReservation, Failed> {
-        // The guest and its tasks share a thread.
+        // This check cannot race with the update below, because the guest and its tasks share a thread.
         if self.used.load(Ordering::Relaxed) + bytes > self.room.load(Ordering::Relaxed) {
             metrics::rejected("memory");
             return Err(Failed(format!(

@@ -1,5 +1,5 @@
-//! The CPU time of operations, such as for decompression. Their tasks run outside the guest's future, whose polls are
-//! billed, so the guest hands the time over during one of its polls.
+//! Measures the CPU time of operations, such as decompression. Only polls of the guest's future are billed, and
+//! operations run in separate tasks, so their time is added to one of the guest's polls.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -13,7 +13,7 @@ thread_local! {
     static UNBILLED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// The time that the guest which was just polled has handed over.
+/// Takes the CPU time that the operations of the guest just polled have used.
 pub(crate) fn take_unbilled() -> Duration {
     UNBILLED.take()
 }
@@ -34,7 +34,8 @@ impl CpuTime {
         .await
     }
 
-    /// Call this only while the guest is polled. Otherwise the next guest of the thread would be billed.
+    /// Adds the measured time to the current poll's bill. Call it only while this guest is polled, or another guest is
+    /// billed.
     pub(super) fn hand_over(&self) {
         UNBILLED.set(UNBILLED.get() + std::mem::take(&mut *self.0.lock()));
     }

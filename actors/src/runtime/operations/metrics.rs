@@ -1,4 +1,4 @@
-//! Metrics of operations. They belong to the process, so that invocations without operations carry no reference.
+//! Metrics of operations. They are global, so that an invocation needs no handle to them.
 
 use std::sync::OnceLock;
 
@@ -20,7 +20,7 @@ orama_proto::metrics! {
 
 pub(crate) fn register(registry: &Registry) -> Result<(), prometheus::Error> {
     let metrics = Metrics::register(registry)?;
-    // Only tests have a second runtime in their process.
+    // Keep the first runtime's metrics. Only tests create a second runtime.
     METRICS.get_or_init(|| metrics);
     Ok(())
 }

@@ -19,7 +19,7 @@ use crate::runtime::prepared::PreparedModule;
 use crate::runtime::run::{self, finish};
 use crate::runtime::warm_memory;
 
-/// An invocation's outcome, and either the memory of the instance that is now idle or why it has ended.
+/// An invocation's outcome, with the idle instance's memory in bytes or the reason for discarding it.
 type InvocationEnd = (Outcome, Result<usize, Discard>);
 
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub(super) struct Reusable {
     mailbox: Arc<Mailbox>,
     pub(super) function: Arc<FunctionVersion>,
     pub(super) module: Weak<PreparedModule>,
-    /// The version of the namespace's secrets from before the guest could read any.
+    /// The version of the namespace's secrets when the instance was created.
     pub(super) secrets: u64,
 }
 
@@ -77,7 +77,7 @@ impl Reusable {
 
     /// Runs the guest until its invocation has ended.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<InvocationEnd> {
-        // A command that ends leaves its outcome in the mailbox too.
+        // Ignore the poll result: the outcome arrives in the mailbox even if the command exits.
         let _ = self.command.as_mut().poll(cx);
         let served = self.mailbox.0.lock().served.take();
         served.map_or(Poll::Pending, Poll::Ready)

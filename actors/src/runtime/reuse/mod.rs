@@ -17,8 +17,8 @@ pub(crate) use instance::{Mailbox, next_invocation};
 use metrics::Discard;
 pub(super) use pool::IdlePool;
 
-/// Runs an invocation in an idle instance of `module`, or in a new one of `start`, which is that or its snapshot. If
-/// the future is dropped, the guest is stopped and its outcome so far goes into `partial`.
+/// Runs an invocation in an idle instance, or else instantiates `start` (`module` or its snapshot). If the future is
+/// dropped, the guest is stopped and its outcome so far goes into `partial`.
 pub(super) async fn run(
     pool: &IdlePool,
     module: &Arc<PreparedModule>,
@@ -45,7 +45,7 @@ pub(super) async fn run(
         partial: Some(partial),
         http,
     };
-    // A guest that computes is stopped by a tick, and one that waits by this timer.
+    // This timeout stops a guest that waits for I/O. Epoch interruption stops a CPU-bound guest.
     let served = timeout(limit, poll_fn(|cx| serving.instance.poll(cx))).await;
     serving.partial = None;
     drop(serving);

@@ -1,7 +1,7 @@
 //! The idle instances of this node.
 //!
-//! Each thread has its own shard, so its lock is rarely contended. Other threads use it when theirs has no instance
-//! of a function, and to evict.
+//! Each thread has its own shard, so locks are rarely contended. A thread accesses other shards only to evict, or when
+//! its own shard has no instance of a function.
 
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZero;
@@ -38,8 +38,8 @@ struct Idle {
 #[repr(align(128))]
 struct Shard(Mutex<HashMap<usize, VecDeque<Idle>>>);
 
-/// The address of a version in the metadata. Its instances keep it allocated, so no other version can have it, not
-/// even after a namespace was deleted and created again.
+/// Identifies a function version by its pointer. Instances keep the `Arc` alive, so the address is unique even if the
+/// namespace is deleted and recreated.
 fn key(function: &Arc<FunctionVersion>) -> usize {
     Arc::as_ptr(function).addr()
 }
@@ -78,7 +78,7 @@ impl IdlePool {
         Ok(pool)
     }
 
-    /// Follows the metadata from now on, and returns the task that discards expired instances.
+    /// Attaches the metadata store, and returns the task that discards expired instances.
     pub(crate) fn follow(self: Arc<Self>, meta: MetaStore) -> impl Future<Output = ()> {
         let _ = self.meta.set(meta);
         async move {
@@ -168,7 +168,7 @@ impl IdlePool {
             let firsts = firsts.filter_map(|(key, list)| Some((list.front()?.since, at, *key)));
             firsts.min()
         };
-        // Another thread may take the instance between the search and the removal.
+        // Retry if another thread takes the instance between the search and the removal.
         while let Some((_, at, key)) = self.shards.iter().enumerate().filter_map(oldest_of).min() {
             let shard = &self.shards[at];
             let removed = shard.0.lock().get_mut(&key).and_then(VecDeque::pop_front);
@@ -186,13 +186,13 @@ impl IdlePool {
         for shard in &self.shards {
             let mut expired = Vec::new();
             shard.0.lock().retain(|_, list| {
-                // The instances of a list have one version, and the first is the likeliest to be outdated.
+                // Stop at the first valid instance: a list holds one version, least recently used first.
                 while let Some(reason) = list.front().and_then(|idle| self.expiry(idle, now)) {
                     expired.extend(list.pop_front().map(|idle| (idle, reason)));
                 }
                 !list.is_empty()
             });
-            // All reservations are released first, because these instances can no longer be evicted.
+            // Release all reservations before dropping any instance, because eviction can no longer reclaim them.
             let leave = |(idle, reason)| {
                 self.count(reason);
                 self.leave(idle)

@@ -45,7 +45,8 @@ impl Bundle {
                     (RELEASE, bytes) => release = version(bytes),
                     _ => {}
                 },
-                // The linker adds a start function that clears variables, which would undo the top level in each call.
+                // Drop the linker's start function: it clears variables, which would erase the top level's state in
+                // each call.
                 Payload::DataCountSection { .. } | Payload::StartSection { .. } => {}
                 Payload::DataSection(section) => {
                     for segment in section {

@@ -1,9 +1,8 @@
 //! Routes an engine's calls of host functions through one import.
 //!
-//! An engine imports the memory of a state that is new in each call, so its imports cannot be resolved in advance.
-//! Resolving all sixty takes longer than a small script runs. A state's imports can be resolved in advance. So the
-//! state imports the host functions, and exports one function that calls them by index. The engine imports only that
-//! function.
+//! The engine imports a fresh memory in each call, so it cannot be pre-linked, and resolving its sixty imports takes
+//! longer than a small script runs. The script's state module can be pre-linked. So the state module imports the host
+//! functions and exports a dispatcher that calls them by index. The engine imports no other function.
 
 use std::convert::Infallible;
 
@@ -95,7 +94,7 @@ impl Dispatcher {
         Ok(Self { imports, types })
     }
 
-    /// How many arguments the dispatcher takes besides the number.
+    /// How many arguments the dispatcher takes besides the import index.
     fn width(&self) -> usize {
         let widths = self.imports.iter().map(|import| import.params.len());
         widths.max().unwrap_or(0)
@@ -130,7 +129,7 @@ impl Dispatcher {
             code.return_().end();
         }
         code.unreachable().end();
-        // Its type and the function itself both come after those of the imports.
+        // The dispatcher's type index and function index both equal the number of imports.
         let own = sections.imports.len();
         self.add_type(&mut sections.types);
         sections.functions.function(own);
@@ -148,7 +147,7 @@ impl Dispatcher {
         module.finish()
     }
 
-    /// The engine with two imports: its memory, then the dispatcher.
+    /// Rewrites the engine to import only its memory and the dispatcher.
     pub(crate) fn connect(&self, engine: &[u8]) -> Result<Vec<u8>, String> {
         let mut module = Module::new();
         let rewritten = Rewriter(self).parse_core_module(&mut module, Parser::new(0), engine);

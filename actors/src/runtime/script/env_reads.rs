@@ -1,6 +1,7 @@
 //! The variables and secrets that a script's top level tried to read while its snapshot was taken.
 //!
-//! They were all undefined then. If a function has one of them, its engine runs the top level again in each instance.
+//! All of them are undefined during the snapshot. If a function defines any of them, the engine reruns the top level in
+//! each instance.
 
 use serde::{Deserialize, Serialize};
 

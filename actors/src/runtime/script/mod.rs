@@ -51,7 +51,7 @@ impl Script {
         })
     }
 
-    /// Creates an instance of the engine that works on an instance of the script's state, which has this memory.
+    /// Instantiates the engine with the memory and the dispatcher of the script's `state` instance.
     pub(super) async fn instantiate(
         &self,
         store: &mut Store<Guest>,
@@ -63,7 +63,8 @@ impl Script {
         let imports = [memory.into(), dispatcher];
         let instance = Instance::new_async(&mut *store, &self.engine.module, &imports).await?;
         store.data_mut().stacks.engine = Some(instance);
-        // Host functions would look for the allocator in the calling instance, which is the state and not the engine.
+        // Resolve the allocator now. Host functions would search the calling instance, which is the state and not the
+        // engine.
         if let Allocator::Export(export) = store.data().allocator {
             let found = instance.get_module_export(&mut *store, &export);
             if let Some(function) = found.and_then(Extern::into_func) {

@@ -35,7 +35,7 @@ pub(crate) struct Stacks {
     /// `None` unless the guest is a script.
     pub(super) engine: Option<Instance>,
     in_use: u32,
-    /// Whether the current stack was full since it was taken.
+    /// Whether the current stack has overflowed into an additional stack.
     was_full: bool,
     /// Created on first use and then kept, because a store never frees a function.
     release: Option<TypedFunc<(), ()>>,
@@ -48,7 +48,7 @@ impl Stacks {
     }
 }
 
-/// Calls the engine's `orama_continue(argument)` on a new stack. Returns 0 if there is none.
+/// Calls the engine's `orama_continue(argument)` on a new stack. Returns 0 if no stack is available.
 async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<u32> {
     let guest = caller.data_mut();
     let in_use = guest.stacks.in_use;
@@ -69,7 +69,8 @@ async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<
     let result = function.call_async(&mut caller, argument).await;
     let stacks = &mut caller.data_mut().stacks;
     stacks.in_use = in_use;
-    // The last stack of a chain is kept: a loop may enter it for each of its calls.
+    // Release a stack only if it was full. The innermost stack stays resident, because a loop may re-enter it on every
+    // iteration.
     if std::mem::replace(&mut stacks.was_full, true) {
         release(&mut caller).await?;
     }

@@ -39,8 +39,7 @@ const SERVES_SOCKETS: u32 = 2;
 const LACKS_MESSAGE_HANDLER: u32 = 256;
 const LACKS_SCHEDULE_HANDLER: u32 = 512;
 
-/// Returns the machine code of the script's state. This computes for as long as the script does, so it belongs on a
-/// thread that may block.
+/// Runs the top level, and returns the compiled state module. This is CPU-bound, so call it on a blocking thread.
 pub(crate) async fn state_after_top_level(
     code: &Module,
     bundle: &Bundle,
@@ -84,11 +83,11 @@ pub(crate) async fn state_after_top_level(
         env_reads: env_reads(store.data()),
     };
     let memory = memory.data(&store);
-    // The module and its compiled form each hold the memory once more.
+    // Reserve two more copies of the memory: for the state module and for its compiled form.
     let copies = store.data().account.keep(2 * memory.len());
     copies.map_err(|_| ModuleError::NoMemory)?;
     let state = state::module(memory, &dispatcher, &description).map_err(unavailable)?;
-    // Its code is small and ours, so compiling it needs neither a process of its own nor limits.
+    // Compile in this process without limits, because the module's only code is our small dispatcher.
     code.engine().precompile_module(&state).map_err(unavailable)
 }
 
@@ -109,7 +108,7 @@ async fn load(
 ) -> Result<(Memory, u32), Failure> {
     let dispatcher = Module::new(code.engine(), dispatcher.module());
     let dispatcher = dispatcher.map_err(Failure::Instance)?;
-    // All functions with this bundle share the state, so it must contain no function's data.
+    // Link only the imports that expose no function's data, because all functions with this bundle share the state.
     let mut linker = Linker::new(code.engine());
     let linked = imports.for_top_level().link(&mut linker);
     linked

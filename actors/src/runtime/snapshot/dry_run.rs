@@ -34,8 +34,7 @@ use crate::runtime::warm_memory;
 
 /// The maximum number of ticks of the engine's clock during a run.
 const TICKS_MAX: u64 = 1000;
-/// How often the run tries to get an instance from the pool, and the pause between two tries. Calls may use all
-/// instances.
+/// The attempts to get an instance, and the delay between them. Invocations may have exhausted the pool.
 const INSTANCE_ATTEMPTS: usize = 500;
 const INSTANCE_RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The number of runs in a measurement, which reports the fastest.
@@ -203,7 +202,7 @@ fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
     Ok(found)
 }
 
-/// Runs a guest. This blocks, and needs the engine's clock.
+/// Runs a guest. This blocks, and the epoch ticker must be running.
 pub(super) fn run_dry(
     module: &PreparedModule,
     linker: &Linker<Guest>,
@@ -226,7 +225,7 @@ pub(super) fn shortest_run(
     script: Script,
 ) -> Result<Duration, String> {
     let mut shortest = Duration::MAX;
-    // These leave their memory to the next run, as frequent calls do.
+    // These runs keep their memory resident for the next run, like frequent invocations.
     for _ in 1..TIMED_RUNS {
         let run = run(&mut store(module, name)?, module, linker, until, script)?;
         shortest = shortest.min(run.took);
@@ -399,7 +398,7 @@ fn imports(
                     script.clock += CLOCK_STEP_NANOS;
                     let (mut memory, _) = split(&mut caller);
                     let written = memory.put_u64(to, script.clock);
-                    written.map(|()| 0).map_err(|_| outside())
+                    written.map(|()| 0).map_err(|_| out_of_bounds())
                 },
             ),
             (true, "random_get") => Func::wrap(
@@ -412,7 +411,7 @@ fn imports(
                     let script = &mut shared.lock().script;
                     script.calls.draws += 1;
                     let (mut memory, _) = split(&mut caller);
-                    let bytes = memory.slice_mut(to, len).map_err(|_| outside())?;
+                    let bytes = memory.slice_mut(to, len).map_err(|_| out_of_bounds())?;
                     script.random(script.calls.draws, bytes);
                     Ok(0_u32)
                 },
@@ -440,7 +439,7 @@ impl Until {
     }
 }
 
-fn outside() -> wasmtime::Error {
+fn out_of_bounds() -> wasmtime::Error {
     wasmtime::Error::msg("a pointer outside of the memory")
 }
 

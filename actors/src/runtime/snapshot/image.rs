@@ -13,16 +13,16 @@ use crate::runtime::headroom::PAGE;
 
 /// Memory is scanned in chunks of this size, and all-zero chunks are omitted.
 const CHUNK_BYTES: usize = 4096;
-/// An image that spans more is not mapped but copied at every start (see the engine's settings).
+/// The size limit of an image. A larger image would be copied at every start instead of mapped (see `engine.rs`).
 const IMAGE_MAX_BYTES: usize = 16 * MIB;
 
 /// Types and functions that are added to a module.
 pub(super) struct Additions {
     /// The export by which the module is entered. It is the last of the new functions.
     entry: &'static str,
-    /// Each with its parameters and results.
+    /// The added types, as parameters and results.
     types: Vec<(Vec<ValType>, Vec<ValType>)>,
-    /// Each with the index of its type.
+    /// The added functions, each with its type index.
     pub(super) functions: Vec<(u32, Function)>,
 }
 

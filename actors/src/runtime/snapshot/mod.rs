@@ -29,8 +29,8 @@ pub(crate) use origin::StartUp;
 use random::RandomState;
 pub(crate) use resume::Frame;
 
-/// A shorter start-up is not worth a snapshot, which costs some time itself because it has more memory to
-/// reset. An unoptimised build takes about as long itself to start a guest that does nothing.
+/// The minimum start-up time that justifies a snapshot, which has more memory to reset. It is higher in debug builds,
+/// where even an empty guest takes about this long.
 const WORTHWHILE_START_UP: Duration = match cfg!(debug_assertions) {
     true => Duration::from_micros(100),
     false => Duration::from_micros(20),
@@ -68,8 +68,8 @@ pub(crate) struct Snapshot {
     pub(crate) metadata: CodeMetadata,
 }
 
-/// Takes a snapshot of a guest at the end of its start-up. `wasm` is what `plain` was compiled from. This
-/// blocks, and needs the engine's clock. `suspend` calls [`suspend`], possibly in another process.
+/// Takes a snapshot of a guest at the end of its start-up. `plain` was compiled from `wasm`. This blocks, and the epoch
+/// ticker must be running. `suspend` calls [`suspend`], possibly in another process.
 pub(crate) fn take(
     plain: &PreparedModule,
     wasm: &[u8],
@@ -98,7 +98,7 @@ pub(crate) fn take(
         let (first, other) = (start(seed)?, start(!seed)?);
         let mut took = first.took.min(other.took);
         if took < SURELY_WORTHWHILE_START_UP {
-            // These two runs had page faults, and their time is not reliable on a busy node.
+            // Measure again, because page faults and load may have slowed the first two runs.
             took = start_time(plain, linker, name, *start_up)?;
         }
         if took < WORTHWHILE_START_UP {
@@ -149,7 +149,7 @@ fn snapshot(
                 script: run.script,
                 random,
             })),
-            // A guest that grows its memory has already used the headroom.
+            // If the memory has grown, the guest has used the headroom, so it counts against the limit.
             headroom: match grown && !plain.headroom.unused {
                 true => Headroom::default(),
                 false => plain.headroom,
@@ -172,7 +172,7 @@ pub(crate) fn suspend(
     let mut linker = Linker::new(&engine);
     let imports = Imports::new(ImportTable::default());
     imports.link(&mut linker).map_err(describe)?;
-    // None of these functions is ever called.
+    // Stub the host functions, which a dry run never calls.
     linker
         .define_unknown_imports_as_traps(&module)
         .map_err(describe)?;

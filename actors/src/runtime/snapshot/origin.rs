@@ -54,7 +54,7 @@ impl Origin {
                 draws: 1,
                 clock_reads: 0,
             }],
-            // TinyGo does so too, and its package `time` reads the clock once, to measure from there.
+            // TinyGo seeds its random numbers, and its `time` package reads the clock once as a baseline.
             Self::TinyGo => &[
                 StartUp {
                     draws: 1,

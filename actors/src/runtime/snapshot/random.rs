@@ -101,7 +101,7 @@ impl RandomState {
         let (words, longs) = variables(wasm)?;
         let differs = |at: usize| word(image, at) != word(other, at) && !libc.contains(&at);
         let changed = |addresses: BTreeSet<u32>, last: usize| -> Vec<u32> {
-            // A counter that depends on random values differs only in its lower half.
+            // Require both halves to differ, which excludes counters that merely depend on random values.
             let differs = |at: &u32| differs(*at as usize) && differs(*at as usize + last);
             addresses.into_iter().filter(differs).collect()
         };
@@ -151,7 +151,7 @@ impl RandomState {
         for at in &self.generators {
             if let Some(state) = memory.get_mut(*at as usize..*at as usize + STATE_BYTES) {
                 rng.fill_bytes(&mut state[SEED..USED]);
-                // All numbers of the buffer are used, so that the next comes from the new seed.
+                // Mark the buffer as consumed, so that the next number comes from the new seed.
                 let used = u32::try_from(NUMBERS).unwrap_or_default().to_le_bytes();
                 state[USED..FILLED].copy_from_slice(&used);
                 state[FILLED..BLOCK].copy_from_slice(&used);
@@ -394,7 +394,7 @@ mod tests {
             let small = successors(Some(own as u32), |x| Some(xorshift(*x))).nth(draws);
             image[1024..1028].copy_from_slice(&small.unwrap().to_le_bytes());
             image[1032..1040].copy_from_slice(&own.to_le_bytes());
-            // A map has the same number, and is not to be touched.
+            // A map holds a copy of the same number, which must not be reseeded.
             image.copy_within(1024..1028, 1536);
             image
         };

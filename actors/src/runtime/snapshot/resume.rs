@@ -60,7 +60,7 @@ pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Additions, String>
             if depth == 0 && frame.operands.len() != site.operands.len() {
                 return Err("the arguments of the import are not known".into());
             }
-            // A copy calls the copy of the frame within it.
+            // Each copy calls the copy for the next inner frame.
             let inner = depth
                 .checked_sub(1)
                 .map(|inner| functions.next_index() + inner as u32);
@@ -297,7 +297,7 @@ impl<'a> CallSite<'a> {
         Ok(())
     }
 
-    /// Copies instructions that are now one block deeper, so that jumps out of them leave one more block.
+    /// Copies instructions into an extra block, and increments the depth of branches that leave it.
     fn nested(&self, range: std::ops::Range<usize>, copy: &mut Function) -> Result<(), String> {
         let mut open = 0;
         for operator in &self.operators[range] {

@@ -210,7 +210,7 @@ async fn exceeding_the_memory_limit_is_reported() {
     ));
 }
 
-/// TinyGo's heap ends where the memory ends at its start.
+/// TinyGo sizes its heap from the initial memory size.
 #[tokio::test]
 async fn module_that_reads_memory_size_gets_headroom() {
     let node = Node::new();

@@ -118,7 +118,7 @@ async fn a_guest_that_waits_gives_up_the_slow_lane() {
     let started = Instant::now();
     let guest = node.runtime.run(&module, call);
     let watch = async {
-        // It works for the first 200 ms and is asleep in the window, with much to spare on both sides.
+        // The guest computes for 200 ms and then sleeps. The sampling window lies well inside that sleep.
         let (mut working, mut sleeping) = (0, 0);
         while started.elapsed() < Duration::from_millis(1200) {
             let held = node.lane.turn.available_permits() == 0;

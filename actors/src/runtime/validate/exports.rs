@@ -32,7 +32,7 @@ pub(super) fn check(types: TypesRef<'_>, needs_allocator: Option<&str>) -> Resul
     Ok(())
 }
 
-/// The engine of a script is a command that is loaded first.
+/// Checks a script engine's exports: `_start`, plus the functions that load the script.
 pub(super) fn check_engine(types: TypesRef<'_>) -> Result<(), String> {
     let exports = Exports::new(types);
     exports.function("orama_alloc", &[I32], &[I32])?;

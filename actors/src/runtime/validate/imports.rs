@@ -21,7 +21,7 @@ pub(super) fn check(
         if module_kind == Kind::Engine && matches!(entity, EntityType::Memory(_)) {
             continue;
         }
-        match known(imports, types, module, name, &entity) {
+        match check_import(imports, types, module, name, &entity) {
             Ok(import) if import.returns_bytes => {
                 needs_allocator.get_or_insert_with(|| format!("{module}.{name}"));
             }
@@ -40,7 +40,7 @@ pub(super) fn check(
     }
 }
 
-fn known(
+fn check_import(
     imports: &Imports,
     types: TypesRef<'_>,
     module: &str,

@@ -35,9 +35,9 @@ pub(crate) fn check_engine(wasm: &[u8], known: &Imports) -> Result<(), String> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// It has a memory of its own.
+    /// An ordinary module, which defines its own memory.
     Function,
-    /// It imports its memory, which is the state of a script.
+    /// A script engine, which imports its memory from the script's state.
     Engine,
 }
 

@@ -20,8 +20,7 @@ pub(super) enum Clock {
     Realtime,
     /// Counts from the guest's start, so that guests learn nothing about the machine.
     Monotonic,
-    /// The clock of the process and of the thread. It is the same one, since a guest is charged for the time it
-    /// takes.
+    /// The process and thread CPU clocks. Both report the time elapsed since the invocation started.
     Cpu,
 }
 

@@ -33,7 +33,7 @@ const STDERR_CALL_MAX: usize = MIB;
 
 /// Reads entry `i` of an array of pointers and lengths.
 fn iovec(memory: &GuestMemory<'_>, iovs: u32, i: u32) -> Result<(u32, u32), Fault> {
-    // i is below IOVS_MAX.
+    // This cannot overflow, because `i` is below `IOVS_MAX`.
     let at = offset(iovs, i * 8)?;
     Ok((memory.u32(at)?, memory.u32(offset(at, 4)?)?))
 }
@@ -196,7 +196,7 @@ fn filestat(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<(), Errn
     Ok(memory.write(to, &[0; 64])?)
 }
 
-/// No directory is open for the guest. Libraries ask for 3, 4, … until they get this error.
+/// Guests have no preopened directories. Libraries probe descriptors 3, 4, … until they get this error.
 fn no_preopen() -> Result<(), Errno> {
     Err(Errno::BADF)
 }

@@ -70,7 +70,7 @@ async fn poll_oneoff(
         .min()
         .unwrap_or(0);
     if wait > 0 {
-        // Bounded by the guest's own limit.
+        // The sleep needs no cap, because the function's timeout ends it.
         let sleep = tokio::time::sleep(Duration::from_nanos(wait));
         if !subscriptions.iter().any(|s| s.descriptor().is_some()) {
             slices::wait(&mut caller, sleep).await;
@@ -97,7 +97,7 @@ async fn wait_for_operations(
     sleep: tokio::time::Sleep,
 ) -> bool {
     operations::update_accounts(caller.data_mut());
-    // If the guest is stopped meanwhile, they are dropped with this future, which cancels them.
+    // This future owns the operations while it waits, so stopping the guest still cancels them.
     let mut open = std::mem::take(&mut caller.data_mut().operations);
     let mut sleep = std::pin::pin!(sleep);
     let either = std::future::poll_fn(|cx| {

@@ -36,7 +36,7 @@ fn args_get(caller: &mut Caller<'_, Guest>, argv: u32, buffer: u32) -> Result<()
     put_text(caller, argv, buffer, function.name.as_str().as_bytes())
 }
 
-/// Writes a list with one text.
+/// Writes an `argv`-style list with one NUL-terminated string.
 fn put_text(
     caller: &mut Caller<'_, Guest>,
     list: u32,

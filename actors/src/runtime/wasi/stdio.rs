@@ -9,7 +9,7 @@ pub(crate) enum Stream {
     Err,
 }
 
-/// Whether each of them is open.
+/// Whether stdin, stdout and stderr are open.
 pub(crate) struct Stdio([bool; 3]);
 
 impl Default for Stdio {

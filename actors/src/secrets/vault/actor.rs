@@ -59,8 +59,7 @@ impl KeySlot {
         Ok(&self.0.insert(held).key)
     }
 
-    /// Drops the key, which zeroizes it, when it was not used for the time `idle`. Otherwise returns how long
-    /// it may stay.
+    /// Drops and zeroizes the key if it has been unused for `idle`. Otherwise returns the time until it expires.
     fn expire(&mut self, idle: Duration, now: Instant) -> Option<Duration> {
         let unused = now.duration_since(self.0.as_ref()?.last_used);
         let left = idle.checked_sub(unused).filter(|left| !left.is_zero());
@@ -177,7 +176,7 @@ pub(super) struct DropKey;
 impl Handler<DropKey> for Vault {
     type Result = ();
     fn handle(&mut self, _: DropKey, _: &mut Self::Context) {
-        // A pending timer finds nothing to expire and ends.
+        // The expiry timer needs no cancelling: it stops when it finds no key.
         self.slot = KeySlot::default();
         self.stats.unlocked.store(false, Ordering::Relaxed);
     }

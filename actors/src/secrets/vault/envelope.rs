@@ -33,8 +33,8 @@ pub(crate) enum Purpose<'a> {
 impl Purpose<'_> {
     fn associated(self) -> Vec<u8> {
         match self {
-            Self::DataKey(namespace) => bind(&[b"data-key", namespace.as_str().as_bytes()]),
-            Self::Platform => bind(&[b"platform-keys", b""]),
+            Self::DataKey(namespace) => encode_aad(&[b"data-key", namespace.as_str().as_bytes()]),
+            Self::Platform => encode_aad(&[b"platform-keys", b""]),
         }
     }
     /// The key's description for the operator.
@@ -46,7 +46,7 @@ impl Purpose<'_> {
     }
 }
 
-fn bind(parts: &[&[u8]]) -> Vec<u8> {
+fn encode_aad(parts: &[&[u8]]) -> Vec<u8> {
     let mut out = b"orama/1".to_vec();
     for part in parts {
         out.extend_from_slice(&(part.len() as u64).to_le_bytes());
@@ -132,7 +132,7 @@ fn opened<'m>(
 }
 
 fn value_aad(namespace: &Namespace, name: &SecretName, version: u64) -> Vec<u8> {
-    bind(&[
+    encode_aad(&[
         b"secret",
         namespace.as_str().as_bytes(),
         name.as_str().as_bytes(),
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn associated_data_fields_are_length_prefixed() {
-        assert_ne!(bind(&[b"ab", b"c"]), bind(&[b"a", b"bc"]));
+        assert_ne!(encode_aad(&[b"ab", b"c"]), encode_aad(&[b"a", b"bc"]));
         let key = new_data_key();
         let sealed = seal(&key, &ns("ab"), &name("cd"), b"v").unwrap();
         assert!(open(&key, &ns("abc"), &name("d"), &sealed).is_err());

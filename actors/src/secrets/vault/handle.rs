@@ -205,7 +205,7 @@ impl Vaults {
         T: Send + 'static,
         Vault: Handler<M>,
     {
-        // The vault may have ended after it was looked up. Then this is tried once more with a new one.
+        // Retry once with a new vault, in case this vault stops after the lookup.
         for _ in 0..2 {
             let (addr, stats) = self.vault(&entry.name);
             let waiting = WaitingCaller::new(stats);

@@ -24,7 +24,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// It has no `Debug`, so that nothing can print it.
+/// A master key. It does not implement `Debug`, so it cannot be logged by accident.
 pub(crate) struct MasterKey {
     pub(crate) id: String,
     pub(crate) key: Zeroizing<[u8; KEY_BYTES]>,
@@ -108,8 +108,8 @@ impl MasterKeys {
         &self.active
     }
 
-    /// All keys, starting with any that match this id. The others follow because the operator may rename a key: last
-    /// year's `new` is this year's `old`.
+    /// All keys, starting with any that match this id. The others are included because the operator may have renamed
+    /// the key.
     pub(crate) fn by_likelihood(&self, id: &str) -> impl Iterator<Item = &MasterKey> {
         let all = || std::iter::once(&*self.active).chain(self.older.iter());
         let called = move |key: &&MasterKey| key.id == id || derived_id(key.key.as_slice()) == id;

@@ -230,7 +230,7 @@ impl CancelGuard<'_> {
     fn cancel(&self) -> Option<bool> {
         let pending = self.client.calls.lock().pending.remove(&self.id)?;
         if pending.written {
-            // If the outbox is full, the peer still stops at the request's deadline.
+            // Cancellation is best-effort: if the outbox is full, the peer still stops at the request's deadline.
             let _ = self
                 .client
                 .outbox
@@ -246,7 +246,7 @@ impl Drop for CancelGuard<'_> {
     }
 }
 
-/// Rounded up: the peer must not give up before the caller.
+/// Rounds up to milliseconds, so that the peer never times out before the caller.
 fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
 }

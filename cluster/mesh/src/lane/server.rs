@@ -242,7 +242,7 @@ impl CallSlot {
         let limit = self.server.lane.frame_max();
         let (outcome, body) = match result {
             Ok(body) if body.len() > limit => {
-                // `Declined` would be wrong, because the handler has run.
+                // Send no response. `Declined` would tell the caller that the handler changed nothing.
                 tracing::warn!(
                     lane = self.server.lane.as_str(),
                     bytes = body.len(),

@@ -128,7 +128,7 @@ async fn unauthenticated_connections_are_closed_without_data() {
         stream.write_all(bytes).await.unwrap();
         clients.push(stream);
     }
-    // Far more than may be pending: the rest is closed at once.
+    // Exceed the limit of pending connections. The excess connections are closed immediately.
     for _ in 0..200 {
         clients.push(TcpStream::connect(b.socket()).await.unwrap());
     }
@@ -227,7 +227,7 @@ async fn peer_that_stops_reading_is_throttled_and_disconnected() {
     let write = async {
         for id in 0..10_000 {
             let frame = request(id, Service::Invoke, &[1; 100]);
-            // Fails when the link is cut, stops when the victim reads no more.
+            // The write blocks once the victim stops reading, and fails when the link is closed.
             if member
                 .lane(Lane::Heartbeat)
                 .write_all(&frame)

@@ -63,7 +63,7 @@ async fn node_does_not_connect_to_its_own_identity() {
     let a = start().await;
     let error = a.mesh.dial(a.socket(), test_deadline()).await.unwrap_err();
     assert_eq!(error, DialError::OwnAddress);
-    // A copy of the data directory elsewhere is no peer either.
+    // Another process with the same key is rejected too.
     let copy = start_as(a.key.clone(), SECRET, "/ip4/127.0.0.1/tcp/0").await;
     let error = find(&a, &copy).await.unwrap_err();
     assert!(error.contains("this node itself"), "{error}");

@@ -19,7 +19,7 @@ const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(10);
 /// The delay before gossipsub first maintains the topic meshes.
 const FIRST_HEARTBEAT_DELAY: Duration = Duration::from_secs(1);
 
-/// Gossip with the settings that lost nothing at 20,000 frames a second.
+/// Configures gossipsub. In a load test, these settings lost nothing at 20,000 frames a second.
 pub(super) fn behaviour() -> Result<Behaviour, String> {
     let config = ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)

@@ -75,7 +75,7 @@ fn boxed(
 pub(super) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut at = error;
     loop {
-        // An `io::Error` around another error skips it in `source`.
+        // Unwrap an `io::Error` explicitly, because its `source` skips the wrapped error.
         let inner = at
             .downcast_ref::<std::io::Error>()
             .and_then(|io| io.get_ref())

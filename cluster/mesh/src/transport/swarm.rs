@@ -171,7 +171,7 @@ impl Driver {
             }
         })
         .await;
-        // The listeners close with it.
+        // Drop the swarm first, so that its listeners are closed when shutdown returns.
         drop(self.swarm);
         if let Some(done) = done {
             let _ = done.send(());
@@ -194,7 +194,7 @@ impl Driver {
             Ok(()) => {
                 self.dials.insert(connection, (expected, response));
             }
-            // The swarm leaves out addresses that it listens on itself.
+            // The swarm filters out its own listen addresses, so this node dialled itself.
             Err(DialError::NoAddresses) => {
                 let _ = response.send(Ok(Dialled::Itself));
             }

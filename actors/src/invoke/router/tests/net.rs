@@ -1,6 +1,6 @@
 //! The fake mesh: the network of the mesh's own tests, and the list of members.
 
-// It takes the mesh's types from the imports below.
+// The included file gets the mesh's types from the imports below.
 #[path = "../../../../../cluster/mesh/src/fake_network.rs"]
 mod fake_network;
 
@@ -28,8 +28,8 @@ pub(super) struct Net {
 }
 
 impl Net {
-    /// From now on, invocations that are sent to these nodes end in this way. Load reports always arrive, so
-    /// that the nodes stay eligible.
+    /// Injects this outcome into all later invocations sent to these nodes. Load reports still arrive, so the nodes
+    /// stay eligible.
     pub(super) fn fail(&self, to: &[&Node], fate: CallOutcome) {
         let to: Vec<NodeId> = to.iter().map(|node| node.id).collect();
         self.links.rule(move |packet| match packet.service {

@@ -59,7 +59,7 @@ async fn frames_can_be_read_in_chunks_and_end_at_a_failure() {
 }
 
 #[actix::test]
-async fn a_task_waits_for_its_reader_and_ends_with_its_descriptor() {
+async fn operation_has_backpressure_and_is_cancelled_on_close() {
     let mut h = Harness::new(b"").await;
     let sent = Rc::new(Cell::new(0));
     let counter = Rc::clone(&sent);
