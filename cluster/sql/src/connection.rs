@@ -247,7 +247,8 @@ impl Connection {
             .conn
             .query_row("PRAGMA page_count", [], |row| row.get::<_, i64>(0))
             .map_err(|error| self.failure(error))?;
-        self.shared.set_altered_pages(u64::try_from(pages).unwrap_or(0));
+        self.shared
+            .set_altered_pages(u64::try_from(pages).unwrap_or(0));
         Ok(())
     }
     fn reload_schema(&self) -> rusqlite::Result<()> {
@@ -303,7 +304,12 @@ impl Connection {
         self.records_timings.set(on);
     }
     /// Records the timing of a tenant's statement, even if it failed.
-    pub(super) fn add_timing(&self, sql: &str, statement: &rusqlite::Statement<'_>, begun: Instant) {
+    pub(super) fn add_timing(
+        &self,
+        sql: &str,
+        statement: &rusqlite::Statement<'_>,
+        begun: Instant,
+    ) {
         let scanned = statement.reset_status(StatementStatus::FullscanStep);
         if self.records_timings.get() {
             let scanned = u64::try_from(scanned).unwrap_or(0);

@@ -87,7 +87,10 @@ fn storing_one_blob_repairs_the_shared_part_for_all_blobs() {
 
     fs::write(&shared, "damaged").unwrap();
     assert!(matches!(files.get(a), Err(BlobError::Corrupt { .. })));
-    assert!(matches!(files.verify_and_refresh(b), Err(BlobError::Missing(_))));
+    assert!(matches!(
+        files.verify_and_refresh(b),
+        Err(BlobError::Missing(_))
+    ));
     assert_eq!(files.size(b).unwrap(), None);
     files.put(b, &b_bytes, true).unwrap();
     assert_eq!(files.get(a).unwrap(), a_bytes);

@@ -292,7 +292,7 @@ fn golden_data_requests() {
         at: Timestamp(300),
         purpose,
     };
-    let restore = wire::PastFor::Restore {
+    let restore = wire::PointInTimeOperation::Restore {
         tables: vec!["t".into()],
         limits: SqlLimits {
             pages: 300,
@@ -312,8 +312,11 @@ fn golden_data_requests() {
     };
     let requests = [
         ("history", history),
-        ("past-export", past(wire::PastFor::Export)),
-        ("past-query", past(wire::PastFor::Query(Vec::new()))),
+        ("past-export", past(wire::PointInTimeOperation::Export)),
+        (
+            "past-query",
+            past(wire::PointInTimeOperation::Query(Vec::new())),
+        ),
         ("past-restore", past(restore)),
         ("fetch-restore-file", fetch),
         ("query-own", own),

@@ -37,7 +37,7 @@ pub(super) enum CopyFor {
 
 /// The purpose of a point-in-time copy of a database: export, query or restore.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) enum PastFor {
+pub(super) enum PointInTimeOperation {
     Export,
     Query(Vec<SqlQuery>),
     Restore {
@@ -110,7 +110,7 @@ pub(super) enum Request {
         group: GroupId,
         database: DatabaseId,
         at: Timestamp,
-        purpose: PastFor,
+        purpose: PointInTimeOperation,
     },
     /// Has the receiver fetch the past copy for a restore from the sender.
     FetchRestoreFile {

@@ -208,7 +208,8 @@ impl Files {
                 Ok(Response::Chunk(ByteBuf::from(bytes.to_vec())))
             }
             RequestKind::Copy(from) => {
-                self.ensure_local_copy(&request.database, request.id, from).await?;
+                self.ensure_local_copy(&request.database, request.id, from)
+                    .await?;
                 Ok(Response::Done)
             }
         }

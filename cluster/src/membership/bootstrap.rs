@@ -125,7 +125,8 @@ pub(super) async fn decide(
         }
         // A temporarily unreachable seed may belong to the cluster to join. A node therefore founds a cluster alone
         // only if every seed is its own address.
-        let alone = expect == 1 && seed_search.all_seeds_are_self() && fresh.is_empty() && !undecided;
+        let alone =
+            expect == 1 && seed_search.all_seeds_are_self() && fresh.is_empty() && !undecided;
         let enough = expect > 1 && fresh.len() + 1 >= expect as usize && !undecided;
         if alone || (enough && campaign(mesh, server, &fresh, expect).await) {
             server.set(State::Joining);

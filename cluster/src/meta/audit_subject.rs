@@ -94,7 +94,9 @@ pub(super) fn request_record(
             }
             (namespace, setting_resource(namespace, name, &record)?)
         }
-        C::DeleteSetting { namespace, name } => (namespace, setting_resource(namespace, name, &record)?),
+        C::DeleteSetting { namespace, name } => {
+            (namespace, setting_resource(namespace, name, &record)?)
+        }
         C::SetMemberState { node, state } => {
             if let Some(member) = catalog.topology.nodes.get(node) {
                 record.resource.clone_from(&member.name);
@@ -130,7 +132,11 @@ pub(super) fn request_record(
 
 /// The resource name to audit for a changed setting, or `None` if it is not audited. The setting's own name is not
 /// used, because it is internal.
-fn setting_resource(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> Option<String> {
+fn setting_resource(
+    namespace: &Namespace,
+    name: &SecretName,
+    draft: &AuditRecord,
+) -> Option<String> {
     match Domain::from_setting(name) {
         _ if BOOKKEEPING.contains(&name.as_str()) || super::pins::pinned(name).is_some() => None,
         Some(domain) => Some(domain.to_string()),

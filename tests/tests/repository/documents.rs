@@ -18,7 +18,12 @@ const FOREIGN_FLAGS: &[(&str, &str)] = &[
 ];
 
 /// Documented variables that only the tests read.
-const TEST_SETTINGS: &[&str] = &["ORAMA_GOLDEN", "ORAMA_OLDER", "ORAMA_TEST_FULL", "ORAMA_TEST_SEED"];
+const TEST_SETTINGS: &[&str] = &[
+    "ORAMA_GOLDEN",
+    "ORAMA_OLDER",
+    "ORAMA_TEST_FULL",
+    "ORAMA_TEST_SEED",
+];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()

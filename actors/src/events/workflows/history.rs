@@ -207,6 +207,9 @@ mod tests {
             ended_at: Some(ahead),
             ..Step::default()
         }]);
-        assert_eq!([history.next_timestamp(), history.next_timestamp()], [ahead + 1, ahead + 2]);
+        assert_eq!(
+            [history.next_timestamp(), history.next_timestamp()],
+            [ahead + 1, ahead + 2]
+        );
     }
 }

@@ -55,7 +55,8 @@ impl Stepper<'_> {
             // workflow called before it saw a failure to the time of that failure.
             let unseen = failures.and_then(|seen| self.execution.failures.get(seen).copied());
             let history = &mut self.execution.history;
-            history.steps[position].started_at = Some(unseen.unwrap_or_else(|| history.next_timestamp()));
+            history.steps[position].started_at =
+                Some(unseen.unwrap_or_else(|| history.next_timestamp()));
         }
         let response = match &request {
             Request::Sleep { delay, at, .. } => self.sleep(position, delay.as_deref(), *at).await,

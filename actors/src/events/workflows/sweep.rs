@@ -66,13 +66,15 @@ impl Workflows {
             "DELETE FROM _orama_invocation_ids",
             "SELECT rowid FROM _orama_invocation_ids WHERE expires < ?1 LIMIT 1000"
         );
-        self.run_in_batches(database, ids, vec![integer(now)]).await?;
+        self.run_in_batches(database, ids, vec![integer(now)])
+            .await?;
         let runs = in_batches!(
             "DELETE FROM _orama_runs",
             "SELECT id FROM _orama_runs WHERE ended_at < ?1 LIMIT 100"
         );
         let expired = now.saturating_sub(RUN_RETENTION.as_secs() * 1_000_000);
-        self.run_in_batches(database, runs, vec![integer(expired)]).await?;
+        self.run_in_batches(database, runs, vec![integer(expired)])
+            .await?;
 
         // Read the pins before the runs, so that a version that is pinned in between stays pinned.
         let mut unused = self.meta.pinned_versions(namespace);

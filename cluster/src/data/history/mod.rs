@@ -11,7 +11,7 @@ use orama_proto::sql_history::DatabaseHistory;
 use orama_proto::topology::Release;
 use orama_proto::{GroupId, NodeId, Timestamp};
 
-use super::wire::{self, PastFor, Request, Response};
+use super::wire::{self, PointInTimeOperation, Request, Response};
 use super::{DataError, DataGroups, Export, QueryResponse, Replica, SqlQuery};
 
 /// How long a replica may take to catch up before another one is used.
@@ -91,7 +91,10 @@ impl Histories<'_> {
         deadline: Instant,
     ) -> Result<Export, HistoryError> {
         let group = self.groups.group_of(database)?;
-        match self.past(database, at, PastFor::Export, deadline).await? {
+        match self
+            .past(database, at, PointInTimeOperation::Export, deadline)
+            .await?
+        {
             (Response::Copied(copy), node) => Ok(self
                 .groups
                 .export_transfer(group, node, copy.token, copy.bytes)),
@@ -107,7 +110,7 @@ impl Histories<'_> {
         queries: Vec<SqlQuery>,
         deadline: Instant,
     ) -> Result<QueryResponse, HistoryError> {
-        let purpose = PastFor::Query(queries);
+        let purpose = PointInTimeOperation::Query(queries);
         match self.past(database, at, purpose, deadline).await? {
             (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
             _ => Err(DataError::Unavailable(self.groups.group_of(database)?).into()),
@@ -124,7 +127,7 @@ impl Histories<'_> {
         limits: SqlLimits,
         deadline: Instant,
     ) -> Result<Restored, HistoryError> {
-        let purpose = PastFor::Restore { tables, limits };
+        let purpose = PointInTimeOperation::Restore { tables, limits };
         match self.past(database, at, purpose, deadline).await? {
             (Response::Restored(undo_at), _) => Ok(Restored { undo_at }),
             _ => Err(DataError::Unknown(self.groups.group_of(database)?).into()),
@@ -149,7 +152,7 @@ impl Histories<'_> {
         self,
         database: &DatabaseId,
         at: Timestamp,
-        purpose: PastFor,
+        purpose: PointInTimeOperation,
         deadline: Instant,
     ) -> Result<(Response, NodeId), HistoryError> {
         self.check_history_supported()?;
@@ -157,7 +160,7 @@ impl Histories<'_> {
             return Err(HistoryError::Future);
         }
         let (group, here) = (self.groups.group_of(database)?, self.groups.0.node);
-        let restores = matches!(purpose, PastFor::Restore { .. });
+        let restores = matches!(purpose, PointInTimeOperation::Restore { .. });
         let request = Request::Past {
             group,
             database: database.clone(),
@@ -166,7 +169,7 @@ impl Histories<'_> {
         };
         let body = wire::encode(&request).map_err(|why| DataError::Stopped { group, why })?;
         let local = self.groups.replica(group).map(|_| here);
-        let (mut failed, mut reaches) = (None, Vec::new());
+        let (mut failed, mut earliest_times) = (None, Vec::new());
         for node in local
             .into_iter()
             .chain(self.groups.peers_with_replica(group))
@@ -192,7 +195,7 @@ impl Histories<'_> {
                 }
             };
             match response {
-                Ok(Response::Before(since)) => reaches.push(since),
+                Ok(Response::Before(since)) => earliest_times.push(since),
                 Ok(Response::Rejected(error)) => return Err(HistoryError::Rejected(error)),
                 Ok(response) => return Ok((response, node)),
                 // Do not try another replica. After `Unknown` the restore may have been applied, and repeating it would
@@ -206,8 +209,8 @@ impl Histories<'_> {
         // Report a failure rather than `Before`, because the failed replica may have a long enough history.
         Err(match failed {
             Some(error) => error.into(),
-            None if reaches.is_empty() => DataError::Unavailable(group).into(),
-            None => HistoryError::Before(reaches.into_iter().flatten().min()),
+            None if earliest_times.is_empty() => DataError::Unavailable(group).into(),
+            None => HistoryError::Before(earliest_times.into_iter().flatten().min()),
         })
     }
 

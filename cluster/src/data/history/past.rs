@@ -15,7 +15,7 @@ use crate::data::copies::TempCopy;
 use crate::data::limiter::Permit;
 use crate::data::reads::CancelOnDrop;
 use crate::data::transfers::Source;
-use crate::data::wire::{Copied, PastFor, Response};
+use crate::data::wire::{Copied, PointInTimeOperation, Response};
 use crate::data::{DataError, Replica, SqlQuery};
 
 /// How long a past copy is kept for further queries.
@@ -43,7 +43,7 @@ impl Histories<'_> {
         group: GroupId,
         id: &DatabaseId,
         at: Timestamp,
-        purpose: &PastFor,
+        purpose: &PointInTimeOperation,
         to: NodeId,
         deadline: Instant,
     ) -> Result<Response, DataError> {
@@ -57,7 +57,7 @@ impl Histories<'_> {
                 .for_clients
                 .acquire(&id.namespace, deadline);
             let slot = Arc::new(slot.await.map_err(|_| unavailable())?);
-            if let PastFor::Query(queries) = purpose
+            if let PointInTimeOperation::Query(queries) = purpose
                 && let Some(copy) = self.cached_copy(id, at).await
             {
                 return self.query_copy(&replica, id, copy, queries, slot).await;
@@ -67,7 +67,7 @@ impl Histories<'_> {
                 Err(since) => return Ok(Response::Before(since)),
             };
             match purpose {
-                PastFor::Query(queries) => {
+                PointInTimeOperation::Query(queries) => {
                     let copy = Arc::new(copy);
                     *self.groups.0.past_cache.lock() = Some(CachedCopy {
                         group,
@@ -78,11 +78,11 @@ impl Histories<'_> {
                     });
                     self.query_copy(&replica, id, copy, queries, slot).await
                 }
-                PastFor::Export => {
+                PointInTimeOperation::Export => {
                     copy.permit = Arc::into_inner(slot);
                     self.export_copy(&replica, id, copy, to).await
                 }
-                PastFor::Restore { tables, limits } => {
+                PointInTimeOperation::Restore { tables, limits } => {
                     copy.permit = Arc::into_inner(slot);
                     self.groups
                         .restores()
@@ -93,7 +93,7 @@ impl Histories<'_> {
         };
         let served = tokio::time::timeout_at(deadline.into(), Box::pin(serve)).await;
         served.unwrap_or_else(|_| match purpose {
-            PastFor::Restore { .. } => Err(DataError::Unknown(group)),
+            PointInTimeOperation::Restore { .. } => Err(DataError::Unknown(group)),
             _ => Err(unavailable()),
         })
     }
@@ -205,7 +205,9 @@ impl Histories<'_> {
             read_copy(copy.path(), &queries, rows, bytes, until, &cancelled)
                 .map_err(io::Error::other)
         };
-        self.run_blocking(replica, id, read).await.map(Response::Rows)
+        self.run_blocking(replica, id, read)
+            .await
+            .map(Response::Rows)
     }
 
     async fn cached_copy(self, id: &DatabaseId, at: Timestamp) -> Option<Arc<TempCopy>> {

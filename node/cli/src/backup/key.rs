@@ -149,7 +149,10 @@ mod tests {
         assert_eq!(name.len(), 64);
         assert_ne!(name, key(7).name("module", &[b"ab", b""]).to_string());
         assert_ne!(name, key(8).name("module", &[b"a", b"b"]).to_string());
-        assert_ne!(*key(7).wrapping_key_base64(), STANDARD.encode([7; KEY_BYTES]));
+        assert_ne!(
+            *key(7).wrapping_key_base64(),
+            STANDARD.encode([7; KEY_BYTES])
+        );
     }
 
     #[test]

@@ -190,7 +190,10 @@ async fn exec(client: &Client, statement: &Statement) -> Result<Response, CliErr
 }
 
 /// Sends a statement that writes, without checking foreign keys.
-async fn exec_without_foreign_keys(client: &Client, statement: &Statement) -> Result<Response, CliError> {
+async fn exec_without_foreign_keys(
+    client: &Client,
+    statement: &Statement,
+) -> Result<Response, CliError> {
     #[derive(Serialize)]
     struct Op<'a> {
         kind: &'static str,

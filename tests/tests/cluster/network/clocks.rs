@@ -57,7 +57,9 @@ async fn leader_with_clock_skew_steps_down_and_wakes_no_run_early() {
         cluster.make_leader(1, group, 0).await;
     }
     clock.set_ahead(600);
-    let others = |status: &ClusterStatus| mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders");
+    let others = |status: &ClusterStatus| {
+        mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders")
+    };
     cluster.wait_until(1, others).await;
     // The event is stamped with the wrong time.
     let message = json!({"topic": "orders", "data_base64": "eA=="});

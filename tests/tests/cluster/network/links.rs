@@ -95,8 +95,9 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
             .await;
         }
         cluster.heal();
-        let is_healed =
-            |status: &ClusterStatus| mismatch_unless(!reports_bad_link(status, "n1", "n2"), "the link");
+        let is_healed = |status: &ClusterStatus| {
+            mismatch_unless(!reports_bad_link(status, "n1", "n2"), "the link")
+        };
         cluster.wait_until(2, is_healed).await;
     });
 }
@@ -149,8 +150,9 @@ fn isolated_node_stops_trusting_stale_credentials() {
             let key = new_key(cluster.node(0)).await;
             let mut subscriber = Subscriber::open(&shop, "news").await;
             cluster.isolate(0);
-            let others =
-                |status: &ClusterStatus| mismatch_unless(all_leaders_differ_from(status, "n1"), "new leaders");
+            let others = |status: &ClusterStatus| {
+                mismatch_unless(all_leaders_differ_from(status, "n1"), "new leaders")
+            };
             cluster.wait_until(1, others).await;
             let revoke = ["key", "revoke", &key.id, "--namespace", "shop", "--force"];
             let output = operator(cluster.node(1)).ok(&revoke).await;
@@ -209,7 +211,8 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         }
         cluster.isolate(3);
         let texts = ["from the member", "from the worker"];
-        let is_removed = |status: &ClusterStatus| mismatch_unless(status.workers.is_empty(), "no worker");
+        let is_removed =
+            |status: &ClusterStatus| mismatch_unless(status.workers.is_empty(), "no worker");
         cluster.wait_until(0, is_removed).await;
         for (end, text) in subscribers.iter_mut().zip(texts) {
             end.send(text).await;

@@ -348,8 +348,9 @@ fn node_with_20_percent_packet_loss_is_avoided() {
         let period = trial.assert_first_is_avoided(Instant::now()).await;
         trial.finish().await;
         trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
-        let recovered =
-            |status: &ClusterStatus| mismatch_unless(status.network.unstable.is_empty(), "n1 is stable");
+        let recovered = |status: &ClusterStatus| {
+            mismatch_unless(status.network.unstable.is_empty(), "n1 is stable")
+        };
         trial.cluster.wait_until(4, recovered).await;
     });
 }
@@ -371,7 +372,9 @@ fn cluster_stays_available_while_a_clock_is_ahead() {
     trial(Options::default(), async |mut trial| {
         trial.clock.set_ahead(600);
         let began = Instant::now();
-        let others = |status: &ClusterStatus| mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders");
+        let others = |status: &ClusterStatus| {
+            mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders")
+        };
         trial.cluster.wait_at_most(secs(5), 4, others).await;
         sleep_until((began + secs(15)).into()).await;
         trial.clock.set_ahead(0);

@@ -141,7 +141,10 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
     );
     assert_eq!(shop.output("compensated").await, "refunded");
     assert_eq!(shop.effects("compensated ship").await, 1);
-    assert_eq!(attempts(&shop.await_status("settled", "completed").await), 40);
+    assert_eq!(
+        attempts(&shop.await_status("settled", "completed").await),
+        40
+    );
     assert_eq!(shop.effects("settled send").await, 2);
     let audit = async || shop.get("/v1/audit?action=run.retry").await;
     until(audit, |found| {

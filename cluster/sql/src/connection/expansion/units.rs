@@ -247,7 +247,12 @@ impl Unit {
 }
 
 impl Item {
-    fn add_token(&mut self, token: &Token<'_>, before: Option<&Token<'_>>, next: Option<&Token<'_>>) {
+    fn add_token(
+        &mut self,
+        token: &Token<'_>,
+        before: Option<&Token<'_>>,
+        next: Option<&Token<'_>>,
+    ) {
         self.length = self.length.saturating_add(token.length() as u64);
         let is_dot = |token: Option<&Token<'_>>| matches!(token, Some(Token::Other(b'.')));
         self.tokens += 1;

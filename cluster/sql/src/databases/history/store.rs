@@ -235,7 +235,9 @@ impl Store {
                 continue;
             }
             let outcome = applied.outcome.as_ref();
-            self.changes_unwritten |= self.changes.record_entry(item.index, at, item.transaction, outcome);
+            self.changes_unwritten |=
+                self.changes
+                    .record_entry(item.index, at, item.transaction, outcome);
             self.replay_time += applied.took;
             let record = Record {
                 previous,

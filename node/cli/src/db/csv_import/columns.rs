@@ -117,7 +117,8 @@ impl Column {
         let ungrouped = self
             .grouped_with
             .and_then(|mark| thousands::plain(text.trim(), mark));
-        let number = ungrouped.map_or_else(|| with_decimal_point(text.trim(), self.commas), Cow::Owned);
+        let number =
+            ungrouped.map_or_else(|| with_decimal_point(text.trim(), self.commas), Cow::Owned);
         let number = number.as_ref();
         let as_text = || Ok(SqlValue::Text(text.to_owned()));
         // Numbers are sent as text, which SQLite converts as exactly as the column allows.

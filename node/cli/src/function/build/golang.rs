@@ -78,7 +78,8 @@ impl<'a> Compiler<'a> {
         };
         command.args(&project.manifest.build.flags);
         if project.manifest.spec.options.ws_persistent {
-            self.require_reactor_support(project, "ws_persistent: true").await?;
+            self.require_reactor_support(project, "ws_persistent: true")
+                .await?;
             // A module that is called several times must not exit after `main`.
             command.arg("-buildmode=c-shared");
             return run_compiler(project, &mut command, name).await;
@@ -101,7 +102,11 @@ impl<'a> Compiler<'a> {
     }
 
     /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
-    async fn require_reactor_support(self, project: &Project, required_by: &str) -> Result<(), CliError> {
+    async fn require_reactor_support(
+        self,
+        project: &Project,
+        required_by: &str,
+    ) -> Result<(), CliError> {
         if !self.tiny {
             return Ok(());
         }
@@ -133,7 +138,9 @@ impl<'a> Compiler<'a> {
         let mut given = given.chain(known("GOFLAGS").split_whitespace());
         let packages = self.packages(project).await?;
         // C files may include any others.
-        if given.any(|flag| flag_refers_to_file(project, flag)) || packages.iter().any(Package::has_c) {
+        if given.any(|flag| flag_refers_to_file(project, flag))
+            || packages.iter().any(Package::has_c)
+        {
             return None;
         }
         let files = own_files(project, &packages, known("GOMODCACHE"));
