@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use orama_proto::api::ClusterStatus;
 use orama_tests::Orama;
-use orama_tests::cluster::{Cluster, Options};
+use orama_tests::cluster::{Cluster, Options, free_port};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::Value;
@@ -46,8 +46,9 @@ async fn cluster_survives_losing_the_zone_with_half_of_its_nodes() {
     let shown = orama.ok(&["cluster", "status", "--wait"]).await;
     assert!(shown.contains("ZONE") && shown.contains("west"), "{shown}");
 
-    let (lost, surviving) = (cluster.node(0).url(), cluster.node(3).url());
-    let (lost, surviving) = (lost.to_string(), surviving.to_string());
+    // Not the address of a killed node, whose port another test may get.
+    let lost = format!("http://{}", free_port());
+    let surviving = cluster.node(3).url();
     cluster.kill(0);
     cluster.kill(1);
     let leaderless = |status: &ClusterStatus| {
