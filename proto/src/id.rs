@@ -89,7 +89,7 @@ impl RequestId {
 
     /// A new id for a request that belongs to this trace.
     pub fn in_trace(parent: TraceParent) -> Self {
-        // Cause mark 0 almost certainly matches no other request, so this request appears as the root of its tree.
+        // Cause fingerprint 0 almost certainly matches no other request, so this request appears as the root of its tree.
         Self::derived(parent.trace(), 0).with_parent(Some(parent))
     }
 
@@ -125,7 +125,7 @@ impl RequestId {
     /// Derives the id of a request or event that this request causes. `by` is the function that caused it, if any.
     pub fn cause(&self, by: Option<&FunctionName>) -> Self {
         match self.trace() {
-            Some(trace) => Self::derived(trace, self.mark(by)).with_parent(self.parent()),
+            Some(trace) => Self::derived(trace, self.fingerprint(by)).with_parent(self.parent()),
             None => Self::random(),
         }
     }
@@ -146,8 +146,8 @@ impl RequestId {
         Some(high >> 16 << 12 | high & 0xfff)
     }
 
-    /// The [`Self::mark`] of the request or event that caused this one. `None` for a root request.
-    pub fn cause_mark(&self) -> Option<u32> {
+    /// The [`Self::fingerprint`] of the request or event that caused this one. `None` for a root request.
+    pub fn cause_fingerprint(&self) -> Option<u32> {
         let id = Uuid::try_parse(&self.text).ok()?;
         let is_caused = id.get_version() == Some(uuid::Version::Custom);
         is_caused.then(|| (id.as_u128() >> RANDOM_BITS) as u32 & CAUSE_MASK)
@@ -155,7 +155,7 @@ impl RequestId {
 
     /// The 22-bit hash (FNV-1a) by which derived ids refer to this request as their cause. It includes the function
     /// `by`, since one message can invoke several functions.
-    pub fn mark(&self, by: Option<&FunctionName>) -> u32 {
+    pub fn fingerprint(&self, by: Option<&FunctionName>) -> u32 {
         let function = by.map_or("", FunctionName::as_str).bytes();
         let bytes = self.text.bytes().chain([0]).chain(function);
         let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| {
@@ -228,16 +228,28 @@ mod tests {
         );
         assert!(request.trace().is_some() && request.trace() == next.trace());
         assert_eq!(trace_named(next.as_str()), request.trace());
-        assert_eq!(event.cause_mark(), Some(request.mark(Some(&order))));
-        assert_eq!(next.cause_mark(), Some(event.mark(Some(&mailer))));
-        // Another function that the same message started has a mark of its own.
-        assert_ne!(event.mark(Some(&mailer)), event.mark(Some(&order)));
-        assert_eq!(request.cause_mark(), None);
+        assert_eq!(
+            event.cause_fingerprint(),
+            Some(request.fingerprint(Some(&order)))
+        );
+        assert_eq!(
+            next.cause_fingerprint(),
+            Some(event.fingerprint(Some(&mailer)))
+        );
+        // Another function that the same message started has a fingerprint of its own.
+        assert_ne!(
+            event.fingerprint(Some(&mailer)),
+            event.fingerprint(Some(&order))
+        );
+        assert_eq!(request.cause_fingerprint(), None);
         assert!(Uuid::try_parse(next.as_str()).is_ok() && next.as_str().len() == 36);
         assert_ne!(request.cause(None), request.cause(None));
         // An id from a peer need not be a UUID.
         let odd = RequestId::from("r");
-        assert_eq!((odd.trace(), odd.cause(None).cause_mark()), (None, None));
+        assert_eq!(
+            (odd.trace(), odd.cause(None).cause_fingerprint()),
+            (None, None)
+        );
     }
 
     #[test]

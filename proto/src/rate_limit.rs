@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_are_read_as_orama_network_writes_them() {
+    fn rules_in_orama_network_format_are_parsed() {
         let sent = r#"{"per_caller":{"requests":0,"window_seconds":0},"per_ip":{"requests":2,"window_seconds":5400}}"#;
         let sent: RateLimit = serde_json::from_str(sent).unwrap();
         assert_eq!(sent.per_caller, None);

@@ -68,7 +68,7 @@ struct Client {
     id: ClientId,
     namespace: Namespace,
     outbox: Outbox,
-    /// Whether the frame that the function handles was binary. If so, its responses are too.
+    /// Whether the last received frame was binary. Responses default to the same type.
     last_frame_binary: AtomicBool,
     topics: Topics,
     owned: tokio::sync::Mutex<ClientEntries>,
@@ -127,14 +127,14 @@ impl Clients {
         let notices = self.0.cluster.live().notices();
         let publisher = events::publish_notices(self.0.cluster.pubsub().clone(), notices);
         let (cluster, start) = (self.0.cluster.clone(), self.0.start);
-        let before = async move {
+        let remove_stale_clients = async move {
             let node = cluster.node_id();
             leave(&cluster, DisconnectedClients::Before { node, start }, None).await;
         };
         let renewed = presence::renew(Arc::downgrade(&self.0));
         [
             tokio::spawn(publisher).abort_handle(),
-            tokio::spawn(before).abort_handle(),
+            tokio::spawn(remove_stale_clients).abort_handle(),
             tokio::spawn(renewed).abort_handle(),
         ]
     }

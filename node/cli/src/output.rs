@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn times_and_durations_are_short() {
+    fn timestamps_and_durations_are_formatted_compactly() {
         let at = orama_proto::Timestamp(1_708_972_800_123_456);
         assert_eq!(short_time(at), "2024-02-26T18:40:00Z");
         assert_eq!(seconds(Duration::from_millis(12)), "12 ms");

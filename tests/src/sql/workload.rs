@@ -75,7 +75,7 @@ impl Workload {
             let at = self.rng.below(FIXED.len() as u64) as usize;
             let (kind, expect, sql) = FIXED[at];
             // The endless query costs as much as all others together, so it runs less often.
-            if kind == "no end" && self.rng.below(8) > 0 {
+            if kind == "infinite recursion" && self.rng.below(8) > 0 {
                 continue;
             }
             return single(kind, expect, sql, vec![]);

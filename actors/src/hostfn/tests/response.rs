@@ -20,7 +20,7 @@ fn setter(status: u32, headers: &str) -> String {
 }
 
 #[tokio::test]
-async fn response_is_set_or_its_error_is_logged() {
+async fn valid_response_is_set_and_invalid_response_is_logged() {
     let node = Node::new();
     let run = async |raw: bool, status: u32, headers: &str| {
         let module = node.prepare(&setter(status, headers)).await;

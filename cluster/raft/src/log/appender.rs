@@ -195,7 +195,7 @@ impl Appender {
             NextSegment::Failed => NextSegment::Missing,
             other => other,
         };
-        match !self.sizes.ahead || matches!(self.next, NextSegment::Ready(..)) {
+        match !self.sizes.preallocate || matches!(self.next, NextSegment::Ready(..)) {
             true => self.roll(0),
             false => Ok(()),
         }
@@ -307,7 +307,7 @@ impl Appender {
     /// Starts preallocating the next segment when the current segment is half full or is to be deleted.
     fn prepare_next(&mut self) {
         let is_needed = self.at >= self.size / 2 || self.number < self.cleaner.vacate_below;
-        if !self.sizes.ahead || !is_needed || !matches!(self.next, NextSegment::Missing) {
+        if !self.sizes.preallocate || !is_needed || !matches!(self.next, NextSegment::Missing) {
             return;
         }
         let Some(number) = self.number.checked_add(1) else {

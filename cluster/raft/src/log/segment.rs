@@ -26,7 +26,7 @@ pub(super) struct Sizes {
     /// The bytes that compaction copies per batch. A larger batch may copy as much as its own size.
     pub(super) step: usize,
     /// Whether a background thread preallocates the next segment.
-    pub(super) ahead: bool,
+    pub(super) preallocate: bool,
 }
 
 impl Default for Sizes {
@@ -36,7 +36,7 @@ impl Default for Sizes {
             largest: 16 << 20,
             slack: 32 << 20,
             step: 256 << 10,
-            ahead: true,
+            preallocate: true,
         }
     }
 }

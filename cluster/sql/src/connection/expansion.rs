@@ -19,7 +19,7 @@ use std::sync::Arc;
 use orama_proto::sql::{SqlCode, SqlError, quote_identifier};
 
 use self::columns::Shape;
-use self::scanned_text::{ScannedText, Weights};
+use self::scanned_text::{ExpandedSizes, ScannedText};
 use self::units::Units;
 use super::inline::Verdicts;
 use super::{Connection, Failure, Mode, meter};
@@ -249,7 +249,7 @@ impl Views {
             units.insert(name.clone(), Units::new(text.as_bytes()));
             scanned.insert(name, ScannedText::new(text.as_bytes()));
         }
-        let mut weights = Weights {
+        let mut weights = ExpandedSizes {
             texts: &scanned,
             outer: &BTreeMap::new(),
             known: BTreeMap::new(),

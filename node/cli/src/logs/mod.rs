@@ -157,14 +157,14 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     };
     app.out
         .line(format!("\nShowing {} invocation(s); {since}", found.count))?;
-    if let Some(text) = unfinished(&found) {
+    if let Some(text) = incomplete_search_warning(&found) {
         app.out.line(text)?;
     }
     Ok(())
 }
 
 /// Says how to continue a search that stopped before the oldest log.
-fn unfinished(found: &LogsPage) -> Option<String> {
+fn incomplete_search_warning(found: &LogsPage) -> Option<String> {
     let next = found.next.as_ref()?;
     let at = follow::time_of(next).map(|millis| short_time(Timestamp(millis * 1_000)));
     let at = at.unwrap_or_default();

@@ -28,7 +28,7 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
     };
     out.line(format!(
         "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB",
-        millis(record.started_at),
+        format_timestamp(record.started_at),
         record.status.as_str(),
         printable(record.request_id.as_str()),
         record.duration_ms,
@@ -81,7 +81,7 @@ pub fn log_line(line: &LogLine) -> String {
     };
     format!(
         "[{}] {level}: {}",
-        millis(line.timestamp),
+        format_timestamp(line.timestamp),
         indented(&line.message)
     )
 }
@@ -91,6 +91,6 @@ fn indented(text: &str) -> String {
     printable(text.trim_end()).replace('\n', "\n        ")
 }
 
-pub fn millis(at: Timestamp) -> String {
+pub fn format_timestamp(at: Timestamp) -> String {
     Timestamp(at.0 / 1_000 * 1_000).to_string()
 }

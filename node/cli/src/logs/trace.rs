@@ -6,8 +6,10 @@ use clap::Args;
 use orama_proto::RequestId;
 use orama_proto::invocation::{InvocationRecord, Trigger};
 
-use super::show::{lines, millis};
-use super::{Parameters, Records, SearchArgs, collect, silent_nodes_warning, unfinished};
+use super::show::{format_timestamp, lines};
+use super::{
+    Parameters, Records, SearchArgs, collect, incomplete_search_warning, silent_nodes_warning,
+};
 use crate::App;
 use crate::client::Client;
 use crate::error::CliError;
@@ -46,7 +48,7 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
         if let Some(text) = silent_nodes_warning(&found.silent) {
             app.out.warn(text);
         }
-        if let Some(text) = unfinished(&found) {
+        if let Some(text) = incomplete_search_warning(&found) {
             app.out.warn(text);
         }
         if found.invocations.is_empty() {
@@ -85,7 +87,7 @@ async fn newest(
         ));
         ids.truncate(TRACES_MAX);
     }
-    if let Some(text) = unfinished(&found) {
+    if let Some(text) = incomplete_search_warning(&found) {
         app.out.warn(text);
     }
     if ids.is_empty() && !app.out.json() {
@@ -107,18 +109,18 @@ struct Tree {
 impl Tree {
     fn new(mut records: Records) -> Self {
         records.sort_by_key(|record| (record.started_at, std::cmp::Reverse(record.completed_at)));
-        let mut marks: HashMap<u32, Vec<usize>> = HashMap::new();
+        let mut by_fingerprint: HashMap<u32, Vec<usize>> = HashMap::new();
         let mut requests: HashMap<&str, Vec<usize>> = HashMap::new();
         for (index, record) in records.iter().enumerate() {
-            let mark = record.request_id.mark(Some(&record.function));
-            marks.entry(mark).or_default().push(index);
+            let fingerprint = record.request_id.fingerprint(Some(&record.function));
+            by_fingerprint.entry(fingerprint).or_default().push(index);
             let request = record.request_id.as_str();
             requests.entry(request).or_default().push(index);
         }
         let mut children = vec![Vec::new(); records.len()];
         let mut roots = Vec::new();
         for (index, record) in records.iter().enumerate() {
-            let began_before = |list: &Vec<usize>| {
+            let latest_earlier_attempt = |list: &Vec<usize>| {
                 // Pick the last attempt that started earlier. Fall back to the first, because node clocks may differ.
                 let earlier = list.iter().rev().find(|cause| **cause < index);
                 earlier
@@ -131,9 +133,9 @@ impl Tree {
                 .and_then(|list| caller(&records, list, index));
             let cause = record
                 .request_id
-                .cause_mark()
-                .and_then(|mark| marks.get(&mark));
-            let cause = caller.or_else(|| cause.and_then(began_before));
+                .cause_fingerprint()
+                .and_then(|fingerprint| by_fingerprint.get(&fingerprint));
+            let cause = caller.or_else(|| cause.and_then(latest_earlier_attempt));
             let list = cause.and_then(|cause| children.get_mut(cause));
             list.unwrap_or(&mut roots).push(index);
         }
@@ -196,7 +198,7 @@ fn title(record: &InvocationRecord) -> String {
         record.status.as_str(),
         record.duration_ms,
         record.trigger_type.as_str(),
-        millis(record.started_at),
+        format_timestamp(record.started_at),
         record.version,
     )
 }

@@ -19,7 +19,7 @@ function mark(one) {
   return ((hash >>> 22) ^ hash) & CAUSE_MASK;
 }
 
-/** `RequestId::cause_mark`. @param {string} id */
+/** `RequestId::cause_fingerprint`. @param {string} id */
 const causeMark = (id) => (id[14] === "8" ? Number.parseInt(id.slice(19, 23) + id.slice(24, 26), 16) & CAUSE_MASK : -1);
 
 /** @param {Invocation[]} invocations of one trace @param {Invocation} current */

@@ -70,10 +70,10 @@ fn sample_log() -> (Backend, Engine, Appender, usize) {
     let mut zeros = entry(1, 12, 1200);
     zeros.payload = EntryPayload::Normal(Command(vec![0; 1200]));
     let last = [zeros, entry(1, 13, 1000)];
-    let newest = *backend.0.lock().now.keys().next_back().unwrap();
+    let newest = *backend.0.lock().cached.keys().next_back().unwrap();
     let before = end_of(&backend.synced()[&newest]);
     appender.commit(&[append_op(GROUPS[0], &last)]).unwrap();
-    let after = *backend.0.lock().now.keys().next_back().unwrap();
+    let after = *backend.0.lock().cached.keys().next_back().unwrap();
     let begins = if newest == after { before } else { SECTOR };
     (backend, engine, appender, begins)
 }
@@ -219,7 +219,7 @@ async fn corruption_after_opening_is_detected_on_read() {
     let entries: Vec<_> = (0..4).map(|i| entry(1, i, 100)).collect();
     appender.commit(&[append_op(GROUPS[0], &entries)]).unwrap();
     let location = engine.index.lock().groups[&GROUPS[0]].entry(2).unwrap();
-    backend.0.lock().now.get_mut(&1).unwrap()[location.offset as usize + 60] ^= 4;
+    backend.0.lock().cached.get_mut(&1).unwrap()[location.offset as usize + 60] ^= 4;
     let error = engine.visit(GROUPS[0], 0, 9, |_, _| true).unwrap_err();
     assert!(error.to_string().contains("entry 2"), "{error}");
     engine.visit(GROUPS[0], 0, 2, |_, _| true).unwrap();

@@ -16,7 +16,7 @@ pub(super) type Image = BTreeMap<u32, Vec<u8>>;
 /// A disk that simulates power loss. Each unsynced sector and each removal may be lost independently.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
-    pub(super) now: Image,
+    pub(super) cached: Image,
     pub(super) synced: Image,
     /// The writes to each segment since its last sync.
     pending: BTreeMap<u32, Vec<(usize, Vec<u8>)>>,
@@ -67,7 +67,7 @@ fn put(image: &mut Image, number: u32, at: usize, bytes: &[u8]) {
 
 impl Disk {
     /// The disk's contents if power were lost now.
-    pub(super) fn cut(&self, random: &mut Random) -> Image {
+    pub(super) fn image_after_power_loss(&self, random: &mut Random) -> Image {
         let mut image = self.synced.clone();
         for (number, writes) in &self.pending {
             // A sector is written or not; most of the time only some are.
@@ -94,7 +94,7 @@ impl Disk {
             return;
         };
         if recorder.random.below(3) == 0 {
-            let image = self.cut(&mut recorder.random);
+            let image = self.image_after_power_loss(&mut recorder.random);
             let count = recorder.acknowledged.load(Ordering::SeqCst);
             recorder.images.push((count, image));
         }
@@ -121,7 +121,7 @@ impl Backend {
         let backend = Self::default();
         {
             let mut disk = backend.0.lock();
-            disk.now = image.clone();
+            disk.cached = image.clone();
             disk.synced = image;
         }
         backend
@@ -150,12 +150,12 @@ struct Segment {
 impl SegmentFile for Segment {
     fn size(&self) -> io::Result<u64> {
         let disk = self.disk.0.lock();
-        Ok(disk.now.get(&self.number).map_or(0, Vec::len) as u64)
+        Ok(disk.cached.get(&self.number).map_or(0, Vec::len) as u64)
     }
     fn read_at(&self, at: u64, out: &mut [u8]) -> io::Result<()> {
         let disk = self.disk.0.lock();
         let at = at as usize;
-        let file = disk.now.get(&self.number);
+        let file = disk.cached.get(&self.number);
         let bytes = file.and_then(|f| f.get(at..at + out.len()));
         out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
@@ -164,7 +164,7 @@ impl SegmentFile for Segment {
         let mut disk = self.disk.0.lock();
         assert!(!disk.panic, "this disk panics");
         disk.check()?;
-        put(&mut disk.now, self.number, at as usize, bytes);
+        put(&mut disk.cached, self.number, at as usize, bytes);
         let pending = disk.pending.entry(self.number).or_default();
         pending.push((at as usize, bytes.to_vec()));
         disk.record_crash_image();
@@ -176,7 +176,7 @@ impl SegmentFile for Segment {
         disk.record_crash_image();
         disk.check()?;
         disk.syncs += 1;
-        if let Some(file) = disk.now.get(&self.number).cloned() {
+        if let Some(file) = disk.cached.get(&self.number).cloned() {
             disk.synced.insert(self.number, file);
         }
         disk.pending.remove(&self.number);
@@ -190,7 +190,7 @@ impl Files for Backend {
         format!("(memory)/{number:08x}.log").into()
     }
     fn list(&self) -> io::Result<Vec<u32>> {
-        Ok(self.0.lock().now.keys().copied().collect())
+        Ok(self.0.lock().cached.keys().copied().collect())
     }
     fn create(&self, number: u32, size: u64, head: &[u8]) -> io::Result<Arc<dyn SegmentFile>> {
         let mut disk = self.0.lock();
@@ -201,7 +201,7 @@ impl Files for Backend {
         disk.record_crash_image();
         let mut file = head.to_vec();
         file.resize(size as usize, 0);
-        disk.now.insert(number, file.clone());
+        disk.cached.insert(number, file.clone());
         disk.synced.insert(number, file);
         disk.creations += 1;
         disk.record_crash_image();
@@ -216,7 +216,7 @@ impl Files for Backend {
     }
     fn remove(&self, number: u32) -> io::Result<()> {
         let mut disk = self.0.lock();
-        disk.now.remove(&number);
+        disk.cached.remove(&number);
         disk.removed.push(number);
         disk.record_crash_image();
         Ok(())

@@ -35,7 +35,7 @@ const SMALL: Sizes = Sizes {
     largest: 16 << 10,
     slack: 16 << 10,
     step: 1 << 10,
-    ahead: false,
+    preallocate: false,
 };
 
 fn engine(backend: &Backend, sizes: Sizes) -> Result<(Engine, Appender), StorageFault> {

@@ -163,7 +163,7 @@ async fn acknowledged_writes_survive_power_loss_at_any_point() {
             &acknowledged,
         )
         .await;
-        moved += usize::from(!backend.0.lock().now.contains_key(&1));
+        moved += usize::from(!backend.0.lock().cached.contains_key(&1));
         let crash_images = backend.0.lock().crash_images();
         for (nth, crash_image) in crash_images.into_iter().enumerate() {
             cuts += 1;
@@ -177,7 +177,7 @@ async fn acknowledged_writes_survive_power_loss_at_any_point() {
             // Continue on the recovered log, and crash again.
             let acknowledged = Arc::new(AtomicU64::new(0));
             let again = Backend::watched(random.next(), &acknowledged);
-            again.0.lock().now = backend.synced();
+            again.0.lock().cached = backend.synced();
             again.0.lock().synced = backend.synced();
             let log = open_with(&again, SMALL).unwrap();
             let states = run_operations(&log, models, 6, &mut random, &acknowledged).await;

@@ -24,17 +24,17 @@ async fn compaction_bounds_the_log_and_preserves_idle_groups() {
         if i >= 10 {
             busy.purge(position(1, i - 10).into()).await.unwrap();
         }
-        let taken: usize = backend.0.lock().now.values().map(Vec::len).sum();
+        let taken: usize = backend.0.lock().cached.values().map(Vec::len).sum();
         largest = largest.max(taken as u64);
     }
     // About 13 KiB are live. The bound is twice that, plus the slack and the segments at both ends.
     let bound = 2 * (13 << 10) + SMALL.slack + 3 * SMALL.largest;
     assert!(largest <= bound, "{largest} bytes, not {bound}");
-    assert!(*backend.0.lock().now.keys().next().unwrap() > 10);
+    assert!(*backend.0.lock().cached.keys().next().unwrap() > 10);
     assert_eq!(read_all(&mut idle).await, expected);
     for image in [backend.synced(), {
         log.close().await.unwrap();
-        backend.0.lock().now.clone()
+        backend.0.lock().cached.clone()
     }] {
         let log = open_with(&Backend::from_image(image), SMALL).unwrap();
         let mut idle = log.group(GroupId(1)).unwrap();
@@ -66,7 +66,7 @@ async fn oversized_batch_gets_its_own_segment() {
 #[tokio::test]
 async fn preallocated_segment_is_reused_after_reopening() {
     let sizes = Sizes {
-        ahead: true,
+        preallocate: true,
         ..SMALL
     };
     let backend = Backend::default();
@@ -87,8 +87,11 @@ async fn preallocated_segment_is_reused_after_reopening() {
 
 #[tokio::test]
 async fn full_disk_fails_appends_only_when_a_new_segment_is_needed() {
-    for ahead in [false, true] {
-        let sizes = Sizes { ahead, ..SMALL };
+    for preallocate in [false, true] {
+        let sizes = Sizes {
+            preallocate,
+            ..SMALL
+        };
         let backend = Backend::default();
         let log = open_with(&backend, sizes).unwrap();
         let mut group = log.group(GROUP).unwrap();
@@ -124,10 +127,10 @@ async fn opening_after_a_crash_makes_the_last_frame_durable() {
     let file = on_disk.get_mut(&1).unwrap();
     file[512..].fill(0);
     let backend = Backend::from_image(on_disk);
-    backend.0.lock().now = cached;
+    backend.0.lock().cached = cached;
     drop(open_with(&backend, SMALL).unwrap());
     let mut random = Random(3);
-    let image = backend.0.lock().cut(&mut random);
+    let image = backend.0.lock().image_after_power_loss(&mut random);
     let log = open_with(&Backend::from_image(image), SMALL).unwrap();
     assert_eq!(read_all(&mut log.group(GROUP).unwrap()).await.len(), 1);
 }

@@ -116,7 +116,7 @@ impl ScannedText {
         }
     }
     pub(super) fn expanded(&self, outer: &BTreeMap<Vec<u8>, u64>) -> u64 {
-        let mut weights = Weights {
+        let mut weights = ExpandedSizes {
             texts: &self.defined,
             outer,
             known: BTreeMap::new(),
@@ -127,14 +127,14 @@ impl ScannedText {
     }
 }
 
-pub(super) struct Weights<'a> {
+pub(super) struct ExpandedSizes<'a> {
     pub(super) texts: &'a BTreeMap<Vec<u8>, ScannedText>,
     pub(super) outer: &'a BTreeMap<Vec<u8>, u64>,
     /// Expanded sizes by name. `None` while a size is being computed, so that a self-reference adds nothing.
     pub(super) known: BTreeMap<&'a [u8], Option<u64>>,
 }
 
-impl<'a> Weights<'a> {
+impl<'a> ExpandedSizes<'a> {
     /// The expanded size of a name. It avoids recursion, because a chain may include every view.
     pub(super) fn size_of(&mut self, name: &[u8]) -> Option<u64> {
         let (name, _) = match self.texts.get_key_value(name) {

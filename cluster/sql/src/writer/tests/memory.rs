@@ -181,7 +181,7 @@ fn cached_views_cost_the_same_steps() {
 
 /// A scratch file for which the machine has no memory is the machine's failure.
 #[test]
-fn scratch_files_without_memory_are_a_fault() {
+fn apply_fails_when_scratch_memory_cannot_be_allocated() {
     let mut db = Db::new();
     let rows = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 4000)
          INSERT INTO t SELECT hex(randomblob(1000)) FROM c";
