@@ -52,7 +52,7 @@ impl Exchange {
             stream.write_all(&self.handshake).await?;
             let mut response = Vec::new();
             while !response.ends_with(b"\r\n\r\n") {
-                ensure!(response.len() < 10_000, "an answer without end");
+                ensure!(response.len() < 10_000, "the response is too long");
                 response.push(stream.read_u8().await?);
             }
             let response = String::from_utf8_lossy(&response);

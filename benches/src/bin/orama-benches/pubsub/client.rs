@@ -60,7 +60,7 @@ impl Server {
         stream.write_all(handshake.as_bytes()).await?;
         let mut response = Vec::new();
         while !response.ends_with(end.as_bytes()) {
-            ensure!(response.len() < 10_000, "an answer without end");
+            ensure!(response.len() < 10_000, "the response is too long");
             response.push(stream.read_u8().await?);
         }
         let response = String::from_utf8_lossy(&response);
