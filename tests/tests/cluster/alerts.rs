@@ -14,7 +14,7 @@ const THREE_NODES: Convergence = Convergence {
     voters: 3,
 };
 
-async fn paging(prometheus: &Prometheus) -> BTreeSet<String> {
+async fn firing_paging_alerts(prometheus: &Prometheus) -> BTreeSet<String> {
     let firing = prometheus
         .query(r#"ALERTS{alertstate="firing",severity="page"}"#)
         .await;
@@ -50,30 +50,30 @@ fn each_paging_alert_fires() {
         cluster.converged(THREE_NODES).await;
         let prometheus = Prometheus::start(&[0, 1, 2].map(|i| cluster.node(i))).await;
         let mut fired = BTreeSet::new();
-        let mut fires = async |name: &str| {
-            until(name, async || paging(&prometheus).await.contains(name)).await;
+        let mut await_alert = async |name: &str| {
+            until(name, async || firing_paging_alerts(&prometheus).await.contains(name)).await;
             fired.insert(name.to_owned());
         };
-        let scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 3;
-        until("all nodes are scraped", scraped).await;
-        assert_eq!(paging(&prometheus).await, BTreeSet::new());
+        let all_are_scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 3;
+        until("all nodes are scraped", all_are_scraped).await;
+        assert_eq!(firing_paging_alerts(&prometheus).await, BTreeSet::new());
         cluster.disk(0).fill(900);
-        let filled = Instant::now();
+        let filled_at = Instant::now();
 
         cluster.isolate(0);
         cluster.isolate(1);
-        fires("OramaGroupWithoutLeader").await;
+        await_alert("OramaGroupWithoutLeader").await;
         cluster.heal();
         cluster.converged(THREE_NODES).await;
         let is_resolved = async || {
-            !paging(&prometheus)
+            !firing_paging_alerts(&prometheus)
                 .await
                 .contains("OramaGroupWithoutLeader")
         };
         until("the alert is resolved", is_resolved).await;
 
         cluster.stop(2).await;
-        fires("OramaNodeDown").await;
+        await_alert("OramaNodeDown").await;
         let dir = cluster.node(2).data_dir().to_owned();
         assert!(orama_raft::testing::lose_pairs(&dir.join("state"), b"half-there").unwrap() > 0);
         let group = cluster.group_of(0, "shop").await;
@@ -81,24 +81,24 @@ fn each_paging_alert_fires() {
         let files = files
             .map(|file| file.unwrap().path())
             .filter(|it| it.extension() == Some("db".as_ref()));
-        let change = |file| {
+        let modify_row = |file| {
             rusqlite::Connection::open(file)
                 .unwrap()
                 .execute("UPDATE t SET n = 7", [])
                 .ok()
         };
-        assert_eq!(files.filter_map(change).sum::<usize>(), 1);
+        assert_eq!(files.filter_map(modify_row).sum::<usize>(), 1);
         cluster.start_node(2).await;
         prometheus.scrape(&[0, 1, 2].map(|i| cluster.node(i)));
-        until("all nodes are scraped", scraped).await;
+        until("all nodes are scraped", all_are_scraped).await;
         database.exec("UPDATE t SET n = n + 1", vec![]).await.done();
-        fires("OramaDatabaseDiffers").await;
-        fires("OramaMetadataDiffer").await;
+        await_alert("OramaDatabaseDiffers").await;
+        await_alert("OramaMetadataDiffer").await;
 
-        tokio::time::sleep_until((filled + Duration::from_secs(300)).into()).await;
-        fires("OramaDiskFilling").await;
+        tokio::time::sleep_until((filled_at + Duration::from_secs(300)).into()).await;
+        await_alert("OramaDiskFilling").await;
         cluster.kill_all();
-        fires("OramaDown").await;
+        await_alert("OramaDown").await;
         let rules = include_str!("../../../charts/orama/files/rules.yaml");
         assert_eq!(fired.len(), rules.matches("severity: page").count());
     });

@@ -9,7 +9,7 @@ use orama_tests::{PATIENCE, Tenant, older_release, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
-const LOGGED: &str = "an audit record cannot be stored now";
+const NOT_STORED_MESSAGE: &str = "an audit record cannot be stored now";
 
 async fn until(description: &str, condition: impl AsyncFn() -> bool) {
     let began = Instant::now();
@@ -51,45 +51,45 @@ async fn audit_records_survive_an_outage_of_their_database() {
     // Two of the three replicas fail. The metadata keeps its quorum and its leader.
     let status = cluster.status(0).await;
     let leader = cluster.leader(0, 0).await.unwrap();
-    let data = status.groups.iter().find(|group| group.id == 1).unwrap();
-    let replicas = status.nodes.iter().filter(|n| data.voters.contains(&n.id));
+    let data_group = status.groups.iter().find(|group| group.id == 1).unwrap();
+    let replicas = status.nodes.iter().filter(|n| data_group.voters.contains(&n.id));
     let replicas = replicas.map(|node| cluster.index(&node.name));
-    let failed: Vec<_> = replicas.filter(|i| *i != leader).take(2).collect();
-    for i in &failed {
+    let failed_nodes: Vec<_> = replicas.filter(|i| *i != leader).take(2).collect();
+    for i in &failed_nodes {
         cluster.kill(*i);
     }
     let shop = cluster.node(leader).client_for(&shop);
     shop.set_secret("DURING", "1").await;
-    let name = cluster.name(failed[0]);
+    let name = cluster.name(failed_nodes[0]);
     let drain = format!("/nodes/{name}/drain");
     cluster.operate(leader, &drain, json!({})).await.expect(200);
     let user = json!({"subject": "ann"});
     let issued = shop.json(Method::POST, "/v1/auth/tokens", &user).await;
     let id = issued.expect(201).request_id();
-    let is_logged = |line: &str| line.contains(LOGGED) && line.contains(&id);
-    let log = async || cluster.node(leader).log().lines().any(is_logged);
-    until("the token's record is logged", log).await;
+    let is_logged = |line: &str| line.contains(NOT_STORED_MESSAGE) && line.contains(&id);
+    let log_has_record = async || cluster.node(leader).log().lines().any(is_logged);
+    until("the token's record is logged", log_has_record).await;
 
     cluster.kill(leader);
-    for i in failed.into_iter().chain([leader]) {
+    for i in failed_nodes.into_iter().chain([leader]) {
         cluster.spawn(i);
     }
     cluster.await_ready(leader).await;
     let expected = ["secret.set BEFORE", "secret.set DURING"];
-    let stored = async || records(&shop, "action=secret").await == expected;
-    until("the outbox is stored", stored).await;
+    let is_stored = async || records(&shop, "action=secret").await == expected;
+    until("the outbox is stored", is_stored).await;
     let operator = shop.with_credential(cluster.node(leader).admin_token());
     let drained = [format!("node.drain {name}")];
-    let stored = async || records(&operator, "action=node.drain").await == drained;
-    until("the drain has a record", stored).await;
-    let outbox = async || {
+    let is_stored = async || records(&operator, "action=node.drain").await == drained;
+    until("the drain has a record", is_stored).await;
+    let outbox_is_empty = async || {
         cluster
             .node(leader)
             .metric("orama_audit_outbox_records")
             .await
             == 0.0
     };
-    until("the outbox is drained", outbox).await;
+    until("the outbox is drained", outbox_is_empty).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,20 +112,20 @@ async fn audit_records_are_buffered_until_the_last_member_is_upgraded() {
             assert_eq!(older.secrets().await, ["MIXED"]);
             let reply = shop.get("/v1/audit").await;
             reply.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
-            let is_logged = |line: &str| line.contains(LOGGED) && line.contains("MIXED");
-            let log = async || cluster.node(0).log().lines().any(is_logged);
-            until("the record is logged", log).await;
+            let is_logged = |line: &str| line.contains(NOT_STORED_MESSAGE) && line.contains("MIXED");
+            let log_has_record = async || cluster.node(0).log().lines().any(is_logged);
+            until("the record is logged", log_has_record).await;
         }
     }
-    let last = cluster.node(2).client_for(&shop);
-    let stored = async || records(&last, "").await == ["secret.set MIXED"];
-    until("the buffer is stored", stored).await;
+    let via_last_node = cluster.node(2).client_for(&shop);
+    let is_stored = async || records(&via_last_node, "").await == ["secret.set MIXED"];
+    until("the buffer is stored", is_stored).await;
 
     let joined = cluster.add_later();
     let node = cluster.node_mut(joined);
     node.reconfigure(|builder| builder.binary(orama_binary()));
     cluster.start_node(joined).await;
-    let operator = last.with_credential(cluster.node(2).admin_token());
+    let operator = via_last_node.with_credential(cluster.node(2).admin_token());
     let expected = [format!("node.register {}", cluster.name(joined))];
     assert_eq!(records(&operator, "principal=system").await, expected);
 }

@@ -318,8 +318,8 @@ async fn verify_names_a_chunk_with_a_flipped_bit() {
         1
     );
 
-    let other = operator(&node).env("ORAMA_BACKUP_KEY", KEY.replace("Bw", "Cw"));
-    let rejected = other.run(&["backup", dir]).await.expect_code(1);
+    let with_other_key = operator(&node).env("ORAMA_BACKUP_KEY", KEY.replace("Bw", "Cw"));
+    let rejected = with_other_key.run(&["backup", dir]).await.expect_code(1);
     assert!(rejected.stderr.contains("a different key"), "{rejected:?}");
     drop(node);
 
@@ -401,12 +401,12 @@ async fn interrupted_backup_and_restore_can_be_rerun() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     command.kill().await.unwrap();
-    let finished = |file: &PathBuf| file.extension().is_none();
-    let kept: Vec<PathBuf> = chunk_files(&backup).into_iter().filter(finished).collect();
-    let written = |file: &PathBuf| std::fs::metadata(file).unwrap().modified().unwrap();
-    let times: Vec<_> = kept.iter().map(written).collect();
+    let is_complete = |file: &PathBuf| file.extension().is_none();
+    let complete_chunks: Vec<PathBuf> = chunk_files(&backup).into_iter().filter(is_complete).collect();
+    let modified_at = |file: &PathBuf| std::fs::metadata(file).unwrap().modified().unwrap();
+    let times: Vec<_> = complete_chunks.iter().map(modified_at).collect();
     orama.ok(&["backup", dir]).await;
-    assert_eq!(kept.iter().map(written).collect::<Vec<_>>(), times);
+    assert_eq!(complete_chunks.iter().map(modified_at).collect::<Vec<_>>(), times);
     orama.ok(&["backup", "verify", dir]).await;
 
     // Without a temporary directory, the restore fails after it has created the namespace.

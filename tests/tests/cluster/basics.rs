@@ -9,7 +9,7 @@ use orama_tests::{Deploy, PATIENCE, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
 
-async fn three() -> Cluster {
+async fn start_three_nodes() -> Cluster {
     let cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let expected = Convergence {
         members: 3,
@@ -28,7 +28,7 @@ fn client_per_node(cluster: &Cluster, tenant: &Tenant) -> Vec<Tenant> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_form_a_cluster_and_report_its_status() {
-    let cluster = three().await;
+    let cluster = start_three_nodes().await;
     let mut views: Vec<ClusterStatus> = Vec::new();
     for i in 0..3 {
         let mut status = cluster.status(i).await;
@@ -65,7 +65,7 @@ async fn three_nodes_form_a_cluster_and_report_its_status() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_through_one_node_are_visible_on_all_nodes() {
-    let cluster = three().await;
+    let cluster = start_three_nodes().await;
     let tenant = cluster.node(0).tenant("everywhere").await;
     let tenants = client_per_node(&cluster, &tenant);
     // Every node accepts the new API key immediately.
@@ -136,7 +136,7 @@ async fn changes_through_one_node_are_visible_on_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_and_stats_are_merged_and_name_unreachable_nodes() {
-    let mut cluster = three().await;
+    let mut cluster = start_three_nodes().await;
     let tenant = cluster.node(0).tenant("logs").await;
     let tenants = client_per_node(&cluster, &tenant);
     tenants[0]
@@ -152,8 +152,8 @@ async fn logs_and_stats_are_merged_and_name_unreachable_nodes() {
         let began = std::time::Instant::now();
         loop {
             let logs = via.logs("echo").await;
-            let found = |id: &String| logs.invocations.iter().any(|r| r.request_id.as_str() == id);
-            if logs.silent.is_empty() && request_ids.iter().all(found) {
+            let has_record = |id: &String| logs.invocations.iter().any(|r| r.request_id.as_str() == id);
+            if logs.silent.is_empty() && request_ids.iter().all(has_record) {
                 let newest_first = |w: &[orama_proto::invocation::InvocationRecord]| {
                     // Ids are ordered by time of writing, across nodes.
                     w[0].id >= w[1].id
@@ -192,7 +192,7 @@ async fn logs_and_stats_are_merged_and_name_unreachable_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_missed_a_deploy_fetches_the_module() {
-    let mut cluster = three().await;
+    let mut cluster = start_three_nodes().await;
     let tenant = cluster.node(0).tenant("missed").await;
     cluster.stop(2).await;
     tenant

@@ -61,46 +61,46 @@ async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
     let worker = cluster.add_worker().await;
     let mut tenants =
         join_all((0..2).map(|n| tenant_with_marker(cluster.node(0), format!("old-{n}")))).await;
-    let old = groups(cluster.node(0)).await;
-    let count = async |tenant: &Tenant, expected: u32| {
+    let old_placement = groups(cluster.node(0)).await;
+    let increment_and_expect = async |tenant: &Tenant, expected: u32| {
         for key in 0..8 {
             let body = json!({"dmap": "counts", "key": key.to_string()});
             let counted = tenant.json(Method::POST, "/v1/cache/incr", &body).await;
             assert_eq!(counted.expect(200).json()["value"], expected);
         }
     };
-    count(&tenants[0], 1).await;
+    increment_and_expect(&tenants[0], 1).await;
 
     let orama = operator(cluster.node(1));
-    let is_open = async || {
+    let has_four_groups = async || {
         orama
             .ok(&["cluster", "data-groups", "4"])
             .await
             .trim()
             .ends_with("has 4 data groups")
     };
-    until("the groups are open", is_open).await;
+    until("the cluster has four data groups", has_four_groups).await;
     let lowered = orama.run(&["cluster", "data-groups", "3"]).await;
     assert!(lowered.stderr.contains("cannot be removed"), "{lowered:?}");
     tenants.extend(
         join_all((0..9).map(|n| tenant_with_marker(cluster.node(n % 4), format!("new-{n}")))).await,
     );
-    let all = groups(cluster.node(2)).await;
-    assert!(old.iter().all(|(name, group)| all[name] == *group));
+    let placement = groups(cluster.node(2)).await;
+    assert!(old_placement.iter().all(|(name, group)| placement[name] == *group));
     for group in 1..=4 {
         assert!(
-            (2..=3).contains(&all.values().filter(|it| **it == group).count()),
-            "{all:?}"
+            (2..=3).contains(&placement.values().filter(|it| **it == group).count()),
+            "{placement:?}"
         );
     }
-    assert_eq!(cluster.group_of(0, "new-0").await, all["new-0"]);
+    assert_eq!(cluster.group_of(0, "new-0").await, placement["new-0"]);
     assert!(orama.ok(&["namespace", "list"]).await.contains("data-4"));
     verify(cluster.node(worker), &tenants).await;
-    count(&tenants[0], 2).await;
+    increment_and_expect(&tenants[0], 2).await;
 
     let erased = tenants
         .iter()
-        .position(|it| all[&it.namespace] == 4)
+        .position(|it| placement[&it.namespace] == 4)
         .unwrap();
     let erased = tenants.remove(erased).namespace;
     let is_stored = || {
@@ -113,7 +113,7 @@ async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
     };
     assert!(is_stored());
     orama.ok(&["namespace", "delete", &erased, "--force"]).await;
-    until("the erasure", async || !is_stored()).await;
+    until("the namespace is erased", async || !is_stored()).await;
 
     // A backup does not depend on the number of groups.
     let (backup, key) = (tempfile::tempdir().unwrap(), "A".repeat(43) + "=");
@@ -148,20 +148,20 @@ async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
         .await;
     assert!(report.contains("data-4"), "{report}");
     // The report names the directory with the newest metadata.
-    let best = (0..3)
+    let newest = (0..3)
         .find(|i| report.contains(&format!("--data-dir {}", dirs[*i])))
         .unwrap();
-    let mut recover = vec!["node", "recover", "--yes", "--data-dir", &dirs[best]];
-    recover.extend((0..3).filter(|i| *i != best).map(|i| dirs[i].as_str()));
+    let mut recover = vec!["node", "recover", "--yes", "--data-dir", &dirs[newest]];
+    recover.extend((0..3).filter(|i| *i != newest).map(|i| dirs[i].as_str()));
     Orama::new().ok(&recover).await;
     cluster
-        .node_mut(best)
+        .node_mut(newest)
         .reconfigure(|builder| builder.env("ORAMA_DATA_GROUPS", "9"));
-    cluster.start_node(best).await;
-    verify(cluster.node(best), &tenants).await;
+    cluster.start_node(newest).await;
+    verify(cluster.node(newest), &tenants).await;
     assert!(
         cluster
-            .node(best)
+            .node(newest)
             .log()
             .contains("--data-groups applies only to a new cluster")
     );
@@ -174,18 +174,18 @@ async fn nine_members_share_the_writes_of_thirty_namespaces() {
     for _ in 3..9 {
         cluster.add().await;
     }
-    let is_balanced = |status: &ClusterStatus| {
-        let holds = |id| {
+    let imbalance = |status: &ClusterStatus| {
+        let replica_count = |id| {
             status.groups[1..]
                 .iter()
                 .filter(|it| it.voters.contains(id))
                 .count()
         };
-        let counts = Vec::from_iter(status.nodes.iter().map(|node| holds(&node.id)));
+        let counts = Vec::from_iter(status.nodes.iter().map(|node| replica_count(&node.id)));
         let is_moving = status.groups[1..].iter().any(|it| !it.learners.is_empty());
         (counts != [3; 9] || is_moving).then(|| format!("{counts:?}"))
     };
-    cluster.wait_until(0, is_balanced).await;
+    cluster.wait_until(0, imbalance).await;
     let tenants =
         join_all((0..30).map(|n| tenant_with_marker(cluster.node(n % 9), format!("tenant-{n}"))))
             .await;

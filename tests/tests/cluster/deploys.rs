@@ -15,7 +15,7 @@ const NODES: usize = 3;
 /// The header that names the node that ran a function.
 const RAN_ON: &str = "x-orama-node";
 
-async fn three(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
+async fn start_three_nodes(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
     let options = Options {
         env: vec![compiler.variable()],
         ..Options::default()
@@ -61,12 +61,12 @@ async fn call_steadily(
         }));
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let seen = futures::future::join_all(calls).await;
-    seen.into_iter().map(|call| call.unwrap()).collect()
+    let finished_calls = futures::future::join_all(calls).await;
+    finished_calls.into_iter().map(|call| call.unwrap()).collect()
 }
 
 /// Retries a request while it returns 503, because a busy machine may cause an election.
-async fn retried<F: Future<Output = Reply>>(request: impl Fn() -> F) -> Reply {
+async fn retry_on_503<F: Future<Output = Reply>>(request: impl Fn() -> F) -> Reply {
     let began = Instant::now();
     loop {
         let reply = request().await;
@@ -99,7 +99,7 @@ fn assert_ready_everywhere(reply: &Reply, replaces: Option<u64>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     let compiler = HeldCompiler::default();
-    let (cluster, tenants) = three(&compiler).await;
+    let (cluster, tenants) = start_three_nodes(&compiler).await;
     let version = |number: u64| {
         let module = guests::constant(&number.to_string());
         // Disable snapshots: on a busy machine, the module could seem slow enough to get one.
@@ -132,7 +132,7 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
             }
         };
         let reply = tokio::select! {
-            reply = retried(|| tenants[via].try_deploy(version(number))) => reply,
+            reply = retry_on_503(|| tenants[via].try_deploy(version(number))) => reply,
             never = compile => never,
         };
         assert_ready_everywhere(&reply.expect(201), Some(number - 1));
@@ -140,7 +140,7 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     }
     let path = "/v1/functions/greeting/rollback";
     let body = json!({"version": 1});
-    let rollback = retried(|| tenants[1].json(Method::POST, path, &body)).await;
+    let rollback = retry_on_503(|| tenants[1].json(Method::POST, path, &body)).await;
     assert_ready_everywhere(&rollback.expect(200), Some(1 + deploys));
     activations.push((Instant::now(), "1".to_owned()));
     await_calls(&completed, 6 * NODES).await;
@@ -148,30 +148,30 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
 
     let (mut calls, mut longest) = (0, Duration::ZERO);
     for (node, caller) in callers.into_iter().enumerate() {
-        let seen = caller.await.unwrap();
+        let finished_calls = caller.await.unwrap();
         // Only CPU load may cause forwarding. Any other forwarded call would mean that the module was not ready.
         let name = cluster.name(node);
-        let forwarded = seen.iter().filter(|s| s.response.header(RAN_ON) != name);
-        let for_cpu = r#"orama_forwarded_total{reason="cpu"}"#;
-        let for_cpu = cluster.node(node).metric(for_cpu).await;
-        assert_eq!(forwarded.count() as f64, for_cpu);
+        let forwarded = finished_calls.iter().filter(|s| s.response.header(RAN_ON) != name);
+        let cpu_forwards = r#"orama_forwarded_total{reason="cpu"}"#;
+        let cpu_forwards = cluster.node(node).metric(cpu_forwards).await;
+        assert_eq!(forwarded.count() as f64, cpu_forwards);
         for Call {
             began,
             took,
             response,
-        } in seen
+        } in finished_calls
         {
             let output = String::from_utf8(response.expect(200).body).unwrap();
-            let now = activations
+            let active_index = activations
                 .iter()
                 .rposition(|(at, _)| *at <= began)
                 .unwrap();
             // The next version may be active already, because its deploy returns a little later.
-            let mut allowed = activations[now..].iter().take(2);
+            let mut allowed = activations[active_index..].iter().take(2);
             assert!(
                 allowed.any(|(_, text)| *text == output),
                 "{output:?} after {:?}",
-                activations[now].1
+                activations[active_index].1
             );
             longest = longest.max(took);
             calls += 1;
@@ -190,7 +190,7 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_the_module_forwards_calls() {
     let compiler = HeldCompiler::default();
-    let (mut cluster, tenants) = three(&compiler).await;
+    let (mut cluster, tenants) = start_three_nodes(&compiler).await;
     let old = guests::constant("1");
     tenants[0].deploy(Deploy::new("f", &old)).await;
     // A starting node loads only the newest version of a function.
@@ -217,7 +217,7 @@ async fn node_without_the_module_forwards_calls() {
         }
     };
     tokio::select! {
-        loaded = tokio::time::timeout(PATIENCE, loaded) => loaded.expect("never loaded"),
+        loaded = tokio::time::timeout(PATIENCE, loaded) => loaded.expect("n3 did not load the module"),
         never = compile => never,
     }
 }
@@ -230,10 +230,10 @@ async fn starts_from_a_snapshot(tenant: &Tenant) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_has_the_snapshot_before_the_first_call() {
     let compiler = HeldCompiler::default();
-    let (mut cluster, tenants) = three(&compiler).await;
+    let (mut cluster, tenants) = start_three_nodes(&compiler).await;
     for digit in [1, 2] {
         let deploy = || Deploy::new("f", &guests::slow_to_start(digit));
-        retried(|| tenants[0].try_deploy(deploy()))
+        retry_on_503(|| tenants[0].try_deploy(deploy()))
             .await
             .expect(201);
         for tenant in &tenants {
@@ -246,12 +246,12 @@ async fn every_node_has_the_snapshot_before_the_first_call() {
     cluster.start_node(2).await;
     let began = Instant::now();
     while !starts_from_a_snapshot(&tenants[2]).await {
-        assert!(began.elapsed() < PATIENCE, "never made");
+        assert!(began.elapsed() < PATIENCE, "the snapshot was not recreated");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     // That node has neither module nor snapshot of the first version.
     let (path, body) = ("/v1/functions/f/rollback", json!({"version": 1}));
-    let rollback = retried(|| tenants[2].json(Method::POST, path, &body)).await;
+    let rollback = retry_on_503(|| tenants[2].json(Method::POST, path, &body)).await;
     rollback.expect(200);
     assert!(starts_from_a_snapshot(&tenants[2]).await);
     assert_eq!(tenants[2].invoke("f", "").await.expect(200).text(), "1");

@@ -113,11 +113,11 @@ fn marker_encodings() -> Vec<String> {
     all
 }
 
-/// Waits until `missing` returns nothing.
-async fn until(missing: impl Fn() -> Option<String>) {
+/// Waits until `unmet_condition` returns `None`.
+async fn until(unmet_condition: impl Fn() -> Option<String>) {
     let began = Instant::now();
-    while let Some(missing) = missing() {
-        assert!(began.elapsed() < PATIENCE, "{missing}");
+    while let Some(problem) = unmet_condition() {
+        assert!(began.elapsed() < PATIENCE, "{problem}");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
@@ -217,12 +217,12 @@ async fn deleted_tenant_is_erased_from_every_file_of_every_node() {
         let erased = cluster.node(i).data_dir().join("erased");
         until(|| (!erased.exists()).then(|| format!("{} is missing", erased.display()))).await;
     }
-    let none_is_overdue = |status: &ClusterStatus| {
+    let overdue_node = |status: &ClusterStatus| {
         let mut nodes = status.nodes.iter().chain(&status.workers);
         let late = nodes.find(|node| !node.erasure_overdue.is_empty());
         late.map(|node| format!("{} is overdue", node.name))
     };
-    cluster.wait_until(0, none_is_overdue).await;
+    cluster.wait_until(0, overdue_node).await;
     assert_intact(&cluster, &neighbour, &file).await;
 
     cluster.kill_all();

@@ -236,9 +236,9 @@ async fn chaos(net: Net, length: Duration) {
         count(|o| *o == Outcome::Failed),
         count(|o| *o == Outcome::Unknown),
     );
-    let checked = Instant::now();
+    let check_began = Instant::now();
     let violations = history::check(&events);
-    println!("checked in {:?}", checked.elapsed());
+    println!("checked in {:?}", check_began.elapsed());
     if let Some(first) = violations.first() {
         panic!(
             "{} registers are wrong (ORAMA_TEST_SEED={seed}); {first}",
@@ -265,19 +265,19 @@ async fn check_partitions(net: Net) {
     cluster.converged(THREE_NODES).await;
     cluster.isolate(2);
     for (via, silent) in [(0, vec!["n3"]), (2, vec!["n1", "n2"])] {
-        let is_unreachable = |status: &orama_proto::api::ClusterStatus| {
+        let silent_mismatch = |status: &orama_proto::api::ClusterStatus| {
             (status.silent != silent).then(|| format!("silent: {:?}", status.silent))
         };
-        cluster.wait_until(via, is_unreachable).await;
+        cluster.wait_until(via, silent_mismatch).await;
     }
     cluster.heal();
     cluster.converged(THREE_NODES).await;
     // A one-way cut also makes a node unreachable, because its responses are lost.
     cluster.cut_one_way(1, 0);
-    let is_unreachable = |status: &orama_proto::api::ClusterStatus| {
+    let silent_mismatch = |status: &orama_proto::api::ClusterStatus| {
         (status.silent != ["n2"]).then(|| format!("silent: {:?}", status.silent))
     };
-    cluster.wait_until(0, is_unreachable).await;
+    cluster.wait_until(0, silent_mismatch).await;
     cluster.heal();
     cluster.converged(THREE_NODES).await;
 }

@@ -50,9 +50,9 @@ async fn failover_resumes_writes_and_does_not_fail_invocations() {
     cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("leader").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-    let data = *cluster.data_groups(0).await.first().expect("a data group");
+    let data_group = *cluster.data_groups(0).await.first().expect("a data group");
     for round in 0..orama_tests::size(2, 4) {
-        let group = if round % 2 == 0 { 0 } else { data };
+        let group = if round % 2 == 0 { 0 } else { data_group };
         let leader = cluster.leader(0, group).await.expect("a leader");
         let others: Vec<usize> = (0..3).filter(|i| *i != leader).collect();
         let load = Invocations::start("echo", 4, Duration::from_millis(2));

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const LIMITS: &str = "/v1/admin/namespaces/shop/limits";
 const SUSPEND: &str = "/v1/admin/namespaces/shop/suspend";
 
-async fn set(node: &Node, path: &str, limits: Value) -> Reply {
+async fn set_limits(node: &Node, path: &str, limits: Value) -> Reply {
     node.admin(Method::PATCH, path, Some(json!({"limits": limits})))
         .await
 }
@@ -49,7 +49,7 @@ async fn members_and_workers_share_one_limit() {
     shop.deploy(gate::function("waits", "")).await;
     let shops = [0, 1, worker].map(|node| cluster.node(node).client_for(&shop));
 
-    set(cluster.node(1), LIMITS, json!({"requests": "3/h"}))
+    set_limits(cluster.node(1), LIMITS, json!({"requests": "3/h"}))
         .await
         .expect(200);
     for (count, shop) in shops.iter().enumerate() {
@@ -64,7 +64,7 @@ async fn members_and_workers_share_one_limit() {
     }
 
     let limits = json!({"requests": "default", "concurrency": "1"});
-    set(cluster.node(worker), LIMITS, limits).await.expect(200);
+    set_limits(cluster.node(worker), LIMITS, limits).await.expect(200);
     until_used(&cluster, "concurrency", "0").await;
     let (held, ()) = tokio::join!(shops[worker].invoke("waits", ""), async {
         gate::await_guests(&shop, 1).await;
@@ -110,8 +110,8 @@ async fn limits_require_all_members_and_workers_to_be_upgraded() {
         cluster.start_node(upgraded).await;
         let node = cluster.node(upgraded);
         for reply in [
-            set(node, LIMITS, json!({"requests": "1/s"})).await,
-            set(node, "/v1/admin/limits", json!({"requests": "1/s"})).await,
+            set_limits(node, LIMITS, json!({"requests": "1/s"})).await,
+            set_limits(node, "/v1/admin/limits", json!({"requests": "1/s"})).await,
             node.admin(Method::POST, SUSPEND, None).await,
         ] {
             match upgraded == worker {

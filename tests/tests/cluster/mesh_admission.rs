@@ -19,8 +19,8 @@ async fn rejected_connections(node: &Node) -> f64 {
 }
 
 /// Sends bytes. Unless `hang_up` is set, asserts that the node closes the connection in time.
-async fn send(to: SocketAddr, bytes: &[u8], hang_up: bool) {
-    let mut stream = TcpStream::connect(to).await.expect("the mesh port listens");
+async fn send(address: SocketAddr, bytes: &[u8], hang_up: bool) {
+    let mut stream = TcpStream::connect(address).await.expect("the mesh port listens");
     let _ = stream.write_all(bytes).await;
     if hang_up {
         return;
@@ -48,7 +48,7 @@ async fn garbage_on_the_mesh_port_is_rejected_and_counted() {
     cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("strangers").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-    let (node, to) = (cluster.node(0), cluster.mesh_socket(0));
+    let (node, address) = (cluster.node(0), cluster.mesh_socket(0));
     let (before, resident) = (rejected_connections(node).await, node.resident_bytes());
 
     // A valid libp2p protocol negotiation. Some inputs follow it with a maximum-length Noise message or frame.
@@ -80,7 +80,7 @@ async fn garbage_on_the_mesh_port_is_rejected_and_counted() {
     ];
     let mut tasks = tokio::task::JoinSet::new();
     for (i, bytes) in kinds.iter().cycle().take(64).cloned().enumerate() {
-        tasks.spawn(async move { send(to, &bytes, i % 3 == 0).await });
+        tasks.spawn(async move { send(address, &bytes, i % 3 == 0).await });
     }
     while let Some(done) = tasks.join_next().await {
         done.unwrap();
@@ -133,7 +133,7 @@ async fn wrong_cluster_secret_is_rejected_and_logged() {
     assert_cannot_join(&cluster, "another-secret-of-enough-length", &[]).await;
     assert!(
         rejected_connections(cluster.node(0)).await > before,
-        "a counter rose"
+        "the rejection was not counted"
     );
     let log = cluster.node(0).log();
     let is_logged = log

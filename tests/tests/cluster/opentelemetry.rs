@@ -116,12 +116,12 @@ async fn forwarded_order() -> Vec<Span> {
     assert_eq!(span(INVOKE).parent, "");
     let queued = &span("queue mailer").time;
     assert!(span("order").time.contains(&queued.start) && queued.end <= span("mailer").time.start);
-    let sent = format!("00-{trace}-{}-01", span("GET").id);
+    let traceparent = format!("00-{trace}-{}-01", span("GET").id);
     let fetched = upstream.take();
     assert!(
         fetched
             .iter()
-            .any(|item| item.header("traceparent") == sent)
+            .any(|item| item.header("traceparent") == traceparent)
     );
     collector.spans.retain(|span| span.trace == trace);
     collector.spans
@@ -178,7 +178,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
     let spans = forwarded_order().await;
 
     let [zipkin, query, query_grpc, collector_grpc] = [(); 4].map(|()| free_port());
-    let unused = [
+    let unused_servers = [
         "admin.http.",
         "collector.http-server.",
         "http-server.",
@@ -187,7 +187,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
         "processor.zipkin-compact.server-",
     ];
     let mut jaeger = tokio::process::Command::new(program.trim())
-        .args(unused.map(|server| format!("--{server}host-port=127.0.0.1:0")))
+        .args(unused_servers.map(|server| format!("--{server}host-port=127.0.0.1:0")))
         .arg(format!("--collector.zipkin.host-port={zipkin}"))
         .arg(format!(
             "--collector.grpc-server.host-port={collector_grpc}"
@@ -216,7 +216,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
         }
     }
     let url = format!("http://{query}/api/traces/{}", spans[0].trace);
-    let shown = loop {
+    let jaeger_trace = loop {
         if let Ok(reply) = client.get(&url).send().await
             && let Ok(mut found) = reply.json::<Value>().await
             && found["data"][0]["spans"].as_array().map(Vec::len) == Some(spans.len())
@@ -226,7 +226,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
         pause().await;
     };
     let (mut roots, mut nodes) = (0, BTreeSet::new());
-    for span in shown["spans"].as_array().unwrap() {
+    for span in jaeger_trace["spans"].as_array().unwrap() {
         let (id, parent) = (&span["spanID"], &span["references"][0]["spanID"]);
         let mut tags = span["tags"].as_array().unwrap().iter();
         let node = &tags
@@ -244,7 +244,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
         roots += usize::from(parent.is_null());
         nodes.insert(node.as_str().unwrap());
     }
-    assert_eq!((roots, nodes.len()), (1, 2), "{shown:#}");
+    assert_eq!((roots, nodes.len()), (1, 2), "{jaeger_trace:#}");
 }
 
 fn for_zipkin(span: &Span) -> Value {

@@ -47,14 +47,14 @@ async fn assert_serves_all(cluster: &Cluster, i: usize, tenants: &[Tenant], file
 
 /// Waits until a file has three replicas. New members get theirs in the background.
 async fn await_replicated(tenant: &Tenant, file: &str) {
-    let limit = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let status = tenant.get(&format!("/v1/storage/status/{file}")).await;
         let status = status.expect(200).json();
         if status["replication_factor"] == 3 {
             return;
         }
-        assert!(Instant::now() < limit, "{status}");
+        assert!(Instant::now() < deadline, "{status}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -89,7 +89,7 @@ async fn sole_survivor_recovers_and_new_nodes_join_it() {
     }
     let file = upload(&tenants[0]).await;
     cluster.converged(THREE_NODES).await;
-    let old = cluster.status(SURVIVOR).await.cluster_id;
+    let old_cluster_id = cluster.status(SURVIVOR).await.cluster_id;
 
     let running = recover(&cluster, &[]).await.expect_code(1);
     assert!(running.stderr.contains("in use"), "{running:?}");
@@ -106,13 +106,13 @@ async fn sole_survivor_recovers_and_new_nodes_join_it() {
     ] {
         assert!(dry_run.stdout.contains(words), "{dry_run:?}");
     }
-    let done = recover(&cluster, &["--yes"]).await.expect_code(0);
-    assert!(done.stdout.contains("only member"), "{done:?}");
+    let output = recover(&cluster, &["--yes"]).await.expect_code(0);
+    assert!(output.stdout.contains("only member"), "{output:?}");
 
     cluster.start_node(SURVIVOR).await;
     assert_serves_all(&cluster, SURVIVOR, &tenants, &file).await;
     let status = cluster.status(SURVIVOR).await;
-    assert_ne!(status.cluster_id, old);
+    assert_ne!(status.cluster_id, old_cluster_id);
     assert_eq!(status.nodes.len(), 1, "{status:?}");
     let namespaces = cluster
         .node(SURVIVOR)
@@ -168,10 +168,10 @@ fn restore_copy(cluster: &Cluster, i: usize, from: &Path) {
 async fn node_with_newer_metadata_does_not_join_a_quorum_restored_from_old_copies() {
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;
-    let old = tempfile::tempdir().unwrap();
+    let old_copies = tempfile::tempdir().unwrap();
     for i in 0..2 {
         cluster.stop(i).await;
-        save_copy(&cluster, i, old.path());
+        save_copy(&cluster, i, old_copies.path());
         cluster.start_node(i).await;
         cluster.converged(THREE_NODES).await;
     }
@@ -181,8 +181,8 @@ async fn node_with_newer_metadata_does_not_join_a_quorum_restored_from_old_copie
     }
     cluster.converged(THREE_NODES).await;
     cluster.kill_all();
-    restore_copy(&cluster, 0, old.path());
-    restore_copy(&cluster, 1, old.path());
+    restore_copy(&cluster, 0, old_copies.path());
+    restore_copy(&cluster, 1, old_copies.path());
     // Remove the start counters, which releases before 0.2.6 did not have.
     for i in 0..3 {
         std::fs::remove_file(cluster.node(i).data_dir().join("starts")).unwrap();
@@ -209,8 +209,8 @@ async fn outdated_data_directory_is_rejected() {
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;
     cluster.stop(SURVIVOR).await;
-    let old = tempfile::tempdir().unwrap();
-    save_copy(&cluster, SURVIVOR, old.path());
+    let old_copies = tempfile::tempdir().unwrap();
+    save_copy(&cluster, SURVIVOR, old_copies.path());
     cluster.start_node(SURVIVOR).await;
     for number in 0..5 {
         cluster.node(0).tenant(&format!("newer{number}")).await;
@@ -224,7 +224,7 @@ async fn outdated_data_directory_is_rejected() {
     }
     cluster.await_ready(0).await;
     cluster.await_ready(1).await;
-    restore_copy(&cluster, SURVIVOR, old.path());
+    restore_copy(&cluster, SURVIVOR, old_copies.path());
     let failure = cluster.try_start_node(SURVIVOR).await.unwrap_err();
     let reason = "its data directory is an older copy";
     assert!(failure.stderr.contains(reason), "{}", failure.stderr);
@@ -238,10 +238,10 @@ async fn outdated_data_directory_is_rejected() {
 async fn directories_copied_at_different_times_need_recovery() {
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;
-    let old = tempfile::tempdir().unwrap();
+    let old_copies = tempfile::tempdir().unwrap();
     for i in 0..3 {
         cluster.stop(i).await;
-        save_copy(&cluster, i, old.path());
+        save_copy(&cluster, i, old_copies.path());
         cluster.start_node(i).await;
         cluster.node(i).tenant(&format!("after{i}")).await;
         cluster.converged(THREE_NODES).await;
@@ -252,7 +252,7 @@ async fn directories_copied_at_different_times_need_recovery() {
     assert!(!log.contains("the link to a node broke"), "{log}");
     cluster.kill_all();
     for i in 0..3 {
-        restore_copy(&cluster, i, old.path());
+        restore_copy(&cluster, i, old_copies.path());
     }
     cluster.allow_error("its data directory is an older copy");
     // Start the node with the newest copy first, so that the others cannot form a quorum without it.
@@ -278,13 +278,13 @@ async fn directories_copied_at_different_times_need_recovery() {
     cluster.kill_all();
     recover(&cluster, &["--yes"]).await.expect_code(0);
     cluster.start_node(SURVIVOR).await;
-    let known = cluster
+    let namespaces = cluster
         .node(SURVIVOR)
         .admin(Method::GET, "/v1/admin/namespaces", None);
-    let known = known.await.expect(200).json().to_string();
+    let namespaces = namespaces.await.expect(200).json().to_string();
     assert!(
-        known.contains("after0") && known.contains("after1"),
-        "{known}"
+        namespaces.contains("after0") && namespaces.contains("after1"),
+        "{namespaces}"
     );
 }
 
@@ -300,14 +300,14 @@ async fn documented_steps_recover_from_the_loss_of_any_one_or_two_nodes() {
         .done();
     cluster.converged(THREE_NODES).await;
     cluster.kill_all();
-    let all = tempfile::tempdir().unwrap();
+    let copies = tempfile::tempdir().unwrap();
     for i in 0..3 {
-        save_copy(&cluster, i, all.path());
+        save_copy(&cluster, i, copies.path());
     }
     let cases: [&[usize]; 6] = [&[0], &[0, 1], &[1], &[0, 2], &[2], &[1, 2]];
     for lost in cases.into_iter().take(size(2, 6)) {
         for i in 0..3 {
-            restore_copy(&cluster, i, all.path());
+            restore_copy(&cluster, i, copies.path());
         }
         lost.iter().for_each(|i| cluster.wipe(*i));
         let survivors: Vec<usize> = (0..3).filter(|i| !lost.contains(i)).collect();
@@ -315,8 +315,8 @@ async fn documented_steps_recover_from_the_loss_of_any_one_or_two_nodes() {
             let dir = cluster.node(alone).data_dir().to_str().unwrap();
             let args = ["node", "recover", "--yes", "--data-dir", dir];
             let orama = Orama::new();
-            let done = orama.run_in(orama.home(), &args).await;
-            done.expect_code(0);
+            let output = orama.run_in(orama.home(), &args).await;
+            output.expect_code(0);
         }
         survivors.iter().for_each(|i| cluster.spawn(*i));
         for i in &survivors {

@@ -65,18 +65,18 @@ async fn all_nodes_return_at_other_addresses_at_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_returns_under_its_old_name_with_an_empty_disk() {
     let (mut cluster, tenant) = three_with_a_function().await;
-    let old = cluster.id_of(2).await;
+    let old_id = cluster.id_of(2).await;
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
     cluster.converged(THREE_NODES).await;
-    let new = cluster.id_of(2).await;
-    assert_ne!(old, new, "its key was on the disk");
+    let new_id = cluster.id_of(2).await;
+    assert_ne!(old_id, new_id, "a wiped node must get a new identity");
     for i in 0..3 {
         let status = cluster.status(i).await;
         for group in &status.groups {
             assert!(
-                !group.voters.contains(&old) && !group.learners.contains(&old),
+                !group.voters.contains(&old_id) && !group.learners.contains(&old_id),
                 "the old replica is out of {}: {status:?}",
                 group.name
             );

@@ -55,7 +55,7 @@ async fn invocation_without_a_free_slot_is_forwarded() {
     tenants[0].deploy(streams).await;
     await_idle(&cluster).await;
     let reply = tenants[0].invoke("echo", "2").await;
-    assert_eq!(ran_on(&cluster, &reply).await, 0, "local first");
+    assert_eq!(ran_on(&cluster, &reply).await, 0, "an idle node must run the call itself");
     await_idle(&cluster).await;
     let busy = tokio::spawn({
         let tenant = tenants[0].clone();
@@ -65,14 +65,14 @@ async fn invocation_without_a_free_slot_is_forwarded() {
     gate::await_guests(&tenants[0], 1).await;
     // Retry on 429: without a fresh load report from an idle peer, the invocation queues locally and times out.
     let began = Instant::now();
-    let last = loop {
+    let forwarded = loop {
         let reply = tenants[0].invoke("echo", "3").await;
         if reply.status != 429 {
             break reply.expect(200);
         }
-        assert!(began.elapsed() < PATIENCE, "no peer took it");
+        assert!(began.elapsed() < PATIENCE, "no peer accepted the invocation");
     };
-    assert_ne!(ran_on(&cluster, &last).await, 0);
+    assert_ne!(ran_on(&cluster, &forwarded).await, 0);
     // A streaming response cannot be forwarded, so this invocation waits for the slot.
     let streamed = tokio::spawn({
         let tenant = tenants[0].clone();
@@ -88,7 +88,7 @@ async fn invocation_without_a_free_slot_is_forwarded() {
     // The record is found through any node.
     let began = Instant::now();
     loop {
-        let found = records(&tenants[1], "echo", &last.request_id()).await;
+        let found = records(&tenants[1], "echo", &forwarded.request_id()).await;
         if found.len() == 1 {
             break;
         }
@@ -105,7 +105,7 @@ async fn kill_peer_during_invocation(key: Option<&str>) -> (Cluster, Vec<Tenant>
         let tenant = tenants[0].clone();
         async move { tenant.invoke("slow", "").await }
     });
-    running(&cluster, 0).await;
+    await_busy(&cluster, 0).await;
     let mut request = tenants[0].request(Method::POST, "/v1/functions/slow/invoke");
     if let Some(key) = key {
         request = request.header("Idempotency-Key", key);
@@ -125,7 +125,7 @@ async fn kill_peer_during_invocation(key: Option<&str>) -> (Cluster, Vec<Tenant>
         }
         assert!(
             began.elapsed() < Duration::from_secs(3),
-            "it runs on no peer"
+            "the invocation runs on no peer"
         );
     };
     cluster.kill(victim);
@@ -153,12 +153,12 @@ async fn await_idle(cluster: &Cluster) {
     }
 }
 
-async fn running(cluster: &Cluster, i: usize) {
+async fn await_busy(cluster: &Cluster, i: usize) {
     let began = Instant::now();
     while find_busy_node(cluster, &[i]).await.is_none() {
         assert!(
             began.elapsed() < Duration::from_secs(3),
-            "nothing runs on it"
+            "the node runs no invocation"
         );
     }
 }
@@ -170,11 +170,11 @@ async fn invocation_on_a_killed_peer_fails_and_is_not_repeated() {
     let text = reply.text().to_lowercase();
     assert!(
         text.contains("may have"),
-        "it says that the function may have run: {reply:?}"
+        "the error must say that the function may have run: {reply:?}"
     );
     // The invocation is not repeated on another node, either now or in the next seconds.
-    let settled = Instant::now();
-    while settled.elapsed() < Duration::from_secs(5) {
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(5) {
         for i in cluster.running() {
             let found = records(&tenants[i], "slow", &reply.request_id()).await;
             let finished = found.iter().filter(|r| r.error_message.is_empty()).count();

@@ -45,7 +45,7 @@ async fn until_response(tenant: &Tenant, function: &str, condition: impl Fn(&Rep
         if replies.iter().any(&condition) {
             return;
         }
-        assert!(began.elapsed() < PATIENCE, "not among {replies:?}");
+        assert!(began.elapsed() < PATIENCE, "no response meets the condition: {replies:?}");
     }
 }
 
@@ -58,7 +58,7 @@ async fn until_metric(node: &Node, name: &str, at_least: f64) {
 }
 
 /// Adds a trigger on the topic that is named after the function.
-fn triggered(deploy: Deploy, name: &str) -> Deploy {
+fn with_topic_trigger(deploy: Deploy, name: &str) -> Deploy {
     deploy.metadata("pubsub_topics", json!([name]))
 }
 
@@ -74,19 +74,19 @@ async fn node_forwards_to_a_new_worker_only_when_busy() {
     tenant.deploy(work()).await;
     until_response(&tenant, "work", |reply| reply.header(RAN_ON) == "n2").await;
     let member = cluster.node(0);
-    let by_cpu = r#"orama_forwarded_total{reason="cpu"}"#;
-    assert!(member.metric(by_cpu).await >= 1.0);
+    let cpu_forwards = r#"orama_forwarded_total{reason="cpu"}"#;
+    assert!(member.metric(cpu_forwards).await >= 1.0);
     for _ in 0..10 {
         assert_eq!(tenant.invoke("work", "").await.header(RAN_ON), "n1");
     }
 
     // A streaming response cannot be forwarded, however busy the node is.
     tenant.deploy(work().metadata("stream", json!(true))).await;
-    let before = member.metric(by_cpu).await;
+    let before = member.metric(cpu_forwards).await;
     for reply in burst(&tenant, "work", 12).await {
         reply.expect(200);
     }
-    assert_eq!(member.metric(by_cpu).await, before);
+    assert_eq!(member.metric(cpu_forwards).await, before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -102,7 +102,7 @@ async fn sleeping_invocations_do_not_count_as_cpu_load() {
         }
     };
     tokio::select! {
-        replies = burst(&tenant, "sleeper", 50) => panic!("they count as load: {replies:?}"),
+        replies = burst(&tenant, "sleeper", 50) => panic!("sleeping invocations count as load: {replies:?}"),
         () = settled => {}
     }
 }
@@ -110,7 +110,7 @@ async fn sleeping_invocations_do_not_count_as_cpu_load() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_of_events_reaches_a_new_worker() {
     let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
-    tenant.deploy(triggered(work(), "work")).await;
+    tenant.deploy(with_topic_trigger(work(), "work")).await;
     let (member, began, mut published) = (cluster.node(0), Instant::now(), 0.0);
     while cluster.node(1).metric("orama_invocations_total").await == 0.0 {
         assert!(began.elapsed() < PATIENCE, "the member keeps all events");
@@ -120,16 +120,16 @@ async fn a_backlog_of_events_reaches_a_new_worker() {
     }
     let on_worker = cluster.node(1).metric("orama_invocations_total").await;
     let on_member = member.metric("orama_invocations_total").await;
-    assert_eq!(on_member + on_worker, published, "each ran once");
+    assert_eq!(on_member + on_worker, published, "each event must run once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn function_concurrency_limit_applies_to_events_cluster_wide() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let mail = triggered(gate::function("mail", ""), "mail").metadata("concurrency", json!(3));
+    let mail = with_topic_trigger(gate::function("mail", ""), "mail").metadata("concurrency", json!(3));
     assert_eq!(tenant.deploy(mail).await.options.concurrency, Some(3));
-    let other = triggered(Deploy::new("other", &guests::echo()), "other");
+    let other = with_topic_trigger(Deploy::new("other", &guests::echo()), "other");
     tenant.deploy(other).await;
     for node in 0..3 {
         publish(&cluster.node(node).client_for(&tenant), "mail", 3).await;
@@ -141,7 +141,7 @@ async fn function_concurrency_limit_applies_to_events_cluster_wide() {
         publish(&tenant, "other", 1).await;
         let began = Instant::now();
         while tenant.logs("other").await.invocations.len() < round {
-            assert!(began.elapsed() < PATIENCE, "it waits behind the backlog");
+            assert!(began.elapsed() < PATIENCE, "the other function's event waits behind the backlog");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         assert_eq!(gate::waiting(&tenant).await, 3);
@@ -156,8 +156,8 @@ async fn function_concurrency_limit_applies_to_events_cluster_wide() {
     for reply in tokio::join!(burst(&tenant, "mail", 5), released).0 {
         reply.expect(200);
     }
-    let none = tenant.try_deploy(work().metadata("concurrency", json!(0)));
-    none.await
+    let zero_limit = tenant.try_deploy(work().metadata("concurrency", json!(0)));
+    zero_limit.await
         .expect_error(ErrorCode::ValidationFailed, &["concurrency", "1 and"]);
 }
 
@@ -175,8 +175,8 @@ async fn a_burst_runs_in_order_and_is_not_shed_by_default() {
         all.filter(|r| (r.started_at..r.completed_at).contains(&time))
             .count()
     };
-    let most = records.iter().map(|r| running_at(r.started_at)).max();
-    assert!(records.len() > 20 && most < Some(10), "{most:?} at once");
+    let peak_concurrency = records.iter().map(|r| running_at(r.started_at)).max();
+    assert!(records.len() > 20 && peak_concurrency < Some(10), "{peak_concurrency:?} at once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -185,7 +185,7 @@ async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
     let node = builder.env("ORAMA_SHED_ABOVE", "100ms").start().await;
     let (heavy, light) = (node.tenant("heavy").await, node.tenant("light").await);
     for tenant in [&heavy, &light] {
-        tenant.deploy(triggered(work(), "work")).await;
+        tenant.deploy(with_topic_trigger(work(), "work")).await;
         tenant.invoke("work", "").await.expect(200);
     }
     let flood = join_all((0..40).map(|_| async {
@@ -198,7 +198,7 @@ async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
             }
         }
     }));
-    let others = async {
+    let other_traffic = async {
         let shed = r#"orama_invocations_refused_total{reason="overloaded"}"#;
         until_metric(&node, shed, 50.0).await;
         publish(&heavy, "work", 5).await;
@@ -209,7 +209,7 @@ async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
     };
     tokio::select! {
         _ = flood => unreachable!(),
-        () = others => {}
+        () = other_traffic => {}
     }
     assert_eq!(
         node.metric("orama_events_total").await,

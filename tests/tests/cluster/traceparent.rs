@@ -54,7 +54,7 @@ async fn traceparent_propagates_through_forwarding_events_and_fetch() {
     let worker = cluster.add_worker().await;
     let tenant = cluster.node(0).tenant("shop").await;
     let via = cluster.node(worker).client_for(&tenant);
-    let traced = async |path: &str| {
+    let post_traced = async |path: &str| {
         let request = via.request(Method::POST, &format!("/v1/functions/{path}"));
         let reply = request.header("traceparent", HEADER).send().await.unwrap();
         assert!(reply.status().is_success(), "{reply:?}");
@@ -70,21 +70,21 @@ async fn traceparent_propagates_through_forwarding_events_and_fetch() {
     for round in 0.. {
         let order = fetcher(&format!("{}/{round}", upstream.url), "", "orders");
         tenant.deploy(Deploy::new("order", &order)).await;
-        let reply = traced("order/invoke").await;
+        let reply = post_traced("order/invoke").await;
         assert_eq!(next_traceparents(&upstream, 2).await, [HEADER; 2]);
         if reply.headers()["x-orama-node"] == member {
             break;
         }
         assert!(Instant::now() < deadline, "no call was forwarded");
     }
-    traced("mailer/invoke?async=1").await;
+    post_traced("mailer/invoke?async=1").await;
     assert_eq!(next_traceparents(&upstream, 1).await, [HEADER]);
 
     // The node does not invent a `traceparent`, or overwrite the function's own.
     tenant.invoke("order", "").await.expect(200);
     assert_eq!(next_traceparents(&upstream, 2).await, [""; 2]);
-    let own = fetcher(&upstream.url, r#"{"TraceParent":"own"}"#, "");
-    tenant.deploy(Deploy::new("own", &own)).await;
-    traced("own/invoke").await;
+    let with_own_header = fetcher(&upstream.url, r#"{"TraceParent":"own"}"#, "");
+    tenant.deploy(Deploy::new("own", &with_own_header)).await;
+    post_traced("own/invoke").await;
     assert_eq!(next_traceparents(&upstream, 1).await, ["own"]);
 }

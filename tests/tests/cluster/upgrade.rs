@@ -25,23 +25,23 @@ async fn use_new_features(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
         "metadata": {"name": "greet", "timeout_seconds": greet["version"]},
         "wasm_cid": greet["wasm_cid"],
     }]});
-    let time = json!({"cron_expression": "CRON_TZ=Europe/Berlin 0 3 * * *"});
-    let window = json!({"dmap": "default", "key": "n", "ttl": "1m"});
-    let once = json!({"dmap": "default", "key": "k", "value": 1, "if_absent": true});
+    let schedule = json!({"cron_expression": "CRON_TZ=Europe/Berlin 0 3 * * *"});
+    let incr_with_ttl = json!({"dmap": "default", "key": "n", "ttl": "1m"});
+    let put_if_absent = json!({"dmap": "default", "key": "k", "value": 1, "if_absent": true});
     vec![
-        ("a name", tenant.try_deploy(deploy("1st")).await),
+        ("a name that starts with a digit", tenant.try_deploy(deploy("1st")).await),
         ("subprotocols", tenant.try_deploy(sockets).await),
         ("a site", tenant.try_deploy(site).await),
         (
-            "together",
+            "an atomic deploy",
             post(tenant, "/v1/deployments", &atomic_deploy).await,
         ),
         (
             "a time zone",
-            post(tenant, "/v1/functions/greet/triggers", &time).await,
+            post(tenant, "/v1/functions/greet/triggers", &schedule).await,
         ),
-        ("a window", post(tenant, "/v1/cache/incr", &window).await),
-        ("once", post(tenant, "/v1/cache/put", &once).await),
+        ("an increment with a TTL", post(tenant, "/v1/cache/incr", &incr_with_ttl).await),
+        ("a put with if_absent", post(tenant, "/v1/cache/put", &put_if_absent).await),
     ]
 }
 
@@ -62,8 +62,8 @@ async fn new_features_are_rejected_until_all_members_are_upgraded() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).client_for(&shop);
-        for (description, reply) in use_new_features(&new).await {
+        let via_upgraded = cluster.node(upgraded).client_for(&shop);
+        for (description, reply) in use_new_features(&via_upgraded).await {
             match upgraded {
                 2 => assert!(
                     [200, 201].contains(&reply.status),
@@ -101,7 +101,7 @@ async fn worker_fails_to_join_members_without_worker_support() {
     // The older binary does not support `--worker`.
     assert!(!node.wait(Duration::from_secs(10)).await.success());
     node.reconfigure(|builder| builder.binary(orama_binary()));
-    let failure = node.try_start_again().await.expect_err("it must end");
+    let failure = node.try_start_again().await.expect_err("the worker must exit");
     let words = "upgrade all members first";
     assert!(failure.stderr.contains(words), "{}", failure.stderr);
 }
@@ -128,15 +128,15 @@ async fn assets_domains_and_public_files_require_upgraded_members() {
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
         let node = cluster.node(upgraded);
-        let new = node.client_for(&shop);
+        let via_upgraded = node.client_for(&shop);
         let deploy = || Deploy::new("site", &guests::constant("1"));
         for reply in [
-            new.try_deploy(deploy().metadata("stream", json!(true)))
+            via_upgraded.try_deploy(deploy().metadata("stream", json!(true)))
                 .await,
-            new.try_deploy(deploy().metadata("own_cors", json!(true)))
+            via_upgraded.try_deploy(deploy().metadata("own_cors", json!(true)))
                 .await,
-            new.try_deploy(deploy().field("pages", &assets)).await,
-            post(&new, "/v1/storage/url", &file).await,
+            via_upgraded.try_deploy(deploy().field("pages", &assets)).await,
+            post(&via_upgraded, "/v1/storage/url", &file).await,
             node.admin(Method::POST, "/v1/admin/domains", Some(domain.clone()))
                 .await,
         ] {
@@ -166,13 +166,13 @@ async fn scripts_are_rejected_until_every_member_can_run_them() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let new = cluster.node(upgraded).client_for(&shop);
-        let reply = new.try_deploy(Deploy::new("echo", &echo)).await;
+        let via_upgraded = cluster.node(upgraded).client_for(&shop);
+        let reply = via_upgraded.try_deploy(Deploy::new("echo", &echo)).await;
         match upgraded {
             2 => drop(reply.expect(201)),
             _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
         }
-        let admin = new.with_credential(cluster.node(upgraded).admin_token());
+        let admin = via_upgraded.with_credential(cluster.node(upgraded).admin_token());
         let restored = admin
             .call(Method::POST, "/v1/admin/restore/modules", echo.clone())
             .await;
@@ -205,7 +205,7 @@ async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let (new, id) = (cluster.node(upgraded).client_for(&shop), 10 * upgraded + 10);
+        let (via_upgraded, id) = (cluster.node(upgraded).client_for(&shop), 10 * upgraded + 10);
         let child = "INSERT INTO t VALUES (last_insert_rowid()) RETURNING a";
         let calls = json!([
             [format!(
@@ -214,7 +214,7 @@ async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
             [format!("INSERT INTO t(rowid) VALUES ({id})"), child],
             [child],
         ]);
-        let results = new.invoke("calls", calls.to_string()).await.json();
+        let results = via_upgraded.invoke("calls", calls.to_string()).await.json();
         assert_eq!(results[1], json!([null, id]));
         match upgraded {
             2 => assert_eq!(results[2], json!([id + 1])),

@@ -27,10 +27,10 @@ async fn invoke_everywhere(cluster: &Cluster, shop: &Tenant) -> u64 {
     sent
 }
 
-/// The tenant's invocations since `first`, once a report includes all nodes.
-async fn invocations(tenant: &Tenant, first: Month) -> u64 {
+/// The tenant's invocations since `first_month`, once a report includes all nodes.
+async fn invocations(tenant: &Tenant, first_month: Month) -> u64 {
     let began = Instant::now();
-    let (mut month, mut sum) = (first, 0);
+    let (mut month, mut sum) = (first_month, 0);
     while month <= Month::containing(Timestamp::now()) {
         let reply = tenant.get(&format!("/v1/usage/{month}")).await;
         let report = (reply.status == 200).then(|| reply.parse::<UsageReport>());
@@ -54,7 +54,7 @@ async fn invocations(tenant: &Tenant, first: Month) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn usage_stays_exact_when_nodes_restart_and_a_worker_leaves() {
-    let first = Month::containing(Timestamp::now());
+    let first_month = Month::containing(Timestamp::now());
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     cluster.converged(THREE_NODES).await;
     let worker = cluster.add_worker().await;
@@ -63,7 +63,7 @@ async fn usage_stays_exact_when_nodes_restart_and_a_worker_leaves() {
         .await;
     let mut sent = invoke_everywhere(&cluster, &shop).await;
     let through_worker = cluster.node(worker).client_for(&shop);
-    assert_eq!(invocations(&through_worker, first).await, sent);
+    assert_eq!(invocations(&through_worker, first_month).await, sent);
 
     sent += invoke_everywhere(&cluster, &shop).await;
     cluster.stop(worker).await;
@@ -75,13 +75,13 @@ async fn usage_stays_exact_when_nodes_restart_and_a_worker_leaves() {
         cluster.converged(THREE_NODES).await;
     }
     let shop = cluster.node(0).client_for(&shop);
-    assert_eq!(invocations(&shop, first).await, sent);
+    assert_eq!(invocations(&shop, first_month).await, sent);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
 async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
-    let first = Month::containing(Timestamp::now());
+    let first_month = Month::containing(Timestamp::now());
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()
@@ -99,7 +99,7 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
         let tenant = cluster.node(node).client_for(&shop);
         tenant.invoke("one", "").await.expect(200);
         if node == 0 {
-            let reply = tenant.get(&format!("/v1/usage/{first}")).await;
+            let reply = tenant.get(&format!("/v1/usage/{first_month}")).await;
             reply.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
             let stats = tenant.get("/v1/stats").await.expect(200).json();
             assert_eq!(stats["silent"], serde_json::json!(["n2", "n3"]));
@@ -126,5 +126,5 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
         cluster.wait_until(node, all_upgraded).await;
     }
     let shop = cluster.node(0).client_for(&shop);
-    assert_eq!(invocations(&shop, first).await, 3);
+    assert_eq!(invocations(&shop, first_month).await, 3);
 }

@@ -42,7 +42,7 @@ async fn worker_can_use_all_services_and_its_records_outlive_it() {
     let secret = via.invoke("reader", "KEY").await.expect(200);
     assert!(secret.text().contains("sésame"), "{secret:?}");
     let after = cluster.node(worker).metric("orama_invocations_total").await;
-    assert_eq!(after - before, 2.0, "they ran elsewhere");
+    assert_eq!(after - before, 2.0, "both calls must run on the worker");
 
     // The cache is the same everywhere.
     for (count, node) in [(1, &via), (2, &tenant), (3, &via)] {

@@ -57,22 +57,22 @@ impl Client {
     }
 
     /// Waits until a query returns at least this number, and returns it.
-    async fn await_count(&self, sql: &str, least: u64) -> u64 {
+    async fn await_count(&self, sql: &str, min_count: u64) -> u64 {
         let (began, mut turn) = (Instant::now(), 0);
         loop {
             turn += 1;
             let database = Database::for_tenant(&self.0[turn % self.0.len()]);
             let rows = database.query(sql, Vec::new()).await.ok();
             match rows.and_then(|rows| first_column(&rows).as_u64()) {
-                Some(count) if count >= least => return count,
-                count => assert!(began.elapsed() < PATIENCE, "{sql}: {count:?} of {least}"),
+                Some(count) if count >= min_count => return count,
+                count => assert!(began.elapsed() < PATIENCE, "{sql}: {count:?} of {min_count}"),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 }
 
-async fn finished(tenant: &Tenant, run: u64) -> Value {
+async fn await_finished(tenant: &Tenant, run: u64) -> Value {
     let began = Instant::now();
     loop {
         let reply = tenant.get(&format!("/v1/runs/run-{run}")).await;
@@ -112,8 +112,8 @@ async fn survives_kills(runs: u64, kills: u64) {
         let invocations = join_all((0..KEYS).map(|key| client.invoke_in_order(key, round)));
         let failover = async {
             let began = Instant::now();
-            let begun = format!("SELECT count(*) FROM effects WHERE run >= {first}");
-            let effects = client.await_count(&begun, batch / 2).await;
+            let count_effects = format!("SELECT count(*) FROM effects WHERE run >= {first}");
+            let effects = client.await_count(&count_effects, batch / 2).await;
             interrupted += u64::from(effects < batch * TRANSACTIONS.len() as u64);
             let leader = loop {
                 if let Some(leader) = cluster.leader(0, group).await {
@@ -124,7 +124,7 @@ async fn survives_kills(runs: u64, kills: u64) {
             };
             cluster.kill(leader);
             // This query succeeds only once there is a new leader.
-            client.await_count(&begun, effects).await;
+            client.await_count(&count_effects, effects).await;
             cluster.start_node(leader).await;
         };
         tokio::join!(starts, invocations, failover);
@@ -133,7 +133,7 @@ async fn survives_kills(runs: u64, kills: u64) {
 
     let mut expected = Vec::new();
     for run in 0..runs {
-        let details = finished(&shop, run).await;
+        let details = await_finished(&shop, run).await;
         assert_eq!(details["run"]["status"], "completed", "{details}");
         assert_eq!(details["steps"].as_array().unwrap().len(), 5, "{details}");
         // The output is the random result of `step.do`, which every replay must have seen.
@@ -154,10 +154,10 @@ async fn survives_kills(runs: u64, kills: u64) {
     for key in 0..KEYS {
         let sql = "SELECT n FROM seen WHERE key = ? ORDER BY rowid";
         let rows = database.query(sql, vec![json!(key)]).await.done();
-        let seen: Vec<_> = rows.iter().map(|row| row["n"].as_u64().unwrap()).collect();
+        let sequence: Vec<_> = rows.iter().map(|row| row["n"].as_u64().unwrap()).collect();
         // An invocation may be repeated, but never after its successor.
-        assert!(seen.is_sorted(), "key {key}: {seen:?}");
-        assert!(seen.len() as u64 > PER_KEY * kills, "no retry: {seen:?}");
+        assert!(sequence.is_sorted(), "key {key}: {sequence:?}");
+        assert!(sequence.len() as u64 > PER_KEY * kills, "no retry: {sequence:?}");
     }
 }
 
@@ -207,7 +207,7 @@ async fn large_runs_complete_despite_a_failover() {
     cluster.kill(leader);
     client.await_count("SELECT count(*) FROM totals", 2).await;
     for run in [0, 1] {
-        let details = finished(&client.0[(leader + 1) % 3], run).await;
+        let details = await_finished(&client.0[(leader + 1) % 3], run).await;
         assert_eq!(details["output"], count, "{}", details["run"]);
         assert_eq!(details["steps"].as_array().unwrap().len(), 2 * count + 2);
     }
@@ -261,7 +261,7 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
     let complete = async |run| {
         let path = format!("/v1/runs/run-{run}/signals/go");
         client.submit(0, &path, &[], json!(true)).await;
-        let details = finished(&shop, run).await;
+        let details = await_finished(&shop, run).await;
         assert_eq!(details["output"], 60, "{}", details["run"]);
     };
     for upgraded in 0..3 {

@@ -43,12 +43,12 @@ async fn cluster_survives_losing_the_zone_with_half_of_its_nodes() {
     let orama = Orama::new()
         .env("ORAMA_API_URL", cluster.node(2).url())
         .env("ORAMA_ADMIN_TOKEN", cluster.node(2).admin_token());
-    let shown = orama.ok(&["cluster", "status", "--wait"]).await;
-    assert!(shown.contains("ZONE") && shown.contains("west"), "{shown}");
+    let output = orama.ok(&["cluster", "status", "--wait"]).await;
+    assert!(output.contains("ZONE") && output.contains("west"), "{output}");
 
     // Not the address of a killed node, whose port another test may get.
-    let lost = format!("http://{}", free_port());
-    let surviving = cluster.node(3).url();
+    let dead_url = format!("http://{}", free_port());
+    let surviving_url = cluster.node(3).url();
     cluster.kill(0);
     cluster.kill(1);
     let leaderless = |status: &ClusterStatus| {
@@ -56,18 +56,18 @@ async fn cluster_survives_losing_the_zone_with_half_of_its_nodes() {
         let active: Vec<_> = active.by_ref().map(|node| Some(&node.id)).collect();
         let is_led = |leader: &Option<String>| active.contains(&leader.as_ref());
         let all_led = status.groups.iter().all(|group| is_led(&group.leader));
-        (active.len() > 2 || !all_led).then(|| "a group has no leader that is left".to_owned())
+        (active.len() > 2 || !all_led).then(|| "a group has no surviving leader".to_owned())
     };
     cluster.wait_until(2, leaderless).await;
     let checked = orama
-        .json(&["cluster", "check", "--through", &surviving])
+        .json(&["cluster", "check", "--through", &surviving_url])
         .await;
     assert_eq!(checked["checked"].as_array().map(Vec::len), Some(2));
 
     // The check names a node that does not work, and leaves nothing behind.
-    let failed = orama.run(&["cluster", "check", "--through", &lost]).await;
+    let failed = orama.run(&["cluster", "check", "--through", &dead_url]).await;
     assert!(
-        failed.code != 0 && failed.stderr.contains(&lost),
+        failed.code != 0 && failed.stderr.contains(&dead_url),
         "{failed:?}"
     );
     let namespaces = orama.ok(&["namespace", "list"]).await;
@@ -101,24 +101,24 @@ async fn files_move_to_new_zones_and_survive_the_loss_of_the_first() {
             .reconfigure(|builder| builder.env("ORAMA_ZONE", zone));
         cluster.start_node(node).await;
     }
-    let is_spread = |status: &ClusterStatus| {
+    let unspread_data_group = |status: &ClusterStatus| {
         let groups = status.groups[1..].to_vec();
         unspread_group(&ClusterStatus {
             groups,
             ..status.clone()
         })
     };
-    cluster.wait_until(3, is_spread).await;
-    let is_in = |node: usize, cid: &String| {
+    cluster.wait_until(3, unspread_data_group).await;
+    let has_file = |node: usize, cid: &String| {
         let dirs = std::fs::read_dir(cluster.node(node).data_dir().join("files")).unwrap();
         dirs.flatten().any(|dir| dir.path().join(cid).exists())
     };
-    until("the copies", async || {
-        files.iter().all(|cid| is_in(3, cid) && is_in(4, cid))
+    until("both new zones have every file", async || {
+        files.iter().all(|cid| has_file(3, cid) && has_file(4, cid))
     })
     .await;
     let is_idle = async |node| cluster.node(node).metric("orama_files_rebalancing").await == 0.0;
-    until("the records", async || {
+    until("rebalancing has finished", async || {
         !join_all((0..5).map(is_idle)).await.contains(&false)
     })
     .await;

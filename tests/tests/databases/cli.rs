@@ -18,7 +18,7 @@ async fn shell(orama: &Orama, lines: &str) -> (String, String, i32) {
     let mut stdin = child.stdin.take().expect("its stdin");
     stdin.write_all(lines.as_bytes()).await.expect("lines");
     drop(stdin);
-    let result = child.wait_with_output().await.expect("an end");
+    let result = child.wait_with_output().await.expect("the shell exits");
     (
         String::from_utf8(result.stdout).expect("UTF-8"),
         String::from_utf8(result.stderr).expect("UTF-8"),

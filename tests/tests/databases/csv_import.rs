@@ -49,8 +49,8 @@ async fn csv_import_creates_a_table_with_inferred_types() {
         );
         assert!(output.contains(&table), "{output}");
         assert!(output.contains("Imported 2 row(s)."), "{output}");
-        let all = format!("SELECT * FROM {file} ORDER BY id");
-        assert_eq!(query(&orama, &all).await, rows, "{file}");
+        let select_all = format!("SELECT * FROM {file} ORDER BY id");
+        assert_eq!(query(&orama, &select_all).await, rows, "{file}");
     }
     assert_eq!(tables(&orama).await, json!("excel plain typed"));
 }
@@ -71,21 +71,21 @@ async fn csv_export_and_import_round_trip() {
         orama.ok(&["db", "exec", sql]).await;
     }
     for table in ["t", "one"] {
-        let all = format!("SELECT * FROM {table} ORDER BY rowid");
-        let csv = orama.ok(&["db", "query", &all, "--csv"]).await;
+        let select_all = format!("SELECT * FROM {table} ORDER BY rowid");
+        let csv = orama.ok(&["db", "query", &select_all, "--csv"]).await;
         let file = format!("{table}.csv");
         write(&orama, &file, &csv);
         let copy = format!("copy_of_{table}");
         // Import into an existing table, and into a new table with inferred column types.
-        let new = format!("new_{table}");
-        for into in [&copy, &new] {
-            orama.ok(&["db", "import", &file, "--table", into]).await;
-            let sql = format!("SELECT * FROM {into} ORDER BY rowid");
+        let new_table = format!("new_{table}");
+        for target in [&copy, &new_table] {
+            orama.ok(&["db", "import", &file, "--table", target]).await;
+            let sql = format!("SELECT * FROM {target} ORDER BY rowid");
             let again = orama.ok(&["db", "query", &sql, "--csv"]).await;
-            assert_eq!(again, csv, "{into}");
+            assert_eq!(again, csv, "{target}");
         }
-        let lost = format!("SELECT * FROM {table} EXCEPT SELECT * FROM {copy}");
-        assert_eq!(query(&orama, &lost).await, json!([]), "{table}");
+        let missing_rows = format!("SELECT * FROM {table} EXCEPT SELECT * FROM {copy}");
+        assert_eq!(query(&orama, &missing_rows).await, json!([]), "{table}");
     }
 }
 

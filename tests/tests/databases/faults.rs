@@ -55,26 +55,26 @@ async fn chaos(net: Net, length: Duration) {
     let mut rng = Rng::new(seed);
     let chaos = Chaos::new(net, NODES);
     let mut options = chaos.options();
-    let every = ("ORAMA_SNAPSHOT_EVERY".into(), SNAPSHOT_EVERY.into());
-    options.env.push(every);
+    let snapshot_setting = ("ORAMA_SNAPSHOT_EVERY".into(), SNAPSHOT_EVERY.into());
+    options.env.push(snapshot_setting);
     let mut cluster = Cluster::start(NODES, options).await;
     cluster.converged(THREE_NODES).await;
 
     let recorder = Recorder::default();
-    let mut all = Vec::new();
+    let mut all_workloads = Vec::new();
     for namespace in NAMESPACES {
-        all.push(workloads(&cluster, namespace, &recorder).await);
+        all_workloads.push(workloads(&cluster, namespace, &recorder).await);
     }
     // The pause between two operations of a client.
     let pause = Duration::from_millis(size(75, 25));
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
-    for (at, workloads) in all.iter().enumerate() {
+    for (index, workloads) in all_workloads.iter().enumerate() {
         for i in 0..2 {
-            let name = format!("r{at}{i}");
+            let name = format!("r{index}{i}");
             let rows = workloads.rows.clone();
             clients.spawn(rows.client(name, rng.fork(), pause, stopped.clone()));
-            let name = format!("l{at}{i}");
+            let name = format!("l{index}{i}");
             let lists = workloads.lists.clone();
             clients.spawn(lists.client(name, rng.fork(), pause * 2, stopped.clone()));
             let bank = workloads.bank.clone();
@@ -109,7 +109,7 @@ async fn chaos(net: Net, length: Duration) {
     }
     cluster.converged(THREE_NODES).await;
 
-    for workloads in &all {
+    for workloads in &all_workloads {
         workloads.rows.final_reads().await;
         workloads.lists.final_reads().await;
         workloads.bank.verify().await;
@@ -147,7 +147,7 @@ async fn chaos(net: Net, length: Duration) {
             violations.len()
         );
     }
-    for workloads in &all {
+    for workloads in &all_workloads {
         let history = workloads.lists.history();
         let violations = history::lists::check(&history);
         assert!(

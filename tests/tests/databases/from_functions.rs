@@ -351,11 +351,11 @@ async fn one_invocation_makes_thousands_of_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_function_sees_its_own_writes_at_every_level_on_every_node() {
     let cluster = Cluster::start(3, Options::default()).await;
-    let all = Convergence {
+    let three_nodes = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(all).await;
+    cluster.converged(three_nodes).await;
     let first = tenant(cluster.node(0), "own").await;
     calls(
         &first,

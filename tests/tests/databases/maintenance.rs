@@ -54,11 +54,11 @@ async fn disk_usage_is_reported_per_namespace_and_space_is_reclaimed() {
     );
     let began = Instant::now();
     loop {
-        let now = operator.json(&usage).await;
-        if bytes(&now) < 8 << 20 {
+        let current_usage = operator.json(&usage).await;
+        if bytes(&current_usage) < 8 << 20 {
             break;
         }
-        assert!(began.elapsed() < PATIENCE, "{now}");
+        assert!(began.elapsed() < PATIENCE, "{current_usage}");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     let rows = orama.json(&["db", "query", "SELECT id, a FROM kept"]).await;
@@ -92,7 +92,7 @@ async fn replicas_stay_equal_after_space_is_reclaimed() {
         if equal.await.iter().all(|replica| replica.bytes < 8 << 20) {
             break;
         }
-        assert!(began.elapsed() < PATIENCE, "the space did not come back");
+        assert!(began.elapsed() < PATIENCE, "the space was not reclaimed");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     let more = "INSERT INTO kept SELECT random() FROM kept";
@@ -132,18 +132,18 @@ async fn slow_statements_are_listed_without_values() {
         .expect(200)
         .json();
     let statements = list["statements"].as_array().unwrap();
-    let found = |sql: &str| statements.iter().find(|item| item["sql"] == sql).unwrap();
-    let scans = found("SELECT id FROM t WHERE mail = ?");
+    let stats_of = |sql: &str| statements.iter().find(|item| item["sql"] == sql).unwrap();
+    let scans = stats_of("SELECT id FROM t WHERE mail = ?");
     assert_eq!(scans["runs"], 2, "{list}");
     assert!(scans["scanned_rows"].as_u64().unwrap() >= 49_999, "{list}");
-    let by_key = found("UPDATE t SET mail = ? WHERE id = ?");
+    let by_key = stats_of("UPDATE t SET mail = ? WHERE id = ?");
     assert_eq!(
         (&by_key["runs"], &by_key["scanned_rows"]),
         (&json!(2), &json!(0))
     );
     assert!(!list.to_string().contains("user7"));
-    let shown = orama.ok(&["db", "slow"]).await;
-    assert!(shown.contains("SELECT id FROM t WHERE mail = ?"), "{shown}");
+    let output = orama.ok(&["db", "slow"]).await;
+    assert!(output.contains("SELECT id FROM t WHERE mail = ?"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,7 @@ use orama_tests::sql::Database;
 use orama_tests::sql::many::{fill, open_files};
 use orama_tests::{setting, size};
 
-const ONE: Convergence = Convergence {
+const ONE_NODE: Convergence = Convergence {
     members: 1,
     voters: 1,
 };
@@ -25,7 +25,7 @@ const BASE_BYTES: u64 = 400 << 20;
 async fn many_databases_cost_little_and_survive_restarts() {
     let count = setting("ORAMA_SQL_NAMESPACES", size(80, 200)) as usize;
     let mut cluster = Cluster::start(1, Options::default().several_data_groups()).await;
-    cluster.converged(ONE).await;
+    cluster.converged(ONE_NODE).await;
     let before = (
         cluster.node(0).resident_bytes(),
         open_files(cluster.node(0).pid()),
@@ -38,7 +38,7 @@ async fn many_databases_cost_little_and_survive_restarts() {
         open_files(cluster.node(0).pid()),
     );
     let took = cluster.node_mut(0).crash_and_restart().await;
-    cluster.converged(ONE).await;
+    cluster.converged(ONE_NODE).await;
     let restarted = (
         cluster.node(0).resident_bytes(),
         open_files(cluster.node(0).pid()),
@@ -71,14 +71,14 @@ async fn many_databases_cost_little_and_survive_restarts() {
     );
     cluster.stop(0).await;
     let took = cluster.start_node(0).await;
-    cluster.converged(ONE).await;
+    cluster.converged(ONE_NODE).await;
     let files = open_files(cluster.node(0).pid());
     println!("after a clean stop: ready after {took:?}, {files} files");
     assert!(files < before.1 + count, "{files} open files");
-    for (at, tenant) in tenants.iter().enumerate() {
+    for (index, tenant) in tenants.iter().enumerate() {
         let found = Database::for_tenant(tenant)
             .value("SELECT v FROM mine", vec![])
             .await;
-        assert_eq!(found, format!("value-{at}"), "{}", tenant.namespace);
+        assert_eq!(found, format!("value-{index}"), "{}", tenant.namespace);
     }
 }

@@ -251,8 +251,8 @@ async fn migrations_that_other_tools_have_applied_are_not_run_again() {
     assert_eq!(orama.ok(&["db", "migrate"]).await, "Applied 5_failed\n");
     let again = orama.ok(&["db", "migrate"]).await;
     assert!(again.contains("all 5 migration(s)"), "{again}");
-    let kept = orama
+    let rows = orama
         .ok(&["db", "query", "--csv", "SELECT n FROM kept"])
         .await;
-    assert_eq!(kept, "n\r\n1\r\n2\r\n");
+    assert_eq!(rows, "n\r\n1\r\n2\r\n");
 }

@@ -19,7 +19,7 @@ const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
-const ONE: Convergence = Convergence {
+const ONE_NODE: Convergence = Convergence {
     members: 1,
     voters: 1,
 };
@@ -175,7 +175,7 @@ async fn random_statements_keep_replicas_identical() {
     cluster.converged(THREE_NODES).await;
     // All nodes crash together.
     load.await_completed(statements * 8 / 10).await;
-    let built = sum(&cluster, "orama_raft_snapshots_total").await;
+    let snapshot_count = sum(&cluster, "orama_raft_snapshots_total").await;
     cluster.kill_all();
     for i in 0..NODES {
         cluster.spawn(i);
@@ -212,16 +212,16 @@ async fn random_statements_keep_replicas_identical() {
             equal[0].hash,
             dump.len()
         );
-        assert!(dump.len() > 10_000, "there is hardly anything:\n{dump}");
+        assert!(dump.len() > 10_000, "the dump is too small:\n{dump}");
         for query in LEFTOVER_QUERIES {
-            let left = Database::for_tenant(tenant).value(query, vec![]).await;
-            assert_eq!(left, 0, "{query}");
+            let leftovers = Database::for_tenant(tenant).value(query, vec![]).await;
+            assert_eq!(leftovers, 0, "{query}");
         }
     }
-    let now = sum(&cluster, "orama_raft_snapshot_bytes_total").await;
-    println!("snapshots: {before} bytes before the wipe, {now} since the last start");
-    let built = built + sum(&cluster, "orama_raft_snapshots_total").await;
-    assert!(built > 0.0, "no snapshot was made: the test is too short");
+    let after = sum(&cluster, "orama_raft_snapshot_bytes_total").await;
+    println!("snapshots: {before} bytes before the wipe, {after} since the last start");
+    let snapshot_count = snapshot_count + sum(&cluster, "orama_raft_snapshots_total").await;
+    assert!(snapshot_count > 0.0, "no snapshot was made: the test is too short");
 }
 
 /// A replica that catches up from a snapshot matches the others, and stays equal as it applies later statements.
@@ -252,7 +252,7 @@ async fn replica_from_a_snapshot_matches_the_others() {
         .node(2)
         .metric("orama_raft_snapshot_bytes_total")
         .await;
-    assert!(received > 0.0, "it got no snapshot");
+    assert!(received > 0.0, "the wiped node received no snapshot");
     cluster
         .replicas_equal(0, &tenant.namespace, NODES, false)
         .await;
@@ -276,7 +276,7 @@ async fn export_matches_the_live_database() {
     let mut rng = Rng::new(seed());
     let cluster = Cluster::start(1, Options::default()).await;
     // Wait until each data group has elected its leader.
-    cluster.converged(ONE).await;
+    cluster.converged(ONE_NODE).await;
     let tenant = cluster.node(0).tenant("exported").await;
     let database = Database::for_tenant(&tenant);
     for sql in SCHEMA {
@@ -323,5 +323,5 @@ async fn export_matches_the_live_database() {
             |row| row.get(0),
         )
         .unwrap();
-    println!("{hidden} tables of ours in the export");
+    println!("{hidden} internal tables in the export");
 }

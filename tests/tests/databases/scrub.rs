@@ -65,17 +65,17 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
     let orama = Orama::for_tenant(&shop);
     let unconfirmed = orama.run(&["db", "scrub"]).await;
     assert!(unconfirmed.expect_code(2).stderr.contains("add --yes"));
-    let past = ["db", "query", "SELECT text FROM notes", "--at", &before];
-    assert!(orama.ok(&past).await.contains(MARKER));
+    let past_query = ["db", "query", "SELECT text FROM notes", "--at", &before];
+    assert!(orama.ok(&past_query).await.contains(MARKER));
     assert_ne!(files_with_marker(node.data_dir()), "");
 
     let output = orama.ok(&["db", "scrub", "--yes"]).await;
     assert!(output.starts_with("Scrubbed the database."), "{output}");
-    let forgotten = orama.run(&past).await;
+    let forgotten = orama.run(&past_query).await;
     assert!(forgotten.stderr.contains("history"), "{}", forgotten.stdout);
     await_erased(node.data_dir()).await;
-    let kept = ["db", "query", "SELECT text FROM notes('kept')"];
-    assert!(orama.ok(&kept).await.contains("kept"));
+    let search = ["db", "query", "SELECT text FROM notes('kept')"];
+    assert!(orama.ok(&search).await.contains("kept"));
     let audit = shop.get("/v1/audit?action=database.scrub&result=success");
     let audit = audit.await.expect(200).json();
     assert_eq!(audit["events"].as_array().unwrap().len(), 1, "{audit}");

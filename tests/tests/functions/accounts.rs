@@ -173,13 +173,13 @@ async fn refresh_tokens_rotate(app: &App) {
     let (first, other_device) = (app.sign_up("cy@example.com").await, log_in().await);
 
     // Two tabs renew at once, and either result continues the session.
-    let (left, right) = tokio::join!(app.renew(&first), app.renew(&first));
-    let (left, right) = (left.expect(200).json(), right.expect(200).json());
+    let (first_tab, second_tab) = tokio::join!(app.renew(&first), app.renew(&first));
+    let (first_tab, second_tab) = (first_tab.expect(200).json(), second_tab.expect(200).json());
     app.exec(end_grace).await;
-    let next = app.renew(&left).await.expect(200).json();
+    let next = app.renew(&first_tab).await.expect(200).json();
     // The session has not forked: later use of the other result counts as theft.
     app.exec(end_grace).await;
-    app.renew(&right).await.expect(401);
+    app.renew(&second_tab).await.expect(401);
     app.renew(&next).await.expect(401);
 
     // Reuse is also detected after the old token's row is gone.
@@ -206,10 +206,10 @@ async fn refresh_tokens_rotate(app: &App) {
          INSERT INTO sessions(hash, person, login, ends) SELECT i, 1, i, unixepoch() + 60 FROM n",
     )
     .await;
-    let kept = app
+    let session_count = app
         .query("SELECT count(*) AS n FROM sessions WHERE person = 1")
         .await;
-    assert_eq!(kept[0]["n"], 100);
+    assert_eq!(session_count[0]["n"], 100);
     let plan = app
         .query("EXPLAIN QUERY PLAN SELECT rowid FROM sessions WHERE ends < unixepoch()")
         .await;
@@ -218,12 +218,12 @@ async fn refresh_tokens_rotate(app: &App) {
 
 async fn a_reset_unlocks_and_revokes(app: &App) {
     let email = "di@example.com";
-    let before = app.sign_up(email).await;
-    let with = |password: &str| json!({"email": email, "password": password});
+    let old_login = app.sign_up(email).await;
+    let credentials_with = |password: &str| json!({"email": email, "password": password});
     for _ in 0..20 {
-        app.post("/login", with("guess")).await.expect(401);
+        app.post("/login", credentials_with("guess")).await.expect(401);
     }
-    app.post("/login", with(PASSWORD)).await.expect(429);
+    app.post("/login", credentials_with(PASSWORD)).await.expect(429);
     for _ in 0..4 {
         app.post("/forgot", json!({"email": email}))
             .await
@@ -238,9 +238,9 @@ async fn a_reset_unlocks_and_revokes(app: &App) {
     );
     let reset = |code: &str, password: &str| json!({"code": code, "password": password});
     app.post("/reset", reset(&newer, "short")).await.expect(400);
-    let after = app.post("/reset", reset(&newer, "battery staple")).await;
+    let new_login = app.post("/reset", reset(&newer, "battery staple")).await;
     assert_eq!(
-        app.me(&after.expect(200).json()).await.json()["confirmed"],
+        app.me(&new_login.expect(200).json()).await.json()["confirmed"],
         true
     );
     for code in [&older, &newer] {
@@ -248,24 +248,24 @@ async fn a_reset_unlocks_and_revokes(app: &App) {
             .await
             .expect(400);
     }
-    app.renew(&before).await.expect(401);
-    app.post("/login", with(PASSWORD)).await.expect(401);
-    app.post("/login", with("battery staple")).await.expect(200);
+    app.renew(&old_login).await.expect(401);
+    app.post("/login", credentials_with(PASSWORD)).await.expect(401);
+    app.post("/login", credentials_with("battery staple")).await.expect(200);
     app.email(email, "password changed").await;
 }
 
 async fn a_password_change_needs_the_password(app: &App) {
-    let before = app.sign_up("ed@example.com").await;
+    let old_login = app.sign_up("ed@example.com").await;
     let change = |old: &str| json!({"password": old, "new_password": "battery staple"});
     app.post("/password", change(PASSWORD)).await.expect(401);
-    app.post_as(&before, "/password", change("guess"))
+    app.post_as(&old_login, "/password", change("guess"))
         .await
         .expect(401);
-    let after = app.post_as(&before, "/password", change(PASSWORD)).await;
-    let after = after.expect(200).json();
-    app.renew(&before).await.expect(401);
-    app.renew(&after).await.expect(200);
-    assert_eq!(app.me(&after).await.json()["confirmed"], false);
+    let new_login = app.post_as(&old_login, "/password", change(PASSWORD)).await;
+    let new_login = new_login.expect(200).json();
+    app.renew(&old_login).await.expect(401);
+    app.renew(&new_login).await.expect(200);
+    assert_eq!(app.me(&new_login).await.json()["confirmed"], false);
 }
 
 async fn restore_does_not_reuse_user_ids(app: &App) {
@@ -282,22 +282,22 @@ async fn restore_does_not_reuse_user_ids(app: &App) {
 
 async fn new_user_inherits_nothing_from_a_deleted_user(app: &App) {
     let email = "flo@example.com";
-    let by_sql = app.sign_up(email).await;
+    let deleted_by_sql = app.sign_up(email).await;
     let code = app.code(email, "confirm").await;
     app.exec("DELETE FROM people WHERE email = 'flo@example.com'")
         .await;
-    let by_route = app.sign_up(email).await;
+    let deleted_by_route = app.sign_up(email).await;
     app.post("/confirm", json!({"code": code}))
         .await
         .expect(400);
-    app.post_as(&by_route, "/delete", json!({}))
+    app.post_as(&deleted_by_route, "/delete", json!({}))
         .await
         .expect(401);
-    app.post_as(&by_route, "/delete", credentials(email))
+    app.post_as(&deleted_by_route, "/delete", credentials(email))
         .await
         .expect(200);
     let newcomer = app.sign_up(email).await;
-    for deleted in [by_sql, by_route] {
+    for deleted in [deleted_by_sql, deleted_by_route] {
         assert_ne!(app.subject(&deleted).await, app.subject(&newcomer).await);
         app.me(&deleted).await.expect(401);
         app.renew(&deleted).await.expect(401);
@@ -313,9 +313,9 @@ async fn an_api_key_signs_tokens_for_users() {
         .ok(&["auth", "token", "ada", "--claim", "role=editor"])
         .await;
     let ada = tenant.with_credential(token.trim());
-    let who = ada.get("/v1/auth/whoami").await.expect(200).json();
+    let identity = ada.get("/v1/auth/whoami").await.expect(200).json();
     assert_eq!(
-        (&who["subject"], &who["namespace"]),
+        (&identity["subject"], &identity["namespace"]),
         (&json!("ada"), &json!("club"))
     );
     // The token has a user's permissions, not an owner's.

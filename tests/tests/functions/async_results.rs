@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 const ANONYMOUS: &str = "/v1/invoke/shop/page?async=1";
 
-async fn result(tenant: &Tenant, accepted: &Value) -> Value {
+async fn await_result(tenant: &Tenant, accepted: &Value) -> Value {
     let id = accepted["invocation_id"].as_str().unwrap();
     loop {
         let state = tenant.get(&format!("/v1/invocations/{id}")).await;
@@ -34,15 +34,15 @@ async fn anonymous_callers_cannot_fill_the_database() {
 
     let burst = (0..60).map(|_| node.anonymous(Method::POST, ANONYMOUS, "{}"));
     let burst = futures::future::join_all(burst).await;
-    let mut kept = Vec::new();
+    let mut stored_ids = Vec::new();
     for reply in burst.iter().filter(|reply| reply.status != 429) {
-        let state = result(&tenant, &reply.json()).await;
+        let state = await_result(&tenant, &reply.json()).await;
         match state["error"].as_str() {
             Some(error) => assert!(error.contains("quota"), "{error}"),
-            None => kept.push(state["invocation_id"].as_str().unwrap().to_owned()),
+            None => stored_ids.push(state["invocation_id"].as_str().unwrap().to_owned()),
         }
     }
-    assert_eq!(kept.len(), 2, "outputs within twice the quota");
+    assert_eq!(stored_ids.len(), 2, "outputs within twice the quota");
     let rejected = node.anonymous(Method::POST, ANONYMOUS, "{}").await;
     rejected.expect_error(ErrorCode::RateLimited, &["anonymous", "quota"]);
     let other_tenant = node.tenant("other").await;
@@ -56,15 +56,15 @@ async fn anonymous_callers_cannot_fill_the_database() {
         .exec(fill, Vec::new())
         .await
         .done();
-    let own = tenant.call(Method::POST, "/v1/functions/page/invoke?async=1", "{}");
-    let own = result(&tenant, &own.await.expect(202).json()).await;
-    assert!(own["output"].as_str().unwrap().len() >= 200_000);
+    let with_api_key = tenant.call(Method::POST, "/v1/functions/page/invoke?async=1", "{}");
+    let with_api_key = await_result(&tenant, &with_api_key.await.expect(202).json()).await;
+    assert!(with_api_key["output"].as_str().unwrap().len() >= 200_000);
 
     let orama = Orama::for_tenant(&tenant);
     orama
-        .ok(&["function", "result", &kept[0], "--delete"])
+        .ok(&["function", "result", &stored_ids[0], "--delete"])
         .await;
-    let path = format!("/v1/invocations/{}", kept[0]);
+    let path = format!("/v1/invocations/{}", stored_ids[0]);
     tenant.get(&path).await.expect(404);
     tenant.call(Method::DELETE, &path, "").await.expect(404);
     let accepted = burst.iter().filter(|reply| reply.status == 202).count();
@@ -89,10 +89,10 @@ async fn dead_letters_of_anonymous_callers_count_until_they_are_discarded() {
             .await
     };
 
-    let failed = result(&tenant, &call().await.expect(202).json()).await;
+    let failed = await_result(&tenant, &call().await.expect(202).json()).await;
     assert_eq!(failed["status"], "error");
-    let delete = async |description: &str| {
-        let path = format!("/v1/functions/page/{description}");
+    let delete = async |collection: &str| {
+        let path = format!("/v1/functions/page/{collection}");
         let deleted = tenant.call(Method::DELETE, &path, "").await;
         assert_eq!(deleted.expect(200).json()["count"], 1);
     };
@@ -136,9 +136,9 @@ async fn trigger_event_names_the_end_user_who_published() {
     {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let seen = database.query("SELECT sender FROM seen ORDER BY 1", Vec::new());
+    let senders = database.query("SELECT sender FROM seen ORDER BY 1", Vec::new());
     assert_eq!(
-        seen.await.done(),
+        senders.await.done(),
         [json!({"sender": "-"}), json!({"sender": "ada \"l\""})]
     );
 }
@@ -196,7 +196,7 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
     }
     let tenant = cluster.node(0).client_for(&tenant);
     for accepted in &accepted {
-        assert_eq!(result(&tenant, accepted).await["output"], "7");
+        assert_eq!(await_result(&tenant, accepted).await["output"], "7");
     }
     while cluster
         .status(0)
@@ -214,7 +214,7 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
             .anonymous(Method::POST, ANONYMOUS, "x".repeat(300_000))
             .await
     };
-    let large = result(&tenant, &call().await.expect(202).json()).await;
+    let large = await_result(&tenant, &call().await.expect(202).json()).await;
     assert_eq!(large["output"].as_str().map(str::len), Some(300_000));
     call()
         .await
@@ -236,7 +236,7 @@ async fn result_quota_follows_the_namespace_database_limit() {
     };
     // The sixth result exceeds 1 MiB.
     for _ in 0..6 {
-        result(&tenant, &invoke().await.expect(202).json()).await;
+        await_result(&tenant, &invoke().await.expect(202).json()).await;
     }
     invoke()
         .await

@@ -39,10 +39,10 @@ async fn deploy_of_several_functions_is_atomic() {
         "Unchanged: mailer version 1\nUnchanged: orders version 1\n"
     );
     std::fs::create_dir(shop.join("orders/migrations")).unwrap();
-    let warned = orama.run(&deploy).await.expect_code(0).stderr;
-    assert!(warned.contains("orders/migrations are not"), "{warned}");
-    let alone = orama.run(&["deploy", "shop/orders", "--no-build"]).await;
-    assert!(!alone.stderr.contains("not applied"), "{alone:?}");
+    let stderr = orama.run(&deploy).await.expect_code(0).stderr;
+    assert!(stderr.contains("orders/migrations are not"), "{stderr}");
+    let single_deploy = orama.run(&["deploy", "shop/orders", "--no-build"]).await;
+    assert!(!single_deploy.stderr.contains("not applied"), "{single_deploy:?}");
     std::fs::remove_dir(shop.join("orders/migrations")).unwrap();
     // A changed setting also creates a version.
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: b}\n");
@@ -53,13 +53,13 @@ async fn deploy_of_several_functions_is_atomic() {
 
     // If one function is invalid, none is deployed.
     project(&shop.join("more"), "mailer", "3", "");
-    let bad = shop.join("broken");
+    let broken_dir = shop.join("broken");
     project(&shop, "broken", "1", "");
-    std::fs::write(bad.join("function.wasm"), b"\0asm\x01\0\0\0").unwrap();
+    std::fs::write(broken_dir.join("function.wasm"), b"\0asm\x01\0\0\0").unwrap();
     let rejected = orama.run(&deploy).await;
     assert_ne!(rejected.code, 0, "{rejected:?}");
     assert_eq!(tenant.versions("mailer").await.len(), 2);
-    std::fs::remove_dir_all(bad).unwrap();
+    std::fs::remove_dir_all(broken_dir).unwrap();
 
     // A version conflict on one function also rejects the whole deploy.
     let stored = tenant
@@ -77,11 +77,11 @@ async fn deploy_of_several_functions_is_atomic() {
         json!({"functions": [version("mailer", mailer, proof), version("orders", orders, proof)]})
     };
     let path = "/v1/deployments";
-    let late = tenant.json(Method::POST, path, &publish(2, 9)).await;
-    late.expect_error(ErrorCode::Conflict, &["function orders"]);
+    let stale_deploy = tenant.json(Method::POST, path, &publish(2, 9)).await;
+    stale_deploy.expect_error(ErrorCode::Conflict, &["function orders"]);
     assert_eq!(tenant.invoke("mailer", "").await.output(), b"1");
-    let done = tenant.json(Method::POST, path, &publish(2, 1)).await;
-    assert_eq!(done.expect(200).json()["published"][1]["replaces"], 1);
+    let deployed = tenant.json(Method::POST, path, &publish(2, 1)).await;
+    assert_eq!(deployed.expect(200).json()["published"][1]["replaces"], 1);
     assert_eq!(tenant.invoke("mailer", "").await.output(), b"4");
     let mailer = shop.join("more/mailer");
     let conditional = ["function", "deploy", "--no-build", "--if-version", "2"];
@@ -167,8 +167,8 @@ async fn rollback_restores_the_versions_settings_and_triggers() {
     let again = tenant.get("/v1/functions/orders?settings=1").await.json();
     assert_eq!(again["settings"]["env_vars"]["SENDER"], "a: \"b\"\nc");
     assert_eq!(again["settings"]["pubsub_topics"], json!(["orders:new"]));
-    let twice = orama
+    let second_download = orama
         .run(&["function", "download", "orders@4", "copy"])
         .await;
-    assert!(twice.expect_code(2).stderr.contains("exists"));
+    assert!(second_download.expect_code(2).stderr.contains("exists"));
 }

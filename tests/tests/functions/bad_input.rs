@@ -35,12 +35,12 @@ async fn send_form(
 ) -> Reply {
     let mut body = raw::multipart(parts);
     body.truncate(body.len() - cut);
-    let kind = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
+    let content_type = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
     let mut request = raw::head(
         "POST",
         "/v1/functions",
         &tenant.credential,
-        &kind,
+        &content_type,
         body.len(),
     );
     request.extend_from_slice(&body);
@@ -66,8 +66,8 @@ async fn malformed_deploy_forms_are_rejected() {
     assert_unchanged(&tenant).await;
 
     // A client that disconnects mid-request changes nothing.
-    let kind = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
-    let mut request = raw::head("POST", "/v1/functions", &tenant.credential, &kind, 100_000);
+    let content_type = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
+    let mut request = raw::head("POST", "/v1/functions", &tenant.credential, &content_type, 100_000);
     request.extend_from_slice(&raw::multipart(&[name, file])[..100]);
     raw::send_and_hang_up(node.addr(), &request).await;
     assert_unchanged(&tenant).await;
@@ -147,8 +147,8 @@ async fn invalid_modules_are_rejected() {
         .await
         .expect_error(INVALID, &["component"]);
     // A module that ends too early, and one whose code does not type-check.
-    let whole = guests::constant("cut me");
-    deploy(&whole[..whole.len() - 7])
+    let valid_module = guests::constant("cut me");
+    deploy(&valid_module[..valid_module.len() - 7])
         .await
         .expect_error(INVALID, &[]);
     let mistyped = guests::wat(
@@ -371,8 +371,8 @@ async fn invalid_versions_routes_and_body_sizes_are_rejected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn key_cannot_access_functions_of_another_namespace() {
     let node = Node::start().await;
-    let ours = seeded_tenant(&node, "ours").await;
-    let theirs = node.tenant("theirs").await;
+    let owner = seeded_tenant(&node, "ours").await;
+    let other_tenant = node.tenant("theirs").await;
     let wasm = guests::constant("stolen");
     for by_metadata in [false, true] {
         let deploy = Deploy::new("steady", &wasm);
@@ -381,13 +381,13 @@ async fn key_cannot_access_functions_of_another_namespace() {
         } else {
             deploy.field("namespace", "ours")
         };
-        theirs
+        other_tenant
             .try_deploy(deploy)
             .await
             .expect_error(ErrorCode::Forbidden, &["namespace"]);
     }
     // Neither a header nor a query parameter can select another namespace.
-    let reply = theirs
+    let reply = other_tenant
         .request(Method::DELETE, "/v1/functions/steady?namespace=ours")
         .header("X-Namespace", "ours")
         .header("X-Wallet", "ours")
@@ -400,12 +400,12 @@ async fn key_cannot_access_functions_of_another_namespace() {
         "/v1/functions/steady/logs",
         "/v1/functions/steady/versions",
     ] {
-        theirs
+        other_tenant
             .get(path)
             .await
             .expect_error(ErrorCode::NotFound, &[]);
     }
-    assert!(theirs.functions().await.is_empty());
+    assert!(other_tenant.functions().await.is_empty());
     node.anonymous(Method::DELETE, "/v1/functions/steady", "")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
@@ -413,5 +413,5 @@ async fn key_cannot_access_functions_of_another_namespace() {
     node.anonymous(Method::DELETE, "/v1/functions/secrets/invoke", "")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
-    assert_unchanged(&ours).await;
+    assert_unchanged(&owner).await;
 }

@@ -28,7 +28,7 @@ fn make_old(file: &Path) {
 }
 
 /// Builds, and returns whether the module was recompiled.
-async fn built(orama: &Orama, dir: &Path) -> bool {
+async fn build_recompiles(orama: &Orama, dir: &Path) -> bool {
     let output = orama.ok_in(dir, &["function", "build"]).await;
     assert_ne!(
         output.contains("Built "),
@@ -61,13 +61,13 @@ async fn functions_can_share_a_cargo_target_directory() {
         "bb expects JSON",
     );
     for dir in [&a, &b] {
-        assert!(built(&orama, dir).await);
+        assert!(build_recompiles(&orama, dir).await);
     }
     assert!(module_contains(&a, "Hello") && module_contains(&a, "the input is no JSON"));
     assert!(module_contains(&b, "Goodbye") && module_contains(&b, "bb expects JSON"));
     for dir in [&a, &b] {
         assert!(
-            !built(&orama, dir).await,
+            !build_recompiles(&orama, dir).await,
             "the second build must be up to date"
         );
     }
@@ -76,14 +76,14 @@ async fn functions_can_share_a_cargo_target_directory() {
         let yaml = fs::read_to_string(dir.join("function.yaml")).unwrap();
         let flags = "build: {flags: --target-dir ../other}\n";
         fs::write(dir.join("function.yaml"), yaml + flags).unwrap();
-        assert!(built(&orama, dir).await);
+        assert!(build_recompiles(&orama, dir).await);
     }
     assert!(module_contains(&a, "Hello") && module_contains(&b, "Goodbye"));
 
     // A changed file triggers a build even if its modification time is older than the last build.
     replace(&a.join("src/main.rs"), "Hello", "Welcome");
     make_old(&a.join("src/main.rs"));
-    assert!(built(&orama, &a).await);
+    assert!(build_recompiles(&orama, &a).await);
     assert!(module_contains(&a, "Welcome"));
 }
 
@@ -97,12 +97,12 @@ async fn workspace_members_build_and_compiler_errors_are_shown() {
         project(&orama, "door", "rust").await,
     );
     for (name, dir) in [("hall", &hall), ("door", &door)] {
-        let own = "\n[workspace]\nexclude = [\"fn\"]\n";
-        replace(&dir.join("Cargo.toml"), own, "\n");
+        let workspace_section = "\n[workspace]\nexclude = [\"fn\"]\n";
+        replace(&dir.join("Cargo.toml"), workspace_section, "\n");
         let yaml = format!("name: {name}\nbuild: {{language: rust, flags: --profile=small}}\n");
         fs::write(dir.join("function.yaml"), yaml).unwrap();
     }
-    assert!(built(&orama, &hall).await && built(&orama, &door).await);
+    assert!(build_recompiles(&orama, &hall).await && build_recompiles(&orama, &door).await);
     replace(&hall.join("src/main.rs"), "Ok(object!", "Ok(7 + object!");
     let failed = orama.run_in(&hall, &["function", "build", "--json"]).await;
     let failed = failed.expect_code(6);
@@ -113,7 +113,7 @@ async fn workspace_members_build_and_compiler_errors_are_shown() {
 
 /// Creates a fake `tinygo` that calls Go. Returns the file in which it logs each build.
 fn stand_in_for_tinygo(bin: &Path) -> PathBuf {
-    let (program, compiled) = (bin.join("tinygo"), bin.join("compiled"));
+    let (program, build_log) = (bin.join("tinygo"), bin.join("compiled"));
     let text = format!(
         r#"#!/bin/sh
 export GOOS=wasip1 GOARCH=wasm CGO_ENABLED=0
@@ -128,12 +128,12 @@ for word in "$@"; do
 done
 exec go "$@"
 "#,
-        compiled.display()
+        build_log.display()
     );
     fs::create_dir_all(bin).unwrap();
     fs::write(&program, text).unwrap();
     fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
-    compiled
+    build_log
 }
 
 const GO_WITH_DEPENDENCIES: &str = r#"package main
@@ -157,7 +157,7 @@ func main() {
 async fn go_is_rebuilt_only_when_an_input_changes() {
     let orama = Orama::new();
     let bin = orama.home().join("bin");
-    let compiled = stand_in_for_tinygo(&bin);
+    let build_log = stand_in_for_tinygo(&bin);
     let go = guests::go_toolchain();
     let path = [
         bin.as_path(),
@@ -189,14 +189,14 @@ async fn go_is_rebuilt_only_when_an_input_changes() {
     .unwrap();
     fs::write(dir.join("word.txt"), "embedded").unwrap();
 
-    assert!(built(&orama, &dir).await);
-    assert!(!built(&orama, &dir).await);
+    assert!(build_recompiles(&orama, &dir).await);
+    assert!(!build_recompiles(&orama, &dir).await);
     // A changed modification time alone triggers no build.
     make_old(&main);
-    assert!(!built(&orama, &dir).await);
+    assert!(!build_recompiles(&orama, &dir).await);
     let yaml = dir.join("function.yaml");
     replace(&yaml, "memory: 64", "memory: 32");
-    assert!(!built(&orama, &dir).await);
+    assert!(!build_recompiles(&orama, &dir).await);
 
     let changes: [(&Path, &str, &str); 4] = [
         (&dependency.join("words.go"), "first", "second"),
@@ -207,17 +207,17 @@ async fn go_is_rebuilt_only_when_an_input_changes() {
     for (file, from, to) in changes {
         replace(file, from, to);
         make_old(file);
-        assert!(built(&orama, &dir).await, "{from} became {to}");
-        assert!(!built(&orama, &dir).await);
+        assert!(build_recompiles(&orama, &dir).await, "{from} became {to}");
+        assert!(!build_recompiles(&orama, &dir).await);
     }
     assert!(module_contains(&dir, "second") && module_contains(&dir, "changed"));
     // Changed compiler variables trigger a build, and so does a replaced module.
     let orama = orama.env("GOFLAGS", "-tags=other");
-    assert!(built(&orama, &dir).await);
+    assert!(build_recompiles(&orama, &dir).await);
     fs::write(dir.join("function.wasm"), guests::constant("1")).unwrap();
-    assert!(built(&orama, &dir).await);
-    let compiled = fs::read_to_string(compiled).unwrap();
-    assert_eq!(compiled.lines().count(), 7, "{compiled}");
+    assert!(build_recompiles(&orama, &dir).await);
+    let build_log = fs::read_to_string(build_log).unwrap();
+    assert_eq!(build_log.lines().count(), 7, "{build_log}");
 }
 
 const PRINTS_WORD: &str = r#"package main
@@ -248,8 +248,8 @@ async fn prebuilt_module_is_rebuilt_when_a_dependency_is_newer() {
     fs::write(package.join("function.go"), PRINTS_WORD).unwrap();
 
     let rust = project(&orama, "in-rust", "rust").await;
-    let crate_beside = orama.home().join("fn-of-all");
-    fs::rename(rust.join("fn"), &crate_beside).unwrap();
+    let sibling_crate = orama.home().join("fn-of-all");
+    fs::rename(rust.join("fn"), &sibling_crate).unwrap();
     replace(&rust.join("Cargo.toml"), "\"fn\"", "\"../fn-of-all\"");
     fs::write(
         rust.join("src/main.rs"),
@@ -259,18 +259,18 @@ async fn prebuilt_module_is_rebuilt_when_a_dependency_is_newer() {
 
     for (dir, name, changed) in [
         (&package, "in-go", dir.join("words/words.go")),
-        (&rust, "in-rust", crate_beside.join("src/lib.rs")),
+        (&rust, "in-rust", sibling_crate.join("src/lib.rs")),
     ] {
-        let deployed = async || {
+        let deploy_and_invoke = async || {
             orama.ok_in(dir, &["function", "deploy"]).await;
             let reply = tenant.invoke(name, "").await.expect(200);
             reply.json()["output"].as_str().unwrap().to_owned()
         };
         fs::write(dir.join("function.wasm"), guests::constant("by hand")).unwrap();
-        assert_eq!(deployed().await, "by hand");
+        assert_eq!(deploy_and_invoke().await, "by hand");
         let text = fs::read_to_string(&changed).unwrap();
         fs::write(&changed, text + "\n").unwrap();
-        assert_eq!(deployed().await, "built", "{name}");
+        assert_eq!(deploy_and_invoke().await, "built", "{name}");
     }
 }
 

@@ -95,7 +95,7 @@ async fn client_disconnect_cancels_the_invocation() {
         let stream = start_invocation(&node, &tenant, name).await;
         await_running(&node, 1.0).await;
         if name == "writes" {
-            until("the row is there", async || rows(&tenant).await == 2).await;
+            until("the guest has written its rows", async || rows(&tenant).await == 2).await;
         }
         drop(stream);
         await_running(&node, 0.0).await;
@@ -108,7 +108,7 @@ async fn client_disconnect_cancels_the_invocation() {
         } else {
             vec![]
         };
-        assert_eq!(lines, expected, "its log is kept");
+        assert_eq!(lines, expected, "a cancelled invocation must keep its log");
     }
     assert_eq!(rows(&tenant).await, 2, "the committed write is kept");
     assert_eq!(node.metric("orama_invocations_cancelled_total").await, 3.0);
@@ -149,7 +149,7 @@ async fn client_disconnect_cancels_a_forwarded_invocation() {
     })
     .await;
     // Nodes report their load four times a second.
-    until("the others are known to be idle", async || {
+    until("the other nodes are reported as idle", async || {
         let status = cluster.status(0).await;
         let load = |i| {
             let name = cluster.name(i);
@@ -160,18 +160,18 @@ async fn client_disconnect_cancels_a_forwarded_invocation() {
     })
     .await;
     let forwarded = start_invocation(cluster.node(0), &tenant, "waits").await;
-    until("the second one runs elsewhere", async || {
+    until("the second invocation runs on a peer", async || {
         guests().await.iter().sum::<f64>() == 2.0
     })
     .await;
     drop(forwarded);
-    until("only the first one is left", async || {
+    until("only the first invocation still runs", async || {
         guests().await == [1.0, 0.0, 0.0]
     })
     .await;
     disconnect_record(&tenant, "waits").await;
     drop(local);
-    until("none is left", async || guests().await == [0.0; 3]).await;
+    until("no invocation runs", async || guests().await == [0.0; 3]).await;
 }
 
 /// `printf … | nc -N` closes its sending side, which looks like a disconnect. Only a response that is ready at once is

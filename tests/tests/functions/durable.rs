@@ -42,7 +42,7 @@ async fn until(read: impl AsyncFn() -> Value, accept: impl Fn(&Value) -> bool) -
         }
         assert!(
             Instant::now() < deadline,
-            "still {:.2000}",
+            "timed out; the last value was {:.2000}",
             value.to_string()
         );
         tokio::time::sleep(Duration::from_millis(25)).await;
@@ -143,10 +143,10 @@ impl Shop {
     /// Waits until a run has this status, and returns its details. Fails if it finishes with another one.
     async fn await_status(&self, id: &str, status: &str) -> Value {
         let path = format!("/v1/runs/{id}");
-        let has_arrived = |found: &Value| {
+        let has_status_or_ended = |found: &Value| {
             found["run"]["status"] == status || found["run"]["ended_at"].is_string()
         };
-        let details = until(async || self.get(&path).await, has_arrived).await;
+        let details = until(async || self.get(&path).await, has_status_or_ended).await;
         assert_eq!(details["run"]["status"], status, "{}", details["run"]);
         details
     }

@@ -80,12 +80,12 @@ async fn events_of_a_disabled_function_stay_queued_through_failovers() {
         cluster.kill(node);
         let via = cluster.node(3 - node).client_for(&tenant);
         let first = node as u64 * 200;
-        let more = async || {
+        let publish_succeeds = async || {
             let body = json!({"topic": "orders:new", "data_base64": STANDARD.encode(format!("{{\"n\":{first}}}"))});
             let sent = via.json(Method::POST, "/v1/pubsub/publish", &body);
             sent.await.status == 200
         };
-        until("a leader is missing", PATIENCE, more).await;
+        until("a leader is missing", PATIENCE, publish_succeeds).await;
         publish(&via, "orders:new", first..first + 200).await;
         cluster.start_node(node).await;
     }
@@ -130,7 +130,7 @@ async fn failing_function_loses_no_events_and_blocks_no_other_function() {
     let began = Instant::now();
     publish(&tenant, "orders", 100..events).await;
     println!("{events} events published in {:?}", began.elapsed());
-    until("nothing is held", Duration::from_secs(20), async || {
+    until("the failing function's events are not held back", Duration::from_secs(20), async || {
         node.metric("orama_events_held").await as u64 > events / 2
     })
     .await;
@@ -142,7 +142,7 @@ async fn failing_function_loses_no_events_and_blocks_no_other_function() {
     )
     .await;
     let attempts = node.metric(r#"orama_events_total{result="failed"}"#).await;
-    assert!(attempts < 50.0, "{attempts} tries while nothing works");
+    assert!(attempts < 50.0, "{attempts} attempts during the outage");
     assert_eq!(
         node.metric(r#"orama_events_total{result="dead"}"#).await,
         0.0
@@ -176,16 +176,16 @@ async fn counts(node: &Node, tenant: &Tenant) -> (u64, u64, u64) {
 #[tokio::test]
 async fn backlog_of_a_disabled_function_does_not_block_publishing() {
     // With this database size, each function may queue about 16 MiB of events.
-    let small = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "128000000");
-    let node = small.start().await;
+    let builder = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "128000000");
+    let node = builder.start().await;
     let tenant = node.tenant("shop").await;
     deploy(&tenant, "mailer", "orders", 0).await;
     let disable = "/v1/functions/mailer/disable";
     tenant.call(Method::POST, disable, "").await.expect(200);
     let data = STANDARD.encode(vec![b'x'; 900 * 1024]);
     let body = json!({"topic": "orders", "data_base64": data});
-    let sent = 60;
-    for _ in 0..sent {
+    let message_count = 60;
+    for _ in 0..message_count {
         until(
             "publishing is rejected",
             Duration::from_secs(30),
@@ -204,8 +204,8 @@ async fn backlog_of_a_disabled_function_does_not_block_publishing() {
         Duration::from_secs(30),
         async || {
             let (waiting, dead, dropped) = counts(&node, &tenant).await;
-            let is_within = waiting <= 18 && dead <= 18;
-            is_within && waiting + dead + dropped == sent
+            let is_within_quota = waiting <= 18 && dead <= 18;
+            is_within_quota && waiting + dead + dropped == message_count
         },
     )
     .await;
@@ -248,7 +248,7 @@ async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
         .await;
     assert!(output.contains("discarded"), "{output}");
     publish(&tenant, "orders", 251..260).await;
-    until("some are missing", Duration::from_secs(30), async || {
+    until("some dead letters are missing", Duration::from_secs(30), async || {
         total().await == 251
     })
     .await;
@@ -286,14 +286,14 @@ async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
     let old = run(&["list", "mailer", "--until", "1h"]).await;
     assert!(old.contains("No dead letters"), "{old}");
 
-    let chosen = format!("{path}/dead-letters/discard-chosen");
-    let nothing = json!({});
+    let discard_path = format!("{path}/dead-letters/discard-chosen");
+    let empty_filter = json!({});
     tenant
-        .json(Method::POST, &chosen, &nothing)
+        .json(Method::POST, &discard_path, &empty_filter)
         .await
         .expect(400);
-    let careless = format!("{path}/dead-letters?error=x");
-    tenant.call(Method::DELETE, &careless, "").await.expect(400);
+    let delete_with_filter = format!("{path}/dead-letters?error=x");
+    tenant.call(Method::DELETE, &delete_with_filter, "").await.expect(400);
     make_table(&tenant).await;
     orama.ok(&["function", "enable", "mailer"]).await;
     let sent = run(&["retry", "mailer", "--error", "is disabled", "--since", "1h"]).await;
@@ -345,14 +345,14 @@ async fn disabled_function_queues_events_once_all_nodes_are_upgraded() {
             via.call(Method::POST, enable, "").await.expect(200);
         }
     }
-    let waits = async || {
+    let queues_events = async || {
         let state = tenant.call(Method::POST, disable, "").await.expect(200);
         state.json().get("waiting").is_some()
     };
     until(
         "the last upgrade was not noticed",
         Duration::from_secs(30),
-        waits,
+        queues_events,
     )
     .await;
     publish(&tenant, "orders", next..next + 100).await;

@@ -86,17 +86,17 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     let deadline = Instant::now() + PATIENCE;
     loop {
         match database.value(missing, vec![json!(expected)]).await {
-            left if left == 0 => break,
-            left if Instant::now() > deadline => panic!("{left} events never came"),
+            undelivered if undelivered == 0 => break,
+            undelivered if Instant::now() > deadline => panic!("{undelivered} events were never delivered"),
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
-    let several =
+    let with_several_ids =
         "SELECT count(*) FROM (SELECT 1 FROM seen GROUP BY n HAVING count(DISTINCT event) > 1)";
     assert_eq!(
-        database.value(several, Vec::new()).await,
+        database.value(with_several_ids, Vec::new()).await,
         0,
-        "a message has one id"
+        "a redelivered message must keep its event id"
     );
     let repeats = database.value("SELECT count(*) - count(DISTINCT n) FROM seen", Vec::new());
     println!(
@@ -141,11 +141,11 @@ async fn http_api_manages_triggers_messages_and_async_invocations() {
         let reply = tenant.json(Method::POST, path, &body).await;
         reply.expect_error(ErrorCode::ValidationFailed, &[words]);
     }
-    let none = "/v1/functions/none/triggers";
-    let reply = tenant.json(Method::POST, none, &body).await;
+    let unknown_function = "/v1/functions/none/triggers";
+    let reply = tenant.json(Method::POST, unknown_function, &body).await;
     reply.expect_error(ErrorCode::NotFound, &["none"]);
     tenant
-        .get(none)
+        .get(unknown_function)
         .await
         .expect_error(ErrorCode::NotFound, &["none"]);
 
@@ -181,10 +181,10 @@ async fn http_api_manages_triggers_messages_and_async_invocations() {
         assert!(Instant::now() < deadline, "the functions were not started");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let removed = format!("{path}/{}", added["trigger_id"].as_str().unwrap());
-    let deleted = tenant.call(Method::DELETE, &removed, "").await.expect(200);
+    let trigger_path = format!("{path}/{}", added["trigger_id"].as_str().unwrap());
+    let deleted = tenant.call(Method::DELETE, &trigger_path, "").await.expect(200);
     assert_eq!(deleted.json(), json!({"message": "Trigger removed"}));
-    let twice = tenant.call(Method::DELETE, &removed, "").await;
+    let twice = tenant.call(Method::DELETE, &trigger_path, "").await;
     twice.expect_error(ErrorCode::NotFound, &["rigger"]);
     assert_eq!(tenant.get(path).await.expect(200).json()["count"], 0);
 
@@ -288,9 +288,9 @@ async fn cli_manages_triggers_and_dead_letters() {
         "{wrong:?}"
     );
 
-    let several = orama.run(&["function", "triggers", "delete", "job"]).await;
-    let several = several.expect_code(2);
-    assert!(several.stdout.contains("cron(*/5 * * * *)"), "{several:?}");
+    let ambiguous = orama.run(&["function", "triggers", "delete", "job"]).await;
+    let ambiguous = ambiguous.expect_code(2);
+    assert!(ambiguous.stdout.contains("cron(*/5 * * * *)"), "{ambiguous:?}");
     let cron = orama.json(&["function", "triggers", "list", "job"]).await;
     let cron = cron["triggers"][1]["id"].as_str().unwrap().to_owned();
     run_triggers(&["delete", "job", &cron]).await;
@@ -335,11 +335,11 @@ async fn cli_manages_triggers_and_dead_letters() {
     {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let seen = database.value(
+    let delivered_event = database.value(
         "SELECT event FROM seen WHERE n = 7 AND depth = 1",
         Vec::new(),
     );
-    assert_eq!(seen.await, event);
+    assert_eq!(delivered_event.await, event);
     // A function's only trigger can be deleted without its id.
     assert!(
         run_triggers(&["delete", "job"])
@@ -347,8 +347,8 @@ async fn cli_manages_triggers_and_dead_letters() {
             .contains("Trigger removed")
     );
 
-    let later = orama.json(&["function", "invoke", "job", "--async"]).await;
-    let id = later["invocation_id"].as_str().unwrap();
+    let accepted = orama.json(&["function", "invoke", "job", "--async"]).await;
+    let id = accepted["invocation_id"].as_str().unwrap();
     let result = loop {
         let result = orama.run(&["function", "result", id]).await;
         if !result.stderr.contains("pending") {
@@ -362,8 +362,8 @@ async fn cli_manages_triggers_and_dead_letters() {
 
 #[tokio::test]
 async fn async_invocations_and_schedules_work_when_the_database_is_full() {
-    let small = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "1500000");
-    let node = small.start().await;
+    let builder = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "1500000");
+    let node = builder.start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(Deploy::new("echo", &guests::c("echo"))).await;
     let run_async = async |input: String| {

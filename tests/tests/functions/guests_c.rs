@@ -103,8 +103,8 @@ async fn failures_report_their_cause() {
         (&format!("tinygo_panic {long}"), &format!("panic: {long}")),
     ] {
         let (_, record) = expect_failure(&tenant, "ops", request, FAILED, &[words]).await;
-        let logged = |l: &LogLine| l.level == LogLevel::Error && l.message.contains(words);
-        assert!(record.wasm_logs.iter().any(logged), "{record:?}");
+        let is_error_line = |l: &LogLine| l.level == LogLevel::Error && l.message.contains(words);
+        assert!(record.wasm_logs.iter().any(is_error_line), "{record:?}");
         assert_still_works(&tenant).await;
     }
     expect_failure(&tenant, "ops", "recurse", FAILED, &["trapped"]).await;
@@ -112,8 +112,8 @@ async fn failures_report_their_cause() {
 
     // Allocations beyond the limit of 64 MB fail, and the guest may handle that.
     let reply = op(&tenant, "alloc 300").await;
-    let got = reply.json()["mib"].as_u64().unwrap();
-    assert!((32..64).contains(&got), "{reply:?}");
+    let allocated_mib = reply.json()["mib"].as_u64().unwrap();
+    assert!((32..64).contains(&allocated_mib), "{reply:?}");
     assert_still_works(&tenant).await;
     // If the guest aborts instead, the error names the memory limit.
     expect_failure(
@@ -174,12 +174,12 @@ async fn guests_get_real_clocks_and_randomness() {
     let tenant = ops(&node, "clocks").await;
     let (_, record) = expect_success(&tenant, "ops", "sleep 300").await;
     assert!((300..=1_000).contains(&record.duration_ms), "{record:?}");
-    let (one, two) = (
+    let (first, second) = (
         op(&tenant, "clock").await.json(),
         op(&tenant, "clock").await.json(),
     );
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    for response in [&one, &two] {
+    for response in [&first, &second] {
         let wall = Duration::from_millis(response["unix_ms"].as_u64().unwrap());
         assert!(now.abs_diff(wall) < Duration::from_secs(10), "{response}");
         assert!(
@@ -187,7 +187,7 @@ async fn guests_get_real_clocks_and_randomness() {
             "{response}"
         );
     }
-    assert_ne!(one["crypto"], two["crypto"]);
+    assert_ne!(first["crypto"], second["crypto"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -43,7 +43,7 @@ async fn minimal_function_from_the_specification_runs() {
     for input in [r#"{"name": "World"}"#, "", "not json"] {
         let (reply, record) = expect_success(&tenant, "my-function", input).await;
         assert_eq!(reply.text(), r#"{"result":"Hello!"}"#);
-        assert!(record.memory_used_mb >= 2, "a Go heap: {record:?}");
+        assert!(record.memory_used_mb >= 2, "a Go heap takes at least 2 MB: {record:?}");
     }
 }
 
@@ -207,7 +207,7 @@ async fn infinite_loops_time_out_without_starving_other_invocations() {
             &["function execution timeout"],
         )
     });
-    let others = async {
+    let other_calls = async {
         let mut slowest = Duration::ZERO;
         for _ in 0..20 {
             let began = Instant::now();
@@ -216,7 +216,7 @@ async fn infinite_loops_time_out_without_starving_other_invocations() {
         }
         slowest
     };
-    let (timed_out, slowest) = tokio::join!(futures::future::join_all(loops), others);
+    let (timed_out, slowest) = tokio::join!(futures::future::join_all(loops), other_calls);
     for (_, record) in timed_out {
         assert!((2_000..=5_000).contains(&record.duration_ms), "{record:?}");
     }
@@ -233,7 +233,7 @@ async fn guests_get_real_clocks_and_randomness() {
     assert!(reply.json()["slept_ms"].as_u64().unwrap() >= 300);
     assert!((300..=1_000).contains(&record.duration_ms), "{record:?}");
 
-    let (one, two) = (
+    let (first, second) = (
         op(&tenant, json!({"op": "clock"})).await,
         op(&tenant, json!({"op": "clock"})).await,
     );
@@ -241,7 +241,7 @@ async fn guests_get_real_clocks_and_randomness() {
         .duration_since(UNIX_EPOCH)
         .unwrap()
         .as_millis() as u64;
-    for response in [&one, &two] {
+    for response in [&first, &second] {
         let wall = response["unix_ms"].as_u64().unwrap();
         assert!(now.abs_diff(wall) < 10_000, "{response}");
         assert!(
@@ -251,9 +251,9 @@ async fn guests_get_real_clocks_and_randomness() {
         assert!(response["spins"].as_u64().unwrap() > 0);
         assert_ne!(response["crypto"], response["crypto2"]);
     }
-    assert!(two["unix_ms"].as_u64() > one["unix_ms"].as_u64());
-    assert_ne!(one["crypto"], two["crypto"]);
-    assert_ne!(one["math"], two["math"]);
+    assert!(second["unix_ms"].as_u64() > first["unix_ms"].as_u64());
+    assert_ne!(first["crypto"], second["crypto"]);
+    assert_ne!(first["math"], second["math"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -318,10 +318,10 @@ async fn host_functions_work_under_every_import_module_name() {
             );
         }
         // Missing values are empty, and an anonymous caller has no wallet.
-        let nothing = json!({"module": module, "claim": "none", "env": "NONE", "secret": "NONE"});
+        let unknown_names = json!({"module": module, "claim": "none", "env": "NONE", "secret": "NONE"});
         let path = "/v1/invoke/hosts/hostcalls";
         let reply = node
-            .anonymous(reqwest::Method::POST, path, nothing.to_string())
+            .anonymous(reqwest::Method::POST, path, unknown_names.to_string())
             .await;
         reply.output();
         let response = reply.json();

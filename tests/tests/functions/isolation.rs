@@ -140,22 +140,22 @@ async fn concurrent_invocations_share_no_caller_secrets_or_logs() {
             expected
                 .insert(request_id.clone(), marker.clone())
                 .is_none(),
-            "a request id came twice"
+            "duplicate request id"
         );
     }
     for side in ["left", "right"] {
         let tenant = &callers.iter().find(|c| c.wallet == side).unwrap().tenant;
         for f in 0..FUNCTIONS {
             let name = format!("f{f}");
-            let mut waited = 0;
+            let mut polls = 0;
             let records = loop {
                 let records = tenant.logs(&name).await.invocations;
                 if records.len() == calls {
                     break records;
                 }
-                waited += 1;
+                polls += 1;
                 assert!(
-                    waited < 500,
+                    polls < 500,
                     "{} of {calls} records of {side}/{name}",
                     records.len()
                 );

@@ -39,10 +39,10 @@ async fn function_can_be_deployed_rolled_back_disabled_and_deleted() {
             &guests::constant("{\"v\":1}"),
         ),
     ]);
-    let kind = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
+    let content_type = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
     let reply = tenant
         .request(Method::POST, "/v1/functions")
-        .header("content-type", &kind)
+        .header("content-type", &content_type)
         .body(body)
         .send()
         .await
@@ -133,13 +133,13 @@ async fn function_can_be_deployed_rolled_back_disabled_and_deleted() {
         )
         .await;
     assert!([200, 201].contains(&reply.status), "{reply:?}");
-    let rolled = &reply.json()["function"];
+    let rolled_back = &reply.json()["function"];
     assert_eq!(
-        (&rolled["version"], &rolled["rolled_back_from"]),
+        (&rolled_back["version"], &rolled_back["rolled_back_from"]),
         (&json!(4), &json!(1))
     );
     assert_eq!(
-        (&rolled["memory_limit_mb"], &rolled["wasm_cid"]),
+        (&rolled_back["memory_limit_mb"], &rolled_back["wasm_cid"]),
         (&json!(32), &first["wasm_cid"])
     );
     assert_eq!(tenant.invoke("greet", "").await.output(), b"{\"v\":1}");
@@ -153,22 +153,22 @@ async fn function_can_be_deployed_rolled_back_disabled_and_deleted() {
         .expect_error(NOT_FOUND, &[]);
 
     // Disable and enable.
-    let off = tenant
+    let disabled = tenant
         .call(Method::POST, "/v1/functions/greet/disable", "")
         .await
         .expect(200);
     assert_eq!(
-        off.json(),
+        disabled.json(),
         json!({"status": "ok", "function": "greet", "enabled": false, "waiting": 0})
     );
     for name in ["greet", "greet@1", "greet@4"] {
         tenant.invoke(name, "").await.expect_error(NOT_FOUND, &[]);
     }
-    let on = tenant
+    let enabled = tenant
         .call(Method::POST, "/v1/functions/greet/enable", "")
         .await
         .expect(200);
-    assert_eq!(on.json()["enabled"], true);
+    assert_eq!(enabled.json()["enabled"], true);
     assert_eq!(tenant.invoke("greet", "").await.output(), b"{\"v\":1}");
 
     // Deleting the latest version activates the previous version.
@@ -288,13 +288,13 @@ async fn logs_response_has_both_records_and_lines() {
     // The body has both `invocations` and `logs`, for new and old clients. Both are sorted newest first.
     let logs = tenant.logs("talk").await;
     assert_eq!(logs.name, "talk");
-    let seen: Vec<_> = logs
+    let listed_ids: Vec<_> = logs
         .invocations
         .iter()
         .map(|r| r.request_id.to_string())
         .collect();
     ids.reverse();
-    assert_eq!(seen, ids);
+    assert_eq!(listed_ids, ids);
     assert_eq!(logs.logs.len(), 6);
     assert_eq!(logs.logs[0].message, "three");
     assert!(
@@ -423,12 +423,12 @@ async fn restart_keeps_all_state_and_recompiles_nothing() {
         );
         tenant.invoke("off", "").await.expect_error(NOT_FOUND, &[]);
         assert_eq!(node.metric("orama_runtime_compilations_total").await, 0.0);
-        let kept = tenant.logs("first").await;
-        let kept = kept
+        let logs = tenant.logs("first").await;
+        let stored_record = logs
             .invocations
             .iter()
             .find(|r| r.request_id.as_str() == response.request_id());
-        assert_eq!(kept, Some(&record), "records survive a restart");
+        assert_eq!(stored_record, Some(&record), "records survive a restart");
     }
     assert!(
         tenant

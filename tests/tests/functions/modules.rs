@@ -130,7 +130,7 @@ async fn imports_and_allocators_are_checked_at_deploy() {
 
     // `orama_alloc` is preferred to `malloc`. A module that needs an allocator and has neither is rejected.
     tenant.set_secret("KEY", "value").await;
-    for (name, exports, used) in [
+    for (name, exports, allocator_mark) in [
         ("only-malloc", &["malloc"][..], "m"),
         ("only-orama-alloc", &["orama_alloc"][..], "o"),
         ("both", &["malloc", "orama_alloc"][..], "o"),
@@ -139,7 +139,7 @@ async fn imports_and_allocators_are_checked_at_deploy() {
             .deploy(Deploy::new(name, &guests::secret_reader(exports)))
             .await;
         let (reply, _) = expect_success(&tenant, name, "KEY").await;
-        assert_eq!(reply.json()["output"], format!("{used}value"), "{name}");
+        assert_eq!(reply.json()["output"], format!("{allocator_mark}value"), "{name}");
         let (reply, _) = expect_success(&tenant, name, "MISSING").await;
         assert_eq!(reply.json()["output"], "", "{name}");
     }

@@ -7,8 +7,8 @@ use serde_json::json;
 #[tokio::test(flavor = "multi_thread")]
 async fn function_can_proxy_an_upstream_response() {
     let upstream = Upstream::start(|_| (418, "tea".into())).await;
-    let open = vec!["--egress-allow".into(), "127.0.0.1".into()];
-    let node = Node::builder().args(open).start().await;
+    let allow_loopback = vec!["--egress-allow".into(), "127.0.0.1".into()];
+    let node = Node::builder().args(allow_loopback).start().await;
     let tenant = node.tenant("proxies").await;
     let proxy = || Deploy::new("proxy", &guests::go("proxy"));
     let url = format!("{}/pot?size=1", upstream.url);
@@ -26,13 +26,13 @@ async fn function_can_proxy_an_upstream_response() {
     let reply = tenant.invoke("proxy", url).await.expect(200);
     assert_eq!(reply.json()["status"], 418);
     let record = await_record(&tenant, "proxy", &reply.request_id()).await;
-    let warned = |text: &str| {
+    let has_warning = |text: &str| {
         let lines = record.wasm_logs.iter();
         lines
             .filter(|line| line.level == LogLevel::Warn)
             .any(|line| line.message.contains(text))
     };
-    assert!(warned("raw_http_response"), "{record:?}");
+    assert!(has_warning("raw_http_response"), "{record:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

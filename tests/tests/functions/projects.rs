@@ -84,8 +84,8 @@ async fn deploy_works_from_a_subfolder_and_with_a_leading_digit_in_the_name() {
     orama.ok_in(dir.join("fn"), &["function", "deploy"]).await;
     let greeting = tenant.invoke("2nd_try", "{}").await.expect(200);
     assert_eq!(greeting.json()["message"], "Hello, World!");
-    let nothing = orama.run(&["function", "deploy"]).await.expect_code(4);
-    assert!(nothing.stderr.contains("there is none"), "{nothing:?}");
+    let outside_project = orama.run(&["function", "deploy"]).await.expect_code(4);
+    assert!(outside_project.stderr.contains("there is none"), "{outside_project:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,10 +121,10 @@ func main() { fmt.Print(greeting, " ", words.Name) }
         ),
     ];
     let dir = project(&orama, "greets", &files).await;
-    let deployed = async || deployed_output(&orama, &tenant, &dir, "").await;
-    assert_eq!(deployed().await, "Hello World");
+    let deploy_and_invoke = async || deployed_output(&orama, &tenant, &dir, "").await;
+    assert_eq!(deploy_and_invoke().await, "Hello World");
     write(&dir, &[("greeting.txt", "Salut")]);
-    assert_eq!(deployed().await, "Salut World");
+    assert_eq!(deploy_and_invoke().await, "Salut World");
     write(
         &dir,
         &[(
@@ -132,7 +132,7 @@ func main() { fmt.Print(greeting, " ", words.Name) }
             "package words\n\nconst Name = \"Monde\"\n",
         )],
     );
-    assert_eq!(deployed().await, "Salut Monde");
+    assert_eq!(deploy_and_invoke().await, "Salut Monde");
     // `--no-build` deploys the existing module.
     write(&dir, &[("greeting.txt", "Hallo")]);
     orama
@@ -167,8 +167,8 @@ async fn prebuilt_module_is_deployed_until_a_source_is_newer() {
     let module = std::fs::File::options()
         .write(true)
         .open(dir.join("function.wasm"));
-    let begin = SystemTime::now() - Duration::from_secs(60);
-    module.unwrap().set_modified(begin).unwrap();
+    let build_start = SystemTime::now() - Duration::from_secs(60);
+    module.unwrap().set_modified(build_start).unwrap();
     assert_eq!(deployed_output(&orama, &tenant, &dir, "").await, "built");
 
     std::fs::write(dir.join("function.wasm"), guests::constant("by hand")).unwrap();
@@ -240,7 +240,7 @@ async fn the_printed_address_of_a_public_function_works_for_anyone() {
     )
     .await;
     let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
-    let after = |label: &str| {
+    let value_after = |label: &str| {
         let line = printed
             .lines()
             .find_map(|line| line.trim().strip_prefix(label));
@@ -248,12 +248,12 @@ async fn the_printed_address_of_a_public_function_works_for_anyone() {
             .trim()
             .to_owned()
     };
-    let url = after("URL:");
+    let url = value_after("URL:");
     let path = url.strip_prefix(&node.url()).unwrap();
     let reply = node.anonymous(Method::POST, path, "{}").await.expect(200);
     assert!(reply.text().contains("Hello, World!"), "{reply:?}");
     // The line below it is a command that can be pasted.
-    let command = after("Anyone:");
+    let command = value_after("Anyone:");
     assert!(
         command.starts_with("curl ") && command.ends_with(&url),
         "{command}"
@@ -323,7 +323,7 @@ impl Running {
             let read = read.await.unwrap_or(Ok(0)).unwrap();
             assert!(
                 read > 0,
-                "never said {words:?}: {}",
+                "stderr never contained {words:?}: {}",
                 String::from_utf8_lossy(&output)
             );
             output.extend_from_slice(&buffer[..read]);
@@ -332,7 +332,7 @@ impl Running {
     /// Waits for the exit, and returns the exit code and the rest of stderr.
     async fn finish(self) -> (Option<i32>, String) {
         let output = tokio::time::timeout(Duration::from_secs(20), self.0.wait_with_output());
-        let output = output.await.expect("it ends soon").unwrap();
+        let output = output.await.expect("the CLI exits within 20 seconds").unwrap();
         let printed = String::from_utf8(output.stderr).unwrap();
         (output.status.code(), printed)
     }

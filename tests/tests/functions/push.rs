@@ -129,8 +129,8 @@ async fn notifications_reach_a_users_registered_devices() {
         node.user(&shop, "ada", json!({})).await,
         node.user(&shop, "bob", json!({})).await,
     );
-    let key = shop.json(Method::POST, DEVICES, &json!({})).await;
-    key.expect_error(ErrorCode::Unauthorized, &["token"]);
+    let with_api_key = shop.json(Method::POST, DEVICES, &json!({})).await;
+    with_api_key.expect_error(ErrorCode::Unauthorized, &["token"]);
     let path = json!({"device_id": "d", "provider": "ntfy", "token": "../v1/account"});
     let path = ada.json(Method::POST, DEVICES, &path).await;
     path.expect_error(ErrorCode::ValidationFailed, &["topic"]);
@@ -229,13 +229,13 @@ async fn config_change_applies_immediately_on_all_nodes() {
     let shop = cluster.node(0).tenant("shop").await;
     let send = json!({"user_id": "", "title": "t", "push_token": "topic"});
     for round in 0..6 {
-        let (now, before) = if round % 2 == 0 {
+        let (current, previous) = if round % 2 == 0 {
             (&first, &second)
         } else {
             (&second, &first)
         };
         let via = |node: usize| cluster.node(node % 3).client_for(&shop);
-        let config = json!({"ntfy_base_url": now.url});
+        let config = json!({"ntfy_base_url": current.url});
         via(round)
             .json(Method::PUT, CONFIG, &config)
             .await
@@ -243,6 +243,6 @@ async fn config_change_applies_immediately_on_all_nodes() {
         for node in 0..3 {
             via(node).json(Method::POST, SEND, &send).await.expect(200);
         }
-        assert_eq!((now.take().len(), before.take().len()), (3, 0));
+        assert_eq!((current.take().len(), previous.take().len()), (3, 0));
     }
 }

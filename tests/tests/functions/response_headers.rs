@@ -56,12 +56,12 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
         }
     }
 
-    let set = async |node: &Node, host: &str, name: &str, value: &str| {
+    let returned_header = async |node: &Node, host: &str, name: &str, value: &str| {
         let reply = get(node, host, "/", &format!("X-Set-{name}: {value}\r\n")).await;
         values(&reply.expect(200), name)
     };
-    let shared = "a=1; Domain=example.com";
-    assert_eq!(set(&node, SHOP_HOST, "set-cookie", shared).await, shared);
+    let parent_domain_cookie = "a=1; Domain=example.com";
+    assert_eq!(returned_header(&node, SHOP_HOST, "set-cookie", parent_domain_cookie).await, parent_domain_cookie);
     node.tenant("other").await;
     for (domain, namespace) in [
         ("shop.example", "shop"),
@@ -80,13 +80,13 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
     node.reconfigure(|builder| builder.env("ORAMA_ISOLATE_COOKIES", "true"));
     node.start_again().await;
     for (host, cookie, expected) in [
-        (SHOP_HOST, shared, "a=1"),
+        (SHOP_HOST, parent_domain_cookie, "a=1"),
         (
             SHOP_HOST,
             "domain=1;dOmAiN = .Example.COM.; Path=/; Domain=com",
             "domain=1; Path=/",
         ),
-        ("example.com", shared, "a=1"),
+        ("example.com", parent_domain_cookie, "a=1"),
         ("shop.other.example", "a=1; Domain=other.example", "a=1"),
         (
             "www.shop.example",
@@ -94,14 +94,14 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
             "a=1; Domain=.Shop.example",
         ),
     ] {
-        assert_eq!(set(&node, host, "set-cookie", cookie).await, expected);
+        assert_eq!(returned_header(&node, host, "set-cookie", cookie).await, expected);
     }
     for (kinds, expected) in [
         (r#""cookies""#, ""),
         (r#""*", "cookies""#, r#""cache", "storage""#),
     ] {
         assert_eq!(
-            set(&node, SHOP_HOST, "clear-site-data", kinds).await,
+            returned_header(&node, SHOP_HOST, "clear-site-data", kinds).await,
             expected
         );
     }
@@ -110,19 +110,19 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
 /// Checks a function `shop/NAME` that redirects to its query string. It must be the site of its namespace.
 pub(super) async fn redirects_keep_the_prefix(node: &Node, name: &str) {
     let prefix = format!("/v1/invoke/shop/{name}");
-    let own = format!("{prefix}/login?next=/a");
+    let prefixed_login = format!("{prefix}/login?next=/a");
     for (target, expected) in [
-        ("/login?next=/a", own.as_str()),
+        ("/login?next=/a", prefixed_login.as_str()),
         ("/", &format!("{prefix}/")),
-        (&own, &own),
+        (&prefixed_login, &prefixed_login),
         ("/v1/files/shop/cid", "/v1/files/shop/cid"),
         ("/v1/functions/other/invoke", "/v1/functions/other/invoke"),
         ("login", "login"),
         ("//example.com/login", "//example.com/login"),
         ("http://example.com.test/a", "http://example.com.test/a"),
     ] {
-        let below = get(node, "example.com", &format!("{prefix}/a?{target}"), "").await;
-        assert_eq!(below.expect(302).header("location"), expected);
+        let below_prefix = get(node, "example.com", &format!("{prefix}/a?{target}"), "").await;
+        assert_eq!(below_prefix.expect(302).header("location"), expected);
         let site = get(node, SHOP_HOST, &format!("/a?{target}"), "").await;
         assert_eq!(site.expect(302).header("location"), target);
     }

@@ -140,8 +140,8 @@ async fn responses_stream_while_the_function_runs() {
     // A client that does not read blocks the function until its timeout. Only the buffered data is sent.
     tenant.deploy(streaming("hasty").timeout(2)).await;
     let mut response = start_stream(&tenant, "hasty", "endless").await;
-    let late = await_record(&tenant, "hasty", &request_id(&response)).await;
-    assert_eq!(late.status, InvocationStatus::Timeout);
+    let timed_out = await_record(&tenant, "hasty", &request_id(&response)).await;
+    assert_eq!(timed_out.status, InvocationStatus::Timeout);
     let mut buffered = 0;
     while let Ok(chunk) = response.chunk().await {
         buffered += chunk.expect("the stream must abort, not end").len();
@@ -152,9 +152,9 @@ async fn responses_stream_while_the_function_runs() {
     tenant
         .deploy(responder("whole").metadata("raw_http_response", json!(true)))
         .await;
-    let whole = tenant.invoke("whole", "").await.expect(200);
+    let unstreamed = tenant.invoke("whole", "").await.expect(200);
     assert_eq!(
-        (whole.text(), whole.header("content-length")),
+        (unstreamed.text(), unstreamed.header("content-length")),
         ("one two three", "13")
     );
 }

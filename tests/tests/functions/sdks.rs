@@ -149,7 +149,7 @@ async fn rust_sdk_calls_host_functions() {
 }
 
 /// Sends the input `special`, which gets `status`, as the third of four invocations. Returns the output of the last.
-async fn reused((init, file): Language, code: &str, special: &str, status: u16) -> Value {
+async fn run_reuse_sample((init, file): Language, code: &str, special: &str, status: u16) -> Value {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let orama = cli_with_compilers(&tenant);
@@ -172,7 +172,7 @@ async fn reused((init, file): Language, code: &str, special: &str, status: u16) 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rust_instance_is_reused_after_an_expected_failure() {
     let code = include_str!("../../guests/packages/reuse.rs");
-    let last = reused(RUST, code, "missing", 404).await;
+    let last = run_reuse_sample(RUST, code, "missing", 404).await;
     assert_eq!(last, json!([4, "ada", "last"]));
 }
 
@@ -181,7 +181,7 @@ async fn a_rust_instance_is_reused_after_an_expected_failure() {
 async fn a_go_instance_is_reused_until_it_leaks_a_goroutine() {
     guests::prepare_go_for_http();
     let code = include_str!("../../guests/packages/reuse.go");
-    let last = reused(GO, code, "goroutine", 200).await;
+    let last = run_reuse_sample(GO, code, "goroutine", 200).await;
     assert_eq!(last, json!([1, "ada", "last"]));
 }
 
@@ -236,11 +236,11 @@ async fn functions_publish_and_call_each_other() {
         assert_eq!(missing, expected);
 
         // The messages and the asynchronous invocation that the function received.
-        let all = "SELECT group_concat(topic || data || bytes, ' ' ORDER BY topic) FROM heard";
-        let wanted = format!(
+        let select_messages = "SELECT group_concat(topic || data || bytes, ' ' ORDER BY topic) FROM heard";
+        let expected_messages = format!(
             r#"four[{{"seq":{sequence}}}]0 later[3]0 one[{{"id":7}}]0 three[null]2 two["text"]0"#
         );
-        await_value(&tenant, all, &wanted).await;
+        await_value(&tenant, select_messages, &expected_messages).await;
         durable_work(&tenant, &orama).await;
     }
 }
@@ -295,8 +295,8 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     assert_eq!(reply[0].to_string(), calls);
     let path = format!("/v1/invocations/{}", reply[1].as_str().unwrap());
     assert_eq!(tenant.get(&path).await.json()["status"], "cancelled");
-    let later = "SELECT group_concat(data, '' ORDER BY data) FROM heard WHERE topic = 'later'";
-    await_value(tenant, later, "[3][4]").await;
+    let select_delayed = "SELECT group_concat(data, '' ORDER BY data) FROM heard WHERE topic = 'later'";
+    await_value(tenant, select_delayed, "[3][4]").await;
 
     let order = finished_run(tenant, "order").await;
     let declined = "step card: attempt 1: declined";
@@ -311,7 +311,7 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
         r#"step hang: step "hang" timed out after 1 ms"#
     );
     assert_eq!(hung["steps"][0]["attempts"], 2);
-    let twice = finished_run(tenant, reply[2].as_str().unwrap()).await;
-    let error = twice["run"]["error"].as_str().unwrap_or_default();
-    assert!(error.contains("\"same\""), "{twice}");
+    let duplicate_step_run = finished_run(tenant, reply[2].as_str().unwrap()).await;
+    let error = duplicate_step_run["run"]["error"].as_str().unwrap_or_default();
+    assert!(error.contains("\"same\""), "{duplicate_step_run}");
 }

@@ -134,16 +134,16 @@ async fn go_net_http_program_serves_a_site() {
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
     let node = node.env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32").start().await;
     let tenant = node.tenant("shop").await;
-    let own = "ns-shop.example.com";
-    let none = fetch(&tenant, Method::GET, own, "/").await;
-    assert!(none.status == 404 && none.body.contains("site: true"));
+    let site_host = "ns-shop.example.com";
+    let without_site = fetch(&tenant, Method::GET, site_host, "/").await;
+    assert!(without_site.status == 404 && without_site.body.contains("site: true"));
     let orama = Orama::for_tenant(&tenant);
     let settings = "site: true\nstream: true\nown_cors: true\n";
     deploy(&orama, "page", "go", "function.go", settings).await;
     check_transcripts(&tenant, &orama).await;
     the_default_client_works(&tenant).await;
 
-    for (host, prefix) in [(own, ""), ("other", "/v1/invoke/shop/page")] {
+    for (host, prefix) in [(site_host, ""), ("other", "/v1/invoke/shop/page")] {
         let fetch = async |method: Method, path: &str| {
             fetch(&tenant, method, host, &format!("{prefix}{path}")).await
         };
@@ -181,7 +181,7 @@ async fn go_net_http_program_serves_a_site() {
         );
     }
     // The site does not shadow the platform's endpoints, and deploying another function does not replace it.
-    let health = fetch(&tenant, Method::GET, own, "/health").await;
+    let health = fetch(&tenant, Method::GET, site_host, "/health").await;
     assert!(
         health.headers["content-type"] == "application/json",
         "{}",
@@ -189,7 +189,7 @@ async fn go_net_http_program_serves_a_site() {
     );
     tenant.deploy(Deploy::new("other", &guests::echo())).await;
     assert_eq!(
-        fetch(&tenant, Method::GET, own, "/").await.body,
+        fetch(&tenant, Method::GET, site_host, "/").await.body,
         "<h1>Shop</h1>"
     );
 }

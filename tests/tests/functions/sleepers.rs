@@ -33,44 +33,44 @@ async fn a_thousand_invocations_sleep_concurrently_without_extra_threads() {
         ("gosleep", r#"{"op":"sleep","n":1000}"#, 200, None),
     ] {
         // Warm up connections, pools and caches.
-        let warm = if name == "sleep" {
+        let warm_up_input = if name == "sleep" {
             "sleep 1"
         } else {
             r#"{"op":"sleep","n":1}"#
         };
-        for reply in join_all((0..64).map(|_| tenant.invoke(name, warm))).await {
+        for reply in join_all((0..64).map(|_| tenant.invoke(name, warm_up_input))).await {
             reply.output();
         }
-        let (resident, before) = (node.resident_bytes(), threads());
+        let (resident, threads_before) = (node.resident_bytes(), threads());
         let began = Instant::now();
         let calls = tokio::spawn({
             let tenant = tenant.clone();
             async move { join_all((0..count).map(|_| tenant.invoke(name, input))).await }
         });
-        let (mut peak, mut most) = (0, 0);
+        let (mut peak_bytes, mut peak_threads) = (0, 0);
         while !calls.is_finished() {
-            peak = peak.max(node.resident_bytes());
-            most = most.max(threads());
+            peak_bytes = peak_bytes.max(node.resident_bytes());
+            peak_threads = peak_threads.max(threads());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         let took = began.elapsed();
         for reply in calls.await.unwrap() {
             reply.output();
             let duration: u64 = reply.header("x-duration-ms").parse().unwrap();
-            assert!(duration >= 1_000, "it slept: {duration} ms");
+            assert!(duration >= 1_000, "the guest slept for only {duration} ms");
         }
-        let each = peak.saturating_sub(resident) / count as u64;
+        let bytes_per_call = peak_bytes.saturating_sub(resident) / count as u64;
         println!(
-            "{count} waiting invocations of {name}: {took:?} in all, {} KiB each with its connection, {most} threads",
-            each / 1024
+            "{count} waiting invocations of {name}: {took:?}, {} KiB each with its connection, {peak_threads} threads",
+            bytes_per_call / 1024
         );
         assert!(
-            most <= before + 16,
-            "waiting takes no thread: {before} before, {most} during"
+            peak_threads <= threads_before + 16,
+            "waiting takes no thread: {threads_before} before, {peak_threads} during"
         );
         if let Some(limit) = limit {
             assert!(took < limit, "{took:?}");
-            assert!(each < 1024 * 1024, "{each} bytes per waiting invocation");
+            assert!(bytes_per_call < 1024 * 1024, "{bytes_per_call} bytes per waiting invocation");
         }
     }
 }

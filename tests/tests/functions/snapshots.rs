@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 async fn start(tenant: &Tenant, name: &str) -> StartInfo {
     let reply = tenant.get(&format!("/v1/functions/{name}")).await;
     let info: FunctionInfo = reply.expect(200).parse();
-    info.start.expect("how it starts")
+    info.start.expect("start information")
 }
 
 /// Returns a function's start information once no snapshot is in progress. This waits only if the machine is so busy
@@ -37,11 +37,11 @@ async fn function_behaves_the_same_with_a_snapshot() {
     tenant.deploy(plain).await;
 
     let empty = r#"{"op":"empty"}"#;
-    let started = settled(&tenant, "ops").await;
-    assert!(started.snapshot && started.micros.is_some(), "{started:?}");
-    let started = settled(&tenant, "plain").await;
-    assert!(!started.snapshot, "{started:?}");
-    assert!(started.reason.unwrap().contains("snapshot: false"));
+    let start_info = settled(&tenant, "ops").await;
+    assert!(start_info.snapshot && start_info.micros.is_some(), "{start_info:?}");
+    let start_info = settled(&tenant, "plain").await;
+    assert!(!start_info.snapshot, "{start_info:?}");
+    assert!(start_info.reason.unwrap().contains("snapshot: false"));
     // The compiler's intermediate code was deleted. Only the module and the snapshot remain.
     let compiled = std::fs::read_dir(node.data_dir().join("compiled")).unwrap();
     let files = compiled.flat_map(|engine| std::fs::read_dir(engine.unwrap().path()).unwrap());
@@ -94,7 +94,7 @@ async fn function_behaves_the_same_with_a_snapshot() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     tenant.invoke("ops", empty).await.expect(200);
-    println!("found again after {:?}", began.elapsed());
+    println!("the snapshot was loaded after {:?}", began.elapsed());
 }
 
 #[tokio::test]
@@ -113,7 +113,7 @@ async fn instances_of_a_snapshot_get_different_random_numbers() {
         for number in response["numbers"].as_array().unwrap() {
             assert!(
                 numbers.insert(number.as_u64().unwrap()),
-                "{number} came twice"
+                "the random number {number} was repeated"
             );
         }
         orders.insert(response["order"].to_string());
@@ -123,7 +123,7 @@ async fn instances_of_a_snapshot_get_different_random_numbers() {
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap();
         let age = now.as_millis() as u64 - response["now"].as_u64().unwrap();
-        assert!(age < 10_000, "its clock is {age} ms late");
+        assert!(age < 10_000, "the guest's clock is {age} ms behind");
         assert!(response["slept"].as_u64().unwrap() >= 1000);
     }
     println!(

@@ -71,9 +71,9 @@ async fn persistent_function_keeps_state_and_closes_with_the_right_code() {
     let before: u128 = second.exchange("clock").await.parse().unwrap();
     let began = Instant::now();
     tokio::time::sleep(Duration::from_millis(20)).await;
-    let passed = began.elapsed().as_micros();
+    let elapsed_micros = began.elapsed().as_micros();
     let after: u128 = second.exchange("clock").await.parse().unwrap();
-    assert!(after >= before + passed, "{before} {passed} {after}");
+    assert!(after >= before + elapsed_micros, "{before} {elapsed_micros} {after}");
     // Pipelined frames are handled in order.
     for n in 0..100 {
         first.send(format!("echo {n}")).await;
@@ -148,7 +148,7 @@ async fn socket_negotiates_subprotocols_keeps_frame_types_and_closes_promptly() 
     };
     let deadline = Instant::now() + PATIENCE;
     while !logs().await.contains(r#"\"protocol\":\"chat.v2\""#) {
-        assert!(Instant::now() < deadline, "the function knows no protocol");
+        assert!(Instant::now() < deadline, "the function did not log the subprotocol");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
@@ -270,7 +270,7 @@ async fn listener(tenant: &Tenant, topic: &str) -> Socket {
 
 /// Returns the next event, skipping duplicates of `last`. A new leader resends the last event, in case the previous
 /// leader had not sent it.
-async fn after(listener: &mut Socket, last: &Value) -> Value {
+async fn next_event_after(listener: &mut Socket, last: &Value) -> Value {
     loop {
         let event = listener.json().await;
         if event != *last {
@@ -289,8 +289,8 @@ async fn messages_and_ephemeral_state_work_across_nodes() {
     cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("shop").await;
     tenant.deploy(room()).await;
-    let on = |node: usize| cluster.node(node).client_for(&tenant);
-    let (on_n1, on_n2) = (on(0), on(1));
+    let via = |node: usize| cluster.node(node).client_for(&tenant);
+    let (on_n1, on_n2) = (via(0), via(1));
     let mut listener = listener(&on_n1, "typing").await;
     let mut writer = Socket::open(&on_n2, "room").await;
     let id = writer.exchange("id").await;
@@ -358,14 +358,14 @@ async fn messages_and_ephemeral_state_work_across_nodes() {
     assert_eq!(listener.next().await.unwrap(), "hello");
 
     // When a node dies, its clients' entries are cleared.
-    let mut on_n3 = Socket::open(&on(2), "room").await;
+    let mut on_n3 = Socket::open(&via(2), "room").await;
     let id = on_n3.exchange("id").await;
     assert_eq!(on_n3.exchange("set typing ada 0 hi").await, "1");
     let set = event("ephemeral.set", &id, json!({ "payload": "aGk=" }));
     assert_eq!(listener.json().await, set);
     let killed = Instant::now();
     cluster.kill(2);
-    assert_eq!(after(&mut listener, &set).await, clear(&id, "disconnect"));
+    assert_eq!(next_event_after(&mut listener, &set).await, clear(&id, "disconnect"));
     let took = killed.elapsed();
     println!("a dead node's clients were gone after {took:?}");
     assert!(took < Duration::from_secs(10), "{took:?}");
@@ -427,10 +427,10 @@ async fn join_room(tenant: &Tenant, member: &str) -> Socket {
 async fn presence_reports_joins_and_leaves_across_nodes() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let on = |node: usize| cluster.node(node).client_for(&tenant);
+    let via = |node: usize| cluster.node(node).client_for(&tenant);
     let members = async |node: usize| {
         let path = "/v1/pubsub/presence?topic=room";
-        let list = on(node).request(Method::GET, path).send().await.unwrap();
+        let list = via(node).request(Method::GET, path).send().await.unwrap();
         let list: Value = list.json().await.unwrap();
         let members = list["members"].as_array().unwrap();
         assert_eq!(list["count"], members.len());
@@ -442,7 +442,7 @@ async fn presence_reports_joins_and_leaves_across_nodes() {
         ids.collect::<Vec<_>>()
     };
     assert!(members(0).await.is_empty());
-    let mut ada = join_room(&on(0), "ada").await;
+    let mut ada = join_room(&via(0), "ada").await;
     let next_event = async |socket: &mut Socket| {
         let frame = socket.json().await;
         assert_eq!(frame["topic"], "room");
@@ -453,14 +453,14 @@ async fn presence_reports_joins_and_leaves_across_nodes() {
     let event = |kind: &str, member: &str| (format!("presence.{kind}"), member.to_owned());
     assert_eq!(next_event(&mut ada).await, event("join", "ada"));
     assert_eq!(members(1).await, ["ada"]);
-    let bob = join_room(&on(1), "bob").await;
+    let bob = join_room(&via(1), "bob").await;
     assert_eq!(next_event(&mut ada).await, event("join", "bob"));
     // A member's second connection causes no event.
-    let again = join_room(&on(2), "bob").await;
+    let second_connection = join_room(&via(2), "bob").await;
     assert_eq!(members(2).await, ["ada", "bob"]);
     bob.close().await;
     assert_eq!(members(0).await, ["ada", "bob"]);
-    again.close().await;
+    second_connection.close().await;
     assert_eq!(next_event(&mut ada).await, event("leave", "bob"));
     assert_eq!(members(0).await, ["ada"]);
 }

@@ -62,7 +62,7 @@ async fn assets_are_served_and_versioned_with_their_function() {
     let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
     let url = format!("URL:     {}/v1/invoke/shop/site/\n", node.url());
     assert!(printed.ends_with(&url), "{printed}");
-    let own = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
+    let get_site = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
     for (path, content, kind) in [
         ("/", "one", "text/html"),
         ("/about?x=1", "about", "text/html"),
@@ -71,18 +71,18 @@ async fn assets_are_served_and_versioned_with_their_function() {
         ("/.well-known/security.txt", "contact", "text/plain"),
         ("/v1/invoke/shop/site/", "one", "text/html"),
     ] {
-        let page = own(path, "").await.expect(200);
+        let page = get_site(path, "").await.expect(200);
         assert_eq!(page.text(), content);
         assert_eq!(
             page.header("content-type"),
             format!("{kind}; charset=utf-8")
         );
     }
-    for (path, to) in [
+    for (path, location) in [
         ("/f%C3%BCr%20uns?x=1", "./f%C3%BCr%20uns/?x=1"),
         ("/v1/invoke/shop/site", "./site/"),
     ] {
-        assert_eq!(own(path, "").await.expect(307).header("location"), to);
+        assert_eq!(get_site(path, "").await.expect(307).header("location"), location);
     }
     for path in [
         "/none",
@@ -94,29 +94,29 @@ async fn assets_are_served_and_versioned_with_their_function() {
         "/%ff",
         "/about/",
     ] {
-        own(path, "").await.expect_error(ErrorCode::NotFound, &[]);
+        get_site(path, "").await.expect_error(ErrorCode::NotFound, &[]);
         assert_eq!(
-            own(path, "Accept: text/html,*/*\r\n")
+            get_site(path, "Accept: text/html,*/*\r\n")
                 .await
                 .expect(404)
                 .text(),
             "lost"
         );
     }
-    let compressed = own("/app.js", "Accept-Encoding: br, gzip\r\n").await;
+    let compressed = get_site("/app.js", "Accept-Encoding: br, gzip\r\n").await;
     assert!(compressed.header("content-encoding") == "gzip" && compressed.body.len() < 1_000);
     let decompressed = node
         .anonymous(Method::GET, "/v1/invoke/shop/site/app.js", "")
         .await;
     assert_eq!(decompressed.text(), script);
     assert_eq!(
-        own("/app.js", "Accept-Encoding: gzip;q=0\r\n").await.text(),
+        get_site("/app.js", "Accept-Encoding: gzip;q=0\r\n").await.text(),
         script
     );
-    let part = own("/app.js", "Range: bytes=8-10\r\nAccept-Encoding: gzip\r\n").await;
+    let part = get_site("/app.js", "Range: bytes=8-10\r\nAccept-Encoding: gzip\r\n").await;
     assert_eq!(part.expect(206).text(), "log");
-    let if_none_match = format!("If-None-Match: {}\r\n", own("/", "").await.header("etag"));
-    own("/", &if_none_match).await.expect(304);
+    let if_none_match = format!("If-None-Match: {}\r\n", get_site("/", "").await.header("etag"));
+    get_site("/", &if_none_match).await.expect(304);
 
     // A function handles the requests that match no asset. Changing an asset creates a version without compiling.
     write(&dir, "function.go", "package main");
@@ -124,7 +124,7 @@ async fn assets_are_served_and_versioned_with_their_function() {
     let deploy = async || without_compilers.ok_in(&dir, &["deploy"]).await;
     write(&dir, "function.wasm", guests::constant("7"));
     deploy().await;
-    assert_eq!(own("/items/7", "").await.text(), "7");
+    assert_eq!(get_site("/items/7", "").await.text(), "7");
     assert_eq!(
         node.anonymous(Method::POST, "/v1/invoke/shop/site/about", "")
             .await
@@ -140,17 +140,17 @@ async fn assets_are_served_and_versioned_with_their_function() {
         node.metric("orama_runtime_compile_seconds_count").await,
         compiled
     );
-    assert_eq!(own("/", &if_none_match).await.expect(200).text(), "two");
+    assert_eq!(get_site("/", &if_none_match).await.expect(200).text(), "two");
     orama.ok(&["function", "rollback", "site"]).await;
-    own("/", &if_none_match).await.expect(304);
+    get_site("/", &if_none_match).await.expect(304);
     orama.ok(&["function", "download", "site@3", "copy"]).await;
     let copy = std::fs::read_to_string(orama.home().join("copy/public/index.html"));
     assert_eq!(copy.unwrap(), "two");
 
     // A custom domain belongs to exactly one namespace.
     let other = node.tenant("other").await;
-    let domain = async || get(&node, "Shop.example:443", "/", "").await;
-    domain()
+    let get_custom_domain = async || get(&node, "Shop.example:443", "/", "").await;
+    get_custom_domain()
         .await
         .expect_error(ErrorCode::NotFound, &["orama domain add"]);
     let body = json!({"domain": "shop.example", "namespace": "shop"});
@@ -161,7 +161,7 @@ async fn assets_are_served_and_versioned_with_their_function() {
     orama
         .ok(&["domain", "add", "shop.example", "-n", "shop"])
         .await;
-    assert_eq!(domain().await.text(), "one");
+    assert_eq!(get_custom_domain().await.text(), "one");
     let other_cli = Orama::for_tenant(&other).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     let add = ["domain", "add", "shop.example", "-n", "other"];
     let taken = other_cli.run(&add).await;
@@ -211,21 +211,21 @@ async fn assets_are_served_and_versioned_with_their_function() {
         0
     );
     orama.ok(&["domain", "remove", "shop.example"]).await;
-    domain().await.expect(404);
+    get_custom_domain().await.expect(404);
 
     // Assets are as private as their function, and another namespace cannot deploy them by their content id.
     write(&dir, "function.yaml", "name: site\nsite: true\n");
     orama.ok_in(&dir, &["deploy", "--no-build"]).await;
-    own("/", "").await.expect(401);
+    get_site("/", "").await.expect(401);
     let page = tenant.get("/v1/invoke/shop/site/").await;
     assert_eq!(
         (page.text(), page.header("cache-control")),
         ("two", "private, no-cache")
     );
-    let theirs = other.deploy(Deploy::new("site", &guests::echo())).await;
+    let other_function = other.deploy(Deploy::new("site", &guests::echo())).await;
     let stolen = json!({"functions": [{
         "metadata": {"name": "site"},
-        "wasm_cid": theirs.wasm_cid,
+        "wasm_cid": other_function.wasm_cid,
         "pages": {"cid": tenant.functions().await[0].pages_cid},
     }]});
     let rejected = other.json(Method::POST, "/v1/deployments", &stolen).await;
@@ -285,8 +285,8 @@ async fn signed_file_urls_need_no_credential() {
         .await;
     assert_eq!(tenant.invoke("url", cid).await.json(), svg);
 
-    let (hour, moment) = (url(&["--lives", "1h"]).await, url(&["--lives", "1s"]).await);
-    let file = get(&node, SHOP_HOST, &hour, "").await.expect(200);
+    let (hour_url, expiring_url) = (url(&["--lives", "1h"]).await, url(&["--lives", "1s"]).await);
+    let file = get(&node, SHOP_HOST, &hour_url, "").await.expect(200);
     assert!(
         file.header("cache-control")
             .starts_with("private, max-age=3")
@@ -295,8 +295,8 @@ async fn signed_file_urls_need_no_credential() {
         format!("/v1/files/shop/{cid}"),
         png.replace("image/png", "text/html"),
         png.replace("/shop/", "/other/"),
-        hour.replace("until=", "until=1"),
-        hour.replace("until=", "x="),
+        hour_url.replace("until=", "until=1"),
+        hour_url.replace("until=", "x="),
     ] {
         let rejected = get(&node, "example.com", &forged, "").await;
         rejected.expect_error(ErrorCode::Forbidden, &["signature"]);
@@ -307,10 +307,10 @@ async fn signed_file_urls_need_no_credential() {
         .await
         .expect(400);
     let deadline = Instant::now() + Duration::from_secs(30);
-    while get(&node, SHOP_HOST, &moment, "").await.status == 200 && Instant::now() < deadline {
+    while get(&node, SHOP_HOST, &expiring_url, "").await.status == 200 && Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    get(&node, SHOP_HOST, &moment, "")
+    get(&node, SHOP_HOST, &expiring_url, "")
         .await
         .expect_error(ErrorCode::Forbidden, &["expired"]);
     orama.ok(&["storage", "unpin", cid]).await;
@@ -349,17 +349,17 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
     ] {
         write(&dir, file, content);
     }
-    let own = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
+    let get_site = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
 
     // Without the settings, the rule files are plain files.
     let output = orama.run_in(&dir, &["deploy"]).await.expect_code(0);
     assert_eq!(output.stderr.matches("`asset_rules: true`").count(), 2);
-    assert_eq!(own("/_redirects", "").await.text(), redirects);
-    own("/blog/a", BROWSER).await.expect(404);
-    let page = own("/", "").await;
+    assert_eq!(get_site("/_redirects", "").await.text(), redirects);
+    get_site("/blog/a", BROWSER).await.expect(404);
+    let page = get_site("/", "").await;
     assert_eq!(page.header("x-frame-options"), "SAMEORIGIN");
     assert_eq!(values(&page, "x-tag"), "");
-    let links = own("/.well-known/apple-app-site-association", "").await;
+    let links = get_site("/.well-known/apple-app-site-association", "").await;
     assert_eq!(links.header("content-type"), "application/json");
 
     write(
@@ -375,17 +375,17 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         ("/admin/users/7", "", 200, "widget"),
         ("/de/nichts", "", 404, "lost"),
     ] {
-        let page = own(path, accept).await.expect(status);
+        let page = get_site(path, accept).await.expect(status);
         assert_eq!((page.text(), page.header("x-tag")), (body, "a"), "{path}");
     }
     assert_eq!(
-        values(&own("/orders/7", BROWSER).await, "vary"),
+        values(&get_site("/orders/7", BROWSER).await, "vary"),
         "Accept-Encoding|Accept"
     );
     for path in ["/assets/missing.js", "/_redirects", "/%5Fheaders"] {
-        own(path, "").await.expect_error(ErrorCode::NotFound, &[]);
+        get_site(path, "").await.expect_error(ErrorCode::NotFound, &[]);
     }
-    for (path, status, to) in [
+    for (path, status, location) in [
         ("/blog/a%20b?x=1", 301, "/news/a%20b?x=1"),
         (
             "/v1/invoke/shop/site/blog/a",
@@ -394,21 +394,21 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         ),
         ("/v1/invoke/shop/site/old", 302, "https://old.example/"),
     ] {
-        assert_eq!(own(path, "").await.expect(status).header("location"), to);
+        assert_eq!(get_site(path, "").await.expect(status).header("location"), location);
     }
     let cached = format!(
         "If-None-Match: {}\r\n",
-        own("/assets/app.js", "").await.header("etag")
+        get_site("/assets/app.js", "").await.header("etag")
     );
     for (path, condition, status) in [
         ("/%61ssets/app.js", "", 200),
         ("/assets/app.js", cached.as_str(), 304),
     ] {
-        let script = own(path, condition).await.expect(status);
+        let script = get_site(path, condition).await.expect(status);
         let found = ["cache-control", "x-tag", "vary"].map(|name| values(&script, name));
         assert_eq!(found, ["max-age=60", "a|b", "Accept-Encoding|Origin"]);
     }
-    assert_eq!(values(&own("/widget", "").await, "x-frame-options"), "");
+    assert_eq!(values(&get_site("/widget", "").await, "x-frame-options"), "");
 
     // The CLI and the node both reject an unsupported line.
     let unsupported = "/a /b\n/ /us 302 Country=us\n";

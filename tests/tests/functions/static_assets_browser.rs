@@ -52,13 +52,13 @@ async fn a_single_page_app_works_in_a_browser() {
     let port = node.addr().port();
     let url = format!("http://ns-shop.orama.localhost:{port}/orders/7");
     let mut tab = browser.open(&url).await;
-    let seen = |load| json!({"path": "/orders/7", "load": load, "cors": "7", "frame": "framed"});
-    tab.until("window.seen", seen("navigate")).await;
+    let expected = |load| json!({"path": "/orders/7", "load": load, "cors": "7", "frame": "framed"});
+    tab.until("window.seen", expected("navigate")).await;
     tab.value("location.reload()").await;
-    tab.until("window.seen", seen("reload")).await;
+    tab.until("window.seen", expected("reload")).await;
 
-    let other = format!("http://ns-api.orama.localhost:{port}/v1/invoke/api/echo");
-    tab.go(&other).await;
+    let other_origin = format!("http://ns-api.orama.localhost:{port}/v1/invoke/api/echo");
+    tab.go(&other_origin).await;
     tab.until("document.body.innerText", json!("api")).await;
     tab.value(EMBEDDER).await;
     tab.until("shown", json!(["widget"])).await;

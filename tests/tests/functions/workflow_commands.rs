@@ -47,10 +47,10 @@ async fn cli_manages_workflow_runs_within_the_scopes_of_its_key() {
     while shop.get("/v1/runs/a").await.expect(200).json()["run"]["status"] == "running" {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let shown = ok("workflow show a").await;
-    assert_line(&shown, &["charge", "done", " 42"]);
-    assert_line(&shown, &["shipped", "waiting", "until 20"]);
-    let trace = shown
+    let details = ok("workflow show a").await;
+    assert_line(&details, &["charge", "done", " 42"]);
+    assert_line(&details, &["shipped", "waiting", "until 20"]);
+    let trace = details
         .lines()
         .find_map(|line| line.split_once("orama trace "));
     let trace = format!("trace {}", trace.unwrap().1);
@@ -167,8 +167,8 @@ async fn cli_manages_workflow_runs_within_the_scopes_of_its_key() {
     }
 
     // Starting a run counts against the function's rate limit.
-    let once = json!({"per_caller": {"requests": 1, "window_seconds": 86_400}});
-    let limited = Deploy::new("limited", &failing).metadata("rate_limit", once);
+    let once_a_day = json!({"per_caller": {"requests": 1, "window_seconds": 86_400}});
+    let limited = Deploy::new("limited", &failing).metadata("rate_limit", once_a_day);
     shop.deploy(limited).await;
     let start = async || {
         shop.call(Method::POST, "/v1/functions/limited/runs", "")

@@ -23,8 +23,8 @@ async fn records(reader: &Tenant, query: &str) -> Vec<AuditEvent> {
 fn summaries(records: &[AuditEvent]) -> Vec<String> {
     let words = |record: &AuditEvent| {
         let words = [&*record.action, &*record.resource, &*record.error];
-        let given: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
-        given.join(" ")
+        let non_empty: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
+        non_empty.join(" ")
     };
     records.iter().map(words).collect()
 }
@@ -52,7 +52,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     let shop = node.tenant("shop").await;
     let operator = shop.with_credential(node.admin_token());
     let (id, ci) = new_key(&node, &shop, json!({"label": "ci"})).await;
-    let (spare, _) = new_key(&node, &shop, json!({})).await;
+    let (spare_key_id, _) = new_key(&node, &shop, json!({})).await;
     let module = guests::constant("hi");
     let greet = ci.deploy(Deploy::new("greet", &module).env("A", HIDDEN));
     let cid = greet.await.wasm_cid;
@@ -67,7 +67,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     let issuer = json!({"name": "corp", "issuer": url, "jwks_uri": url, "audience": "shop"});
     let insert = json!({"sql": "INSERT INTO notes VALUES(?)", "args": [HIDDEN]});
     let create = format!("CREATE TABLE notes(text DEFAULT '{HIDDEN}')");
-    let twice = ["DROP TABLE notes", "DROP TABLE notes"];
+    let drop_twice = ["DROP TABLE notes", "DROP TABLE notes"];
     let none = Value::Null;
     #[rustfmt::skip]
     let tenant_requests: Vec<(&str, Value, &[&str])> = vec![
@@ -98,14 +98,14 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
         ("POST /v1/rqlite/create-table", json!({"schema": create}), &["database.schema notes"]),
         ("POST /v1/rqlite/exec", insert, &[]),
         ("POST /v1/rqlite/exec", json!({"sql": "ALTER TABLE notes ADD n"}), &["database.schema notes"]),
-        ("POST /v1/rqlite/transaction", json!({"statements": twice}), &["database.schema notes CONFLICT"]),
+        ("POST /v1/rqlite/transaction", json!({"statements": drop_twice}), &["database.schema notes CONFLICT"]),
         ("GET /v1/rqlite/export", none.clone(), &["database.export"]),
         ("POST /v1/rqlite/drop-table", json!({"table": "notes"}), &["database.schema notes"]),
         ("POST /v1/cache/clear", json!({"dmap": "carts"}), &["cache.clear carts"]),
     ];
     let revoke = |key: &str| format!("DELETE /v1/admin/namespaces/shop/keys/{key}");
-    let (by_id, by_mistake) = (revoke(&spare), revoke(&ci.credential));
-    let revoked = format!("key.revoke {spare}");
+    let (by_id, by_mistake) = (revoke(&spare_key_id), revoke(&ci.credential));
+    let revoked = format!("key.revoke {spare_key_id}");
     let revoked = [revoked.as_str()];
     #[rustfmt::skip]
     let operator_requests: Vec<(&str, Value, &[&str])> = vec![
@@ -193,10 +193,10 @@ async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
     let typo = operator_cli(&node).run(&["audit", "-n", "shpo"]).await;
     assert!(typo.expect_code(4).stderr.contains("not found: \"shpo\""));
     let blog = node.tenant("blog").await;
-    let own = summaries(&records(&blog, "").await);
-    assert_eq!((own.len(), &*own[0]), (2, "namespace.create blog"));
-    let old = records(&operator, "namespace=blog&action=secret").await;
-    assert_eq!(summaries(&old), ["secret.set OLD"]);
+    let new_blog_log = summaries(&records(&blog, "").await);
+    assert_eq!((new_blog_log.len(), &*new_blog_log[0]), (2, "namespace.create blog"));
+    let old_blog_log = records(&operator, "namespace=blog&action=secret").await;
+    assert_eq!(summaries(&old_blog_log), ["secret.set OLD"]);
 
     let (reader_id, reader) = new_key(&node, &shop, json!({"scopes": ["read"]})).await;
     for (caller, query, code) in [
@@ -227,10 +227,10 @@ async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
     let sent = request.header("user-agent", "@SUM(A1)").send().await;
     assert_eq!(sent.unwrap().status(), 200);
     let orama = Orama::for_tenant(&shop);
-    let shown = orama.ok(&["audit", "--action", "database"]).await;
-    assert_eq!(shown.lines().count(), 2, "{shown}");
-    assert!(shown.contains(r"(=1+2\u{202e}\u{2028})"), "{shown}");
-    assert!(!shown.contains('\u{1b}'), "{shown}");
+    let output = orama.ok(&["audit", "--action", "database"]).await;
+    assert_eq!(output.lines().count(), 2, "{output}");
+    assert!(output.contains(r"(=1+2\u{202e}\u{2028})"), "{output}");
+    assert!(!output.contains('\u{1b}'), "{output}");
     let csv = orama.ok(&["audit", "--action", "database", "--csv"]).await;
     assert!(csv.contains("'=1+2") && csv.contains("'@SUM(A1)"), "{csv}");
 
@@ -267,24 +267,24 @@ async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
     for _ in 0..100 {
         invalid_key.get("/v1/functions").await.expect(401);
     }
-    let counted = r#"orama_rejected_credentials_total{reason="unauthorized"}"#;
-    assert_eq!(node.metric(counted).await, 100.0);
+    let rejections_metric = r#"orama_rejected_credentials_total{reason="unauthorized"}"#;
+    assert_eq!(node.metric(rejections_metric).await, 100.0);
     let anonymous = ["audit", "--principal", "anonymous"];
     let sampled = operator_cli(&node).json(&anonymous).await;
     // Ten records are sampled per minute, and the requests may span two minutes.
     let count = sampled["count"].as_u64().unwrap();
     assert!((10..=20).contains(&count), "{sampled}");
     assert!(!sampled.to_string().contains(HIDDEN), "{sampled}");
-    let both = Orama::for_tenant(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
-    assert_eq!(both.json(&anonymous).await["count"], 0);
+    let key_and_admin = Orama::for_tenant(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    assert_eq!(key_and_admin.json(&anonymous).await["count"], 0);
     let all = ["audit", "--all", "--principal", "anonymous"];
-    assert_eq!(both.json(&all).await, sampled);
-    let hint = both.run(&anonymous).await.stderr;
+    assert_eq!(key_and_admin.json(&all).await, sampled);
+    let hint = key_and_admin.run(&anonymous).await.stderr;
     assert!(
         hint.contains("\"shop\"") && hint.contains("--all"),
         "{hint}"
     );
-    assert_eq!(both.run(&all).await.stderr, "");
+    assert_eq!(key_and_admin.run(&all).await.stderr, "");
     assert_eq!(orama.run(&anonymous).await.stderr, "");
 }
 
@@ -293,8 +293,8 @@ async fn records_survive_a_crash_and_come_back_with_a_restore() {
     let mut node = Node::start().await;
     let shop = node.tenant("shop").await;
     shop.get("/v1/rqlite/export").await.expect(200);
-    let same = Some(json!({"name": "shop"}));
-    let again = node.admin(Method::POST, "/v1/admin/namespaces", same);
+    let same_name = Some(json!({"name": "shop"}));
+    let again = node.admin(Method::POST, "/v1/admin/namespaces", same_name);
     again.await.expect(409);
     shop.set_secret("PAY", HIDDEN).await;
     node.crash_and_restart().await;
@@ -309,9 +309,9 @@ async fn records_survive_a_crash_and_come_back_with_a_restore() {
     let backup = node.scratch().join("backup");
     let backup = backup.to_str().unwrap();
     operator_cli(&node).ok(&["backup", backup]).await;
-    let new = Node::start().await;
-    operator_cli(&new).ok(&["restore", backup]).await;
-    let restored = new.client_for(&shop);
+    let new_node = Node::start().await;
+    operator_cli(&new_node).ok(&["restore", backup]).await;
+    let restored = new_node.client_for(&shop);
     let after = records(&restored, "").await;
     assert_eq!(after[..before.len()], before);
     let later = summaries(&after[before.len()..]);
@@ -319,9 +319,9 @@ async fn records_survive_a_crash_and_come_back_with_a_restore() {
     assert_eq!(later[later.len() - 2..], restore);
 
     let copy = ["restore", backup, "--namespace", "shop", "--as", "copy"];
-    operator_cli(&new).ok(&copy).await;
+    operator_cli(&new_node).ok(&copy).await;
     let mut copy = restored.clone();
     copy.namespace = "copy".into();
-    let (_, copy) = new_key(&new, &copy, json!({})).await;
+    let (_, copy) = new_key(&new_node, &copy, json!({})).await;
     assert_eq!(records(&copy, "action=secret").await, []);
 }

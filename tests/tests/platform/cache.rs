@@ -47,17 +47,17 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
             .map(|i| cluster.node(i).client_for(&tenant))
             .collect(),
     );
-    let (counted, unknown) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let (acknowledged, unknown) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let seed = seed();
     let clients: Vec<_> = (0..CLIENTS)
         .map(|client| {
-            let (via, counted, unknown) =
-                (Arc::clone(&via), Arc::clone(&counted), Arc::clone(&unknown));
+            let (via, acknowledged, unknown) =
+                (Arc::clone(&via), Arc::clone(&acknowledged), Arc::clone(&unknown));
             tokio::spawn(async move {
                 let mut rng = Rng::new(seed + client);
-                while counted.load(Ordering::Relaxed) + unknown.load(Ordering::Relaxed) < total {
+                while acknowledged.load(Ordering::Relaxed) + unknown.load(Ordering::Relaxed) < total {
                     match increment(&via[rng.below(3) as usize]).await {
-                        Some(true) => counted.fetch_add(1, Ordering::Relaxed),
+                        Some(true) => acknowledged.fetch_add(1, Ordering::Relaxed),
                         Some(false) => 0,
                         None => unknown.fetch_add(1, Ordering::Relaxed),
                     };
@@ -65,32 +65,32 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
             })
         })
         .collect();
-    let reached = async |part: u64| {
-        while counted.load(Ordering::Relaxed) < total * part / 4 {
+    let await_quarter = async |part: u64| {
+        while acknowledged.load(Ordering::Relaxed) < total * part / 4 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    reached(1).await;
+    await_quarter(1).await;
     cluster.kill(1);
-    reached(2).await;
+    await_quarter(2).await;
     cluster.add().await;
-    reached(3).await;
+    await_quarter(3).await;
     cluster.start_node(1).await;
     for client in clients {
         client.await.unwrap();
     }
-    let (counted, unknown) = (
-        counted.load(Ordering::Relaxed),
+    let (acknowledged, unknown) = (
+        acknowledged.load(Ordering::Relaxed),
         unknown.load(Ordering::Relaxed),
     );
-    println!("{counted} increments were acknowledged, {unknown} had no response");
+    println!("{acknowledged} increments were acknowledged, {unknown} had no response");
     for i in 0..4 {
         let tenant = cluster.node(i).client_for(&tenant);
         let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "n"})).await;
         let value = found.expect(200).json()["value"].as_u64().unwrap();
         assert!(
-            (counted..=counted + unknown).contains(&value),
-            "{value} after {counted} certain and {unknown} uncertain increments"
+            (acknowledged..=acknowledged + unknown).contains(&value),
+            "{value} after {acknowledged} certain and {unknown} uncertain increments"
         );
     }
 }
@@ -130,8 +130,8 @@ async fn http_api_stores_expires_and_validates_entries() {
         json!(1.5),
     ] {
         let put = json!({"dmap": "m", "key": "user-1", "value": value, "ttl": "1h"});
-        let done = cache_call(&tenant, "put", put).await.expect(200).json();
-        assert_eq!(done, json!({"status": "ok", "key": "user-1", "dmap": "m"}));
+        let response = cache_call(&tenant, "put", put).await.expect(200).json();
+        assert_eq!(response, json!({"status": "ok", "key": "user-1", "dmap": "m"}));
         let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "user-1"})).await;
         let expected = json!({"key": "user-1", "value": value, "dmap": "m"});
         assert_eq!(found.expect(200).json(), expected);
@@ -172,9 +172,9 @@ async fn http_api_stores_expires_and_validates_entries() {
     while count("1h").await != 1 {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let new = json!({"dmap": "m", "key": "new", "value": 1, "if_absent": true});
-    cache_call(&tenant, "put", new.clone()).await.expect(200);
-    let exists = cache_call(&tenant, "put", new).await;
+    let put_if_absent = json!({"dmap": "m", "key": "new", "value": 1, "if_absent": true});
+    cache_call(&tenant, "put", put_if_absent.clone()).await.expect(200);
+    let exists = cache_call(&tenant, "put", put_if_absent).await;
     exists.expect_error(ErrorCode::Conflict, &["exists already"]);
 
     for key in ["tmp:1", "tmp:2", "tmp.3", "atmp:4"] {
@@ -184,8 +184,8 @@ async fn http_api_stores_expires_and_validates_entries() {
     let orama = Orama::for_tenant(&tenant);
     let deleted = orama.ok(&["cache", "delete", "tmp:*"]).await;
     assert_eq!(deleted, "2 deleted\n");
-    let left = cache_call(&tenant, "scan", json!({"dmap": "default"})).await;
-    assert_eq!(left.expect(200).json()["keys"], json!(["atmp:4", "tmp.3"]));
+    let remaining = cache_call(&tenant, "scan", json!({"dmap": "default"})).await;
+    assert_eq!(remaining.expect(200).json()["keys"], json!(["atmp:4", "tmp.3"]));
     let cleared = cache_call(&tenant, "clear", json!({"dmap": "default"})).await;
     assert_eq!(cleared.expect(200).json()["deleted"], 2);
 

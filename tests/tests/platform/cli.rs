@@ -82,8 +82,8 @@ async fn function_commands_print_tables_and_json() {
     assert_eq!(list["functions"][0]["name"], "echo", "{list}");
     assert_eq!(list["count"], 1);
 
-    let got = orama.json(&["function", "get", "echo"]).await;
-    assert_eq!((&got["name"], &got["version"]), (&json!("echo"), &json!(1)));
+    let function = orama.json(&["function", "get", "echo"]).await;
+    assert_eq!((&function["name"], &function["version"]), (&json!("echo"), &json!(1)));
     let pretty: serde_json::Value =
         serde_json::from_str(&orama.ok(&["function", "get", "echo"]).await).unwrap();
     assert_eq!(pretty["name"], "echo");
@@ -152,8 +152,8 @@ async fn function_commands_print_tables_and_json() {
         list,
         "the short form is an alias"
     );
-    let both = ["function", "secrets", "set", "X", "one", "--from-file", "y"];
-    assert_ne!(orama.run(&both).await.code, 0);
+    let value_and_file = ["function", "secrets", "set", "X", "one", "--from-file", "y"];
+    assert_ne!(orama.run(&value_and_file).await.code, 0);
     assert_ne!(
         orama.run(&["function", "secrets", "set", "X"]).await.code,
         0
@@ -215,7 +215,7 @@ async fn logs_follow_prints_new_lines() {
         let input = format!("hostcalls orama none none none followed-{n} 0");
         tenant.invoke("talk", input).await.output();
         let marker = format!("followed-{n}");
-        let seen = tokio::time::timeout(Duration::from_secs(15), async {
+        let marker_printed = tokio::time::timeout(Duration::from_secs(15), async {
             loop {
                 let line = lines
                     .next_line()
@@ -227,7 +227,7 @@ async fn logs_follow_prints_new_lines() {
                 }
             }
         });
-        seen.await.unwrap_or_else(|_| panic!("{marker} never came"));
+        marker_printed.await.unwrap_or_else(|_| panic!("{marker} was never printed"));
     }
     follower.kill().await.unwrap();
 }

@@ -35,17 +35,17 @@ async fn stats(node: &Node, shop: &Tenant, other: &Tenant) {
         let reply = tenant.get(&format!("/v1/stats{query}")).await;
         reply.expect(200).parse()
     };
-    let all = get(shop, "").await;
-    assert_eq!((all.total.invocations, all.total.failed), (3, 1));
-    assert!(all.total.requests >= 3 && all.total.p95_ms.is_some());
-    assert_eq!((all.points.len(), all.functions.len()), (60, 2));
-    let invocations = all.points.iter().map(|point| point.traffic.invocations);
+    let namespace_stats = get(shop, "").await;
+    assert_eq!((namespace_stats.total.invocations, namespace_stats.total.failed), (3, 1));
+    assert!(namespace_stats.total.requests >= 3 && namespace_stats.total.p95_ms.is_some());
+    assert_eq!((namespace_stats.points.len(), namespace_stats.functions.len()), (60, 2));
+    let invocations = namespace_stats.points.iter().map(|point| point.traffic.invocations);
     assert_eq!(invocations.sum::<u64>(), 3);
     let echo = get(shop, "?function=echo&minutes=10").await;
     assert_eq!((echo.total.invocations, echo.total.failed), (2, 0));
     assert_eq!((echo.points.len(), echo.functions.len()), (10, 1));
-    let others = get(other, "").await;
-    assert_eq!((others.total.invocations, others.functions.len()), (0, 0));
+    let other_stats = get(other, "").await;
+    assert_eq!((other_stats.total.invocations, other_stats.functions.len()), (0, 0));
     for (wrong, word) in [("minutes=61", "minutes"), ("namespace=shop", "namespace")] {
         let reply = other.get(&format!("/v1/stats?{wrong}")).await;
         reply.expect_error(ErrorCode::ValidationFailed, &[word]);
@@ -78,12 +78,12 @@ async fn queues(shop: &Tenant, other: &Tenant) {
     let message = json!({"topic": "orders", "data_base64": ""});
     let published = shop.json(Method::POST, "/v1/pubsub/publish", &message);
     published.await.expect(200);
-    let held = list(shop).await["queues"][1].take();
+    let echo_queue = list(shop).await["queues"][1].take();
     assert_eq!(
-        (&held["function"], &held["waiting"]),
+        (&echo_queue["function"], &echo_queue["waiting"]),
         (&json!("echo"), &json!(1))
     );
-    assert!(held["oldest_at"].is_string(), "{held}");
+    assert!(echo_queue["oldest_at"].is_string(), "{echo_queue}");
     assert_eq!(list(other).await, json!({"queues": [], "truncated": false}));
 }
 
@@ -125,14 +125,14 @@ async fn warnings(node: &Node) {
         let reply = node.admin(Method::GET, "/v1/admin/warnings", None).await;
         reply.expect(200).parse()
     };
-    let note = list().await.warnings.pop().unwrap();
-    assert_eq!(note.message, "There is no complete backup yet.");
+    let warning = list().await.warnings.pop().unwrap();
+    assert_eq!(warning.message, "There is no complete backup yet.");
     // `orama backup` writes this register when it finishes.
     let (path, now) = (
         "/v1/admin/cluster/groups/1/registers/last-backup",
         Timestamp::now(),
     );
-    let noted = node.admin(Method::PUT, path, Some(json!({"value": now.0.to_string()})));
-    noted.await.expect(200);
+    let register_write = node.admin(Method::PUT, path, Some(json!({"value": now.0.to_string()})));
+    register_write.await.expect(200);
     assert_eq!(list().await.last_backup_at, Some(now));
 }

@@ -80,10 +80,10 @@ async fn the_port_serves_the_console_and_the_api_to_its_own_origin() {
         .admin(Method::POST, "/v1/admin/console/link", None);
     link.await.expect_error(ErrorCode::NotFound, &["orama dev"]);
 
-    let me = "GET /v1/auth/whoami";
+    let whoami = "GET /v1/auth/whoami";
     for host in ["localhost:1", "[::1]:1", "console.example"] {
         let origin = format!("Origin: https://{host}\r\n");
-        let reply = port.send(host, me, &origin).await.expect(200);
+        let reply = port.send(host, whoami, &origin).await.expect(200);
         assert_eq!(reply.header("content-type"), "application/json");
         let mut names = reply.headers.keys().map(|name| name.as_str());
         assert!(!names.any(|name| name.starts_with("access-control")));
@@ -93,7 +93,7 @@ async fn the_port_serves_the_console_and_the_api_to_its_own_origin() {
         Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n";
     for (line, headers) in [
         ("GET /console/", ""),
-        (me, ""),
+        (whoami, ""),
         ("OPTIONS /v1/logs", ""),
         (socket, upgrade),
     ] {

@@ -179,14 +179,14 @@ impl Client {
     async fn verify(&mut self, tenant: &Tenant, listed: &[FunctionInfo], names: &[String]) {
         for model in &mut self.functions {
             let latest = listed.iter().find(|f| f.name == model.name);
-            let seen = match latest {
+            let actual = match latest {
                 Some(_) => tenant.versions(&model.name).await,
                 None => Vec::new(),
             };
             match model.in_doubt.take() {
                 Some(FunctionChange::Deploy(text)) => {
                     let next = model.versions.last().map_or(1, |v| v.0 + 1);
-                    if seen.first().is_some_and(|v| v.version == next) {
+                    if actual.first().is_some_and(|v| v.version == next) {
                         model.versions.push((next, text));
                     }
                 }
@@ -207,12 +207,12 @@ impl Client {
                 .map(|v| v.0)
                 .take(limits::VERSIONS_KEPT)
                 .collect();
-            let seen: Vec<u64> = seen
+            let actual: Vec<u64> = actual
                 .iter()
                 .map(|v| v.version)
                 .take(limits::VERSIONS_KEPT)
                 .collect();
-            assert_eq!(seen, expected, "versions of {model:?}");
+            assert_eq!(actual, expected, "versions of {model:?}");
             let Some((version, text)) = model.versions.last() else {
                 continue;
             };
@@ -225,11 +225,11 @@ impl Client {
                     format!("\"{text}\"").into_bytes(),
                     "{model:?}"
                 );
-                let back = self
+                let versions_back = self
                     .rng
                     .below(model.versions.len().min(limits::VERSIONS_KEPT / 2) as u64)
                     as usize;
-                let (old, text) = &model.versions[model.versions.len() - 1 - back];
+                let (old, text) = &model.versions[model.versions.len() - 1 - versions_back];
                 let reply = tenant.invoke(&format!("{}@{old}", model.name), "").await;
                 if *old <= model.disabled_to {
                     assert_eq!(reply.status, 404, "{reply:?} {model:?}");
@@ -242,19 +242,19 @@ impl Client {
         for model in &mut self.secrets {
             let body = tenant.invoke("reader", model.name.as_str()).await.json();
             // The reader prints `m` and the value, or nothing if the secret is missing.
-            let seen = body["output"]
+            let actual = body["output"]
                 .as_str()
                 .unwrap()
                 .strip_prefix('m')
                 .map(str::to_owned);
             let listed = names.contains(&model.name);
-            assert_eq!(listed, seen.is_some(), "{model:?}");
+            assert_eq!(listed, actual.is_some(), "{model:?}");
             if let Some(value) = model.in_doubt.take()
-                && seen == value
+                && actual == value
             {
                 model.value = value;
             }
-            assert_eq!(seen, model.value, "{model:?}");
+            assert_eq!(actual, model.value, "{model:?}");
         }
     }
 }
@@ -291,10 +291,10 @@ async fn run_crash_rounds(rounds: u64, mut rng: Rng) {
     let mut clients: Vec<Client> = (0..CLIENTS)
         .map(|id| Client::new(id, rng.fork(), &acknowledged))
         .collect();
-    let (mut slowest, mut sum) = (Duration::ZERO, Duration::ZERO);
+    let (mut slowest, mut total_start_time) = (Duration::ZERO, Duration::ZERO);
     let began = Instant::now();
     for round in 0..rounds {
-        let working: Vec<_> = clients
+        let client_tasks: Vec<_> = clients
             .drain(..)
             .map(|client| {
                 let tenant = tenants[client.tenant_index].clone();
@@ -308,12 +308,12 @@ async fn run_crash_rounds(rounds: u64, mut rng: Rng) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         node.kill();
-        for client in working {
-            clients.push(client.await.expect("a client found something wrong"));
+        for client in client_tasks {
+            clients.push(client.await.expect("a client's assertion failed"));
         }
         let took = node.start_again().await;
         slowest = slowest.max(took);
-        sum += took;
+        total_start_time += took;
         for (index, tenant) in tenants.iter().enumerate() {
             let tenant = tenant.with_own_connections();
             let (listed, names) = (tenant.functions().await, tenant.secrets().await);
@@ -350,7 +350,7 @@ async fn run_crash_rounds(rounds: u64, mut rng: Rng) {
         }
     }
     let changes = changes();
-    let mean = sum / rounds.max(1) as u32;
+    let mean = total_start_time / rounds.max(1) as u32;
     println!(
         "{rounds} kills in {:?}: {changes} acknowledged changes, ready after {mean:?} on average, {slowest:?} at most",
         began.elapsed()

@@ -49,7 +49,7 @@ impl Dev {
         }
         output
     }
-    fn after(&self, label: &str) -> &str {
+    fn value_after(&self, label: &str) -> &str {
         let line = self
             .output
             .lines()
@@ -61,8 +61,8 @@ impl Dev {
         let pid = self.process.id().unwrap().try_into().unwrap();
         let pid = rustix::process::Pid::from_raw(pid).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
-        let ended = tokio::time::timeout(Duration::from_secs(30), self.process.wait());
-        assert!(ended.await.expect("it ends").unwrap().success());
+        let exit = tokio::time::timeout(Duration::from_secs(30), self.process.wait());
+        assert!(exit.await.expect("orama dev exits").unwrap().success());
     }
 }
 
@@ -78,13 +78,13 @@ async fn dev_data_is_stored_apart_from_cli_credentials() {
             std::fs::remove_dir_all(&folder).unwrap();
         }
         let dev = Dev::start(&orama, &[]).await;
-        assert!(dev.after("Data").ends_with("/.orama/dev"), "{}", dev.output);
+        assert!(dev.value_after("Data").ends_with("/.orama/dev"), "{}", dev.output);
         assert!(folder.join("dev/FORMAT").is_file() && !folder.join("FORMAT").exists());
         orama.ok(&["function", "list"]).await;
         // No INFO lines scroll the banner off the screen, and its suggested commands need no compiler.
         let log = std::fs::read_to_string(orama.home().join("dev.stderr")).unwrap();
         assert!(!log.contains(" INFO "), "{log}");
-        assert!(dev.after("orama function init").ends_with("--language js"));
+        assert!(dev.value_after("orama function init").ends_with("--language js"));
         dev.stop().await;
     }
 }
@@ -94,15 +94,15 @@ async fn dev_finds_data_in_the_old_home_directory_layout() {
     let orama = Orama::new();
     let folder = orama.home().join(".orama");
     // Recreate the old layout, in which the node's data and the CLI's files shared a directory.
-    let elsewhere = Dev::start(&orama, &["--data-dir", "data"]).await;
+    let old_dev = Dev::start(&orama, &["--data-dir", "data"]).await;
     orama.ok(&["secrets", "set", "KEPT", "x"]).await;
-    elsewhere.stop().await;
+    old_dev.stop().await;
     for entry in std::fs::read_dir(orama.home().join("data")).unwrap() {
         let entry = entry.unwrap();
         std::fs::rename(entry.path(), folder.join(entry.file_name())).unwrap();
     }
     let dev = Dev::start(&orama, &[]).await;
-    assert!(dev.after("Data").ends_with("/.orama"), "{}", dev.output);
+    assert!(dev.value_after("Data").ends_with("/.orama"), "{}", dev.output);
     assert!(orama.ok(&["secrets", "list"]).await.contains("KEPT"));
     dev.stop().await;
 }
@@ -112,15 +112,15 @@ async fn a_second_node_leaves_the_first_one_reachable() {
     let orama = Orama::new();
     let first = Dev::start(&orama, &["--data-dir", "one"]).await;
     let second = Dev::start(&orama, &["--data-dir", "two"]).await;
-    let url = first.after("URL").to_owned();
-    let other = second.after("URL").to_owned();
+    let url = first.value_after("URL").to_owned();
+    let second_url = second.value_after("URL").to_owned();
     // They cannot both have the console's default port.
-    let console = |dev: &Dev| dev.after("console on").to_owned();
+    let console = |dev: &Dev| dev.value_after("console on").to_owned();
     assert_ne!(console(&first), console(&second));
     assert!(orama.ok(&["env", "current"]).await.contains(&url));
     orama.ok(&["secrets", "set", "OF_THE_FIRST", "x"]).await;
     // The printed commands reach the second node.
-    let line = second.after("orama --env");
+    let line = second.value_after("orama --env");
     let name = line.split_whitespace().next().unwrap().to_owned();
     assert!(second.output.contains(&format!("orama env use {name}")));
     assert!(
@@ -130,7 +130,7 @@ async fn a_second_node_leaves_the_first_one_reachable() {
             .contains("OF_THE_FIRST")
     );
     orama.ok(&["env", "use", &name]).await;
-    assert!(orama.ok(&["env", "current"]).await.contains(&other));
+    assert!(orama.ok(&["env", "current"]).await.contains(&second_url));
     second.stop().await;
     assert!(orama.ok(&["env", "current"]).await.contains(&url));
     assert!(
@@ -146,7 +146,7 @@ async fn a_second_node_leaves_the_first_one_reachable() {
         orama
             .ok(&["env", "current"])
             .await
-            .contains(next.after("URL"))
+            .contains(next.value_after("URL"))
     );
     next.stop().await;
 }
@@ -155,17 +155,17 @@ async fn a_second_node_leaves_the_first_one_reachable() {
 async fn a_sign_in_link_works_once_and_only_on_the_consoles_port() {
     let orama = Orama::new();
     let dev = Dev::start(&orama, &["--console-addr", "127.0.0.1:0", "--log", "debug"]).await;
-    let (console, code) = dev.after("Console").split_once("/console/#code=").unwrap();
+    let (console, code) = dev.value_after("Console").split_once("/console/#code=").unwrap();
     let exchange = async |url: &str, code: &str| {
         let request = http_client().post(format!("{url}/console/session"));
         request.json(&json!({"code": code})).send().await.unwrap()
     };
-    assert_eq!(exchange(dev.after("URL"), code).await.status(), 404);
+    assert_eq!(exchange(dev.value_after("URL"), code).await.status(), 404);
     assert_eq!(exchange(console, "wrong").await.status(), 401);
     let session = exchange(console, code).await;
     assert_eq!(session.headers()["cache-control"], "no-store");
     let session: serde_json::Value = session.json().await.unwrap();
-    assert_eq!(session["api_key"], dev.after("API key"));
+    assert_eq!(session["api_key"], dev.value_after("API key"));
     let request = http_client().get(format!("{console}/v1/admin/namespaces"));
     let request = request.bearer_auth(session["admin_token"].as_str().unwrap());
     assert_eq!(request.send().await.unwrap().status(), 200);
@@ -204,9 +204,9 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
         "document.querySelector('pre')?.innerText.includes('memroy') ?? false";
     let browser = Browser::start().await;
     // The environment points at another cluster, which must receive no requests.
-    let elsewhere = orama_tests::Upstream::start(|_| (500, String::new())).await;
+    let other_cluster = orama_tests::Upstream::start(|_| (500, String::new())).await;
     let orama = Orama::new()
-        .env("ORAMA_API_URL", &elsewhere.url)
+        .env("ORAMA_API_URL", &other_cluster.url)
         .env("ORAMA_TOKEN", "ak_other:shop");
     let project = orama.home().join("shop");
     std::fs::create_dir(&project).unwrap();
@@ -216,11 +216,11 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
     save("page.bin", &page("<p>one"));
     let mut dev = Dev::start(&orama, &["--watch", "shop"]).await;
     let token = dev
-        .after("Admin")
+        .value_after("Admin")
         .strip_prefix("the admin token is in ")
         .unwrap();
     let token = std::fs::read_to_string(token).unwrap();
-    let url = dev.after("URL").to_owned();
+    let url = dev.value_after("URL").to_owned();
     let get = async |path: &str, accept: &str| {
         let request = http_client()
             .get(format!("{url}{path}"))
@@ -284,5 +284,5 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
     let output = dev.until("error: ").await;
     assert!(output.contains("shop request="), "{output}");
     dev.stop().await;
-    assert_eq!(elsewhere.take(), []);
+    assert_eq!(other_cluster.take(), []);
 }

@@ -31,7 +31,7 @@ async fn namespace(node: &Node, words: &str) -> String {
     operator(node).ok(&words).await
 }
 
-async fn set(node: &Node, limits: Value) -> Reply {
+async fn set_limits(node: &Node, limits: Value) -> Reply {
     let body = Some(json!({"limits": limits}));
     node.admin(Method::PATCH, "/v1/admin/namespaces/shop/limits", body)
         .await
@@ -137,8 +137,8 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     let by_operator = node.admin(Method::POST, "/v1/invoke/shop/echo", Some(json!(1)));
     by_operator.await.expect(200);
     shop.deploy(echo()).await;
-    let own = Orama::for_tenant(&shop).ok(&["namespace", "limits"]).await;
-    assert_eq!(row(&own, "requests"), ["3/h", "override", "3/h"]);
+    let tenant_table = Orama::for_tenant(&shop).ok(&["namespace", "limits"]).await;
+    assert_eq!(row(&tenant_table, "requests"), ["3/h", "override", "3/h"]);
     for name in ["shop", "--namespace=shop"] {
         let named = Orama::for_tenant(&shop)
             .ok(&["namespace", "limits", name])
@@ -186,8 +186,8 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     shop.invoke("publisher", "").await.expect(500);
 
     // Requests that a function's rate limit rejects do not count against the namespace's limit.
-    let once = json!({"per_ip": {"requests": 1, "window_seconds": 3600}});
-    shop.deploy(echo().metadata("rate_limit", once)).await;
+    let once_an_hour = json!({"per_ip": {"requests": 1, "window_seconds": 3600}});
+    shop.deploy(echo().metadata("rate_limit", once_an_hour)).await;
     namespace(&node, "limits shop --requests 2/h").await;
     for status in [200, 429, 429] {
         anonymous().await.expect(status);
@@ -207,7 +207,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     shop.deploy(room).await;
     let mut socket = Socket::open(&shop, "room").await;
     let began = Instant::now();
-    set(&node, json!({"requests": "2/s", "messages": "3/h"}))
+    set_limits(&node, json!({"requests": "2/s", "messages": "3/h"}))
         .await
         .expect(200);
     for frame in ["a", "b", "c"] {
@@ -254,7 +254,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
             "--storage-max-bytes",
         ),
     ] {
-        set(&node, limits)
+        set_limits(&node, limits)
             .await
             .expect_error(ValidationFailed, &[word]);
     }
@@ -275,39 +275,39 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
         .await;
     shop.deploy(gate::function("waits", "")).await;
     let is_limited = async || shop.invoke("echo", "1").await.status == 429;
-    let events_wait = async |limit: &str| {
+    let assert_events_stay_queued = async |limit: &str| {
         let queued = enqueue(&shop).await;
         let rejected = shop.invoke("echo", "1").await;
         rejected.expect_error(RateLimited, &[&format!("{limit} limit")]);
         assert_eq!(status(&shop, &queued).await, "pending");
-        set(&node, json!({limit: "default"})).await.expect(200);
+        set_limits(&node, json!({limit: "default"})).await.expect(200);
         until(limit, async || status(&shop, &queued).await == "success").await;
     };
 
-    set(&node, json!({"concurrency": "1"})).await.expect(200);
+    set_limits(&node, json!({"concurrency": "1"})).await.expect(200);
     let (held, ()) = tokio::join!(shop.invoke("waits", ""), async {
         gate::await_guests(&shop, 1).await;
-        events_wait("concurrency").await;
+        assert_events_stay_queued("concurrency").await;
         gate::release(&shop).await;
     });
     held.expect(200);
 
-    set(&node, json!({"cpu": "1ms/h"})).await.expect(200);
+    set_limits(&node, json!({"cpu": "1ms/h"})).await.expect(200);
     until("CPU time is charged", async || {
         shop.invoke("busy", "").await;
         is_limited().await
     })
     .await;
     sql(&shop, "query", "SELECT 1").await.expect(200);
-    events_wait("cpu").await;
+    assert_events_stay_queued("cpu").await;
 
-    set(&node, json!({"sql": "1ms/h"})).await.expect(200);
+    set_limits(&node, json!({"sql": "1ms/h"})).await.expect(200);
     let count = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT max(i) FROM n";
     until("SQL time is charged", async || {
         sql(&shop, "query", count).await.status == 429
     })
     .await;
-    events_wait("sql").await;
+    assert_events_stay_queued("sql").await;
 
     // Point-in-time queries, exports and run listings count against the SQL limit too.
     let past = json!({"at": orama_proto::Timestamp::now(), "sql": count}).to_string();
@@ -316,16 +316,16 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
         (Method::GET, "/v1/rqlite/export", ""),
         (Method::GET, "/v1/runs", ""),
     ] {
-        set(&node, json!({"sql": "1ms/h"})).await.expect(200);
+        set_limits(&node, json!({"sql": "1ms/h"})).await.expect(200);
         let is_limited = async || shop.call(method.clone(), path, body).await.status == 429;
         until(path, is_limited).await;
-        set(&node, json!({"sql": "default"})).await.expect(200);
+        set_limits(&node, json!({"sql": "default"})).await.expect(200);
     }
 
     // A backlog drains with a concurrency limit of 1, and no event needs a second attempt.
-    set(&node, json!({"concurrency": "1"})).await.expect(200);
+    set_limits(&node, json!({"concurrency": "1"})).await.expect(200);
     for queued in futures::future::join_all((0..10).map(|_| enqueue(&shop))).await {
-        until("the backlog", async || {
+        until("the backlog drains", async || {
             status(&shop, &queued).await == "success"
         })
         .await;
@@ -358,7 +358,7 @@ async fn suspended_over_quota_namespace_survives_backup_and_restore() {
         json!({"database_bytes": "256KiB"}),
         json!({"file_bytes": "1KiB"}),
     ] {
-        set(&node, limit)
+        set_limits(&node, limit)
             .await
             .expect_error(Conflict, &["below", "shop", "--force"]);
     }
@@ -425,7 +425,7 @@ async fn suspended_over_quota_namespace_survives_backup_and_restore() {
     namespace(&node, "unsuspend shop").await;
     assert_eq!(status(&shop, &queued).await, "pending");
     namespace(&node, "resume shop").await;
-    until("the event", async || {
+    until("the queued event runs", async || {
         status(&shop, &queued).await == "success"
     })
     .await;

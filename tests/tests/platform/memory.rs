@@ -25,13 +25,13 @@ impl Cgroup {
     /// Returns `None` if cgroups cannot be created. The node then knows its limit, but the kernel does not enforce it.
     fn create(limit: u64) -> Option<Self> {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
-        let own = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let current_cgroups = fs::read_to_string("/proc/self/cgroup").ok()?;
         let name = format!(
             "orama-test-{}-{}",
             std::process::id(),
             NUMBER.fetch_add(1, Ordering::Relaxed)
         );
-        own.lines().find_map(|line| {
+        current_cgroups.lines().find_map(|line| {
             let mut fields = line.splitn(3, ':').skip(1);
             let (controllers, path) = (fields.next()?, fields.next()?.trim_start_matches('/'));
             let (root, file, usage) = match controllers {
@@ -253,7 +253,7 @@ async fn growing_function_gets_free_memory_or_a_clear_error() {
     let reply = allocate(&tenant, "grows", 250).await;
     assert!(
         !expect_out_of_memory(&reply).retryable,
-        "it has begun its work"
+        "an invocation that has started must not be retryable"
     );
     // A single record shows that the invocation was not retried.
     await_record(&tenant, "grows", &reply.request_id()).await;
@@ -282,14 +282,14 @@ async fn a_module_is_compiled_once_there_is_memory_for_it() {
         node.metric(&series).await
     };
     while reserved("bodies").await == 0.0 {
-        assert!(!deploying.is_finished(), "it did not wait");
+        assert!(!deploying.is_finished(), "the deploy did not wait for memory");
     }
     // The module has been uploaded, but no compiler starts.
     for _ in 0..40 {
         assert_eq!(reserved("compilers").await, 0.0);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    assert!(!deploying.is_finished(), "it did not wait");
+    assert!(!deploying.is_finished(), "the deploy did not wait for memory");
     hogs.release().await;
     deploying.await.unwrap();
     tenant.invoke("go", "{}").await.output();

@@ -40,9 +40,9 @@ async fn series(node: &Node, name: &str) -> f64 {
     value.map_or(0.0, |value| value.trim().parse().unwrap())
 }
 
-async fn until(description: &str, mut is_true: impl AsyncFnMut() -> bool) {
+async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
-    while !is_true().await {
+    while !condition().await {
         assert!(Instant::now() < deadline, "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -98,15 +98,15 @@ async fn cpu_time_is_billed_to_the_function_that_computes() {
         reply = shop.invoke("caller", "") => panic!("{reply:?}"),
         () = until("a running invocation is billed", async || cpu("burn").await > before + 0.3) => {}
     }
-    until("both are cancelled", async || {
+    until("both invocations are cancelled", async || {
         attempts(&node, "burn", "failed").await + attempts(&node, "caller", "failed").await == 2.0
     })
     .await;
     shop.invoke("nap", "").await.expect(200);
     let (burn, caller, nap) = (cpu("burn").await, cpu("caller").await, cpu("nap").await);
     assert!(caller < 0.15 && nap < 0.15, "{caller} {nap}");
-    let all = shop_metric(&node, "cpu_seconds_total").await;
-    assert!((all - burn - caller - nap).abs() < 1e-4, "{all}");
+    let namespace_cpu = shop_metric(&node, "cpu_seconds_total").await;
+    assert!((namespace_cpu - burn - caller - nap).abs() < 1e-4, "{namespace_cpu}");
     assert!(shop_metric(&node, "memory_mib_seconds_total").await >= NAP.as_secs_f64());
 
     shop.call(Method::DELETE, "/v1/functions/nap", "")
@@ -164,16 +164,16 @@ async fn requests_traffic_sql_and_messages_are_counted() {
     assert_eq!(shop_metric(&node, "sql_seconds_total").await, 0.0);
     shop.invoke("plain", "").await.expect(200);
     assert!(function_metric(&node, "sql_wait_seconds_total", "plain").await > 0.0);
-    let read = shop_metric(&node, "sql_seconds_total").await;
-    assert!(read > 0.0);
+    let seconds_after_read = shop_metric(&node, "sql_seconds_total").await;
+    assert!(seconds_after_read > 0.0);
     Database::for_tenant(&shop)
         .exec("CREATE TABLE t (n)", vec![])
         .await
         .done();
-    assert!(shop_metric(&node, "sql_seconds_total").await > read);
+    assert!(shop_metric(&node, "sql_seconds_total").await > seconds_after_read);
     let mut subscriber = Subscriber::open(&shop, "news").await;
     subscriber.send("two").await;
-    until("two messages", async || {
+    until("both messages are counted", async || {
         shop_metric(&node, "messages_total").await == 2.0
     })
     .await;
@@ -185,7 +185,7 @@ async fn requests_traffic_sql_and_messages_are_counted() {
     let (received, sent) = traffic().await;
     let mut socket = Socket::open(&shop, "app").await;
     assert_eq!(socket.exchange("x".repeat(LARGE)).await.len(), LARGE);
-    until("the frames and their invocations", async || {
+    until("the frames and their invocations are counted", async || {
         let now = traffic().await;
         now.0 > received + LARGE as f64
             && now.1 > sent + LARGE as f64

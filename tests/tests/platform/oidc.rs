@@ -39,10 +39,10 @@ impl Provider {
             json!({"keys": [{"kty": "EC", "crv": "P-256", "kid": kid.to_string(), "x": base64(x), "y": base64(y)}]})
         });
         let published = Arc::new(AtomicUsize::new(0));
-        let now = Arc::clone(&published);
+        let published_index = Arc::clone(&published);
         let server = Upstream::start(move |request| {
             let url = format!("http://{}/", request.header("host"));
-            match (request.line.as_str(), sets.get(now.load(Ordering::Relaxed))) {
+            match (request.line.as_str(), sets.get(published_index.load(Ordering::Relaxed))) {
                 ("GET /.well-known/openid-configuration", _) => (
                     200,
                     json!({"issuer": url, "jwks_uri": format!("{url}keys")}).to_string(),
@@ -60,21 +60,21 @@ impl Provider {
 
     /// A token of user 7, with some fields of header and claims replaced.
     fn token(&self, key: usize, header: &Value, claims: &Value) -> String {
-        let part = |mut usual: Value, other: &Value| {
-            usual.as_object_mut().unwrap().extend(
-                other
+        let part = |mut defaults: Value, overrides: &Value| {
+            defaults.as_object_mut().unwrap().extend(
+                overrides
                     .as_object()
                     .into_iter()
                     .flatten()
                     .map(|(k, v)| (k.clone(), v.clone())),
             );
-            base64(usual.to_string())
+            base64(defaults.to_string())
         };
-        let usual = json!({"iss": format!("{}/", self.server.url), "sub": "7", "aud": ["shop-api", "more"], "exp": Timestamp::now().secs() + 600});
+        let defaults = json!({"iss": format!("{}/", self.server.url), "sub": "7", "aud": ["shop-api", "more"], "exp": Timestamp::now().secs() + 600});
         let signed = format!(
             "{}.{}",
             part(json!({"alg": "ES256", "kid": key.to_string()}), header),
-            part(usual, claims)
+            part(defaults, claims)
         );
         let signature = self.keys[key].sign(&SystemRandom::new(), signed.as_bytes());
         format!("{signed}.{}", base64(signature.unwrap()))
@@ -205,12 +205,12 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
     // The provider rotates its key. Unknown keys cause at most one JWKS fetch every five seconds.
     staff.published.store(1, Ordering::Relaxed);
     staff.server.take();
-    let (began, new) = (Instant::now(), staff.good_token(1));
+    let (began, rotated_token) = (Instant::now(), staff.good_token(1));
     while call(&shop, &without_kid(1)).await.status != 200 {
         assert!(began.elapsed() < PATIENCE);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    call(&shop, &new).await.expect(200);
+    call(&shop, &rotated_token).await.expect(200);
     for _ in 0..10 {
         call(&shop, &token)
             .await
@@ -224,7 +224,7 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
     }
 
     // User 7 of one issuer is not user 7 of the other.
-    for (token, subject) in [(&new, "staff|7"), (&guest.good_token(0), "guest|7")] {
+    for (token, subject) in [(&rotated_token, "staff|7"), (&guest.good_token(0), "guest|7")] {
         let identity = shop
             .with_credential(token)
             .get("/v1/auth/whoami?namespace=shop")
@@ -243,9 +243,9 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
         socket
     };
     let mut guest_socket = connect(&guest.good_token(0)).await;
-    let staff_sockets = [listen(&new).await, connect(&new).await];
+    let staff_sockets = [listen(&rotated_token).await, connect(&rotated_token).await];
     owner.ok(&["auth", "issuers", "remove", "staff"]).await;
-    call(&shop, &new).await.expect(401);
+    call(&shop, &rotated_token).await.expect(401);
     for mut socket in staff_sockets {
         assert_eq!(socket.next().await, Err(Some(4403)));
     }
@@ -308,7 +308,7 @@ async fn socket_token_refresh_fetches_unknown_provider_keys() {
         .ok(&["pubsub", "allow", "news"])
         .await;
     // Connect with a namespace-issued token for the same subject, so that the provider's keys are not fetched yet.
-    let own = shop
+    let namespace_token = shop
         .json(
             Method::POST,
             "/v1/auth/tokens",
@@ -318,7 +318,7 @@ async fn socket_token_refresh_fetches_unknown_provider_keys() {
         .json();
     let path = format!(
         "/v1/pubsub/ws?topic=news&token={}",
-        own["access_token"].as_str().unwrap()
+        namespace_token["access_token"].as_str().unwrap()
     );
     let mut socket = Socket::at(&node.url(), &path).await.unwrap();
     socket

@@ -46,10 +46,10 @@ async fn traced(tenant: &Tenant, number: u8, flags: &str, name: &str, input: Str
     trace
 }
 
-async fn await_series(node: &Node, series: &str, least: f64) {
+async fn await_series(node: &Node, series: &str, minimum: f64) {
     let deadline = Instant::now() + PATIENCE;
-    while node.metric(series).await < least {
-        assert!(Instant::now() < deadline, "{series} is below {least}");
+    while node.metric(series).await < minimum {
+        assert!(Instant::now() < deadline, "{series} is below {minimum}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -83,8 +83,8 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
 
     let input = json!({"step": "order", "url": upstream.url}).to_string();
     let trace = traced(&tenant, 1, "01", "shop", input).await;
-    let below = ["POST", "SELECT", "INSERT", "flaky", "flaky"];
-    let mut tree = below
+    let children = ["POST", "SELECT", "INSERT", "flaky", "flaky"];
+    let mut tree = children
         .map(|name| format!("{INVOKE} > shop > {name}"))
         .to_vec();
     tree.extend([INVOKE.to_owned(), format!("{INVOKE} > shop")]);
@@ -107,22 +107,22 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
     }
     let retry = collector.named(&trace, "flaky")[1].clone();
     assert_eq!(retry.attributes["orama.attempt"], "2");
-    let sent = format!("00-{trace}-{}-01", span("POST").id);
-    assert_eq!(upstream.take()[0].header("traceparent"), sent);
+    let traceparent = format!("00-{trace}-{}-01", span("POST").id);
+    assert_eq!(upstream.take()[0].header("traceparent"), traceparent);
     let attempt = span("shop").id;
     for (span, severity, text) in [
         (&attempt, "INFO", "ordering"),
         (&attempt, "WARN", "see `orama logs`"),
         (&retry.id, "ERROR", "out of stock"),
     ] {
-        let has = |c: &Collector| {
+        let has_log = |c: &Collector| {
             let mut logs = c
                 .logs
                 .iter()
                 .filter(|l| l.trace == trace && l.span == *span);
             logs.any(|log| log.severity == severity && log.body.contains(text))
         };
-        collector.until(has).await;
+        collector.until(has_log).await;
     }
 
     // An unsampled request has logs and no spans, and a health check has neither.
@@ -140,9 +140,9 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
     };
     collector.until(|c| root(c).is_some()).await;
     orama_tests::await_record(&tenant, "shop", &id).await;
-    let own = root(&collector).unwrap();
+    let node_trace = root(&collector).unwrap();
     let cli = Orama::for_tenant(&tenant);
-    let found = cli.ok(&["function", "logs", "shop", "--trace", &own]).await;
+    let found = cli.ok(&["function", "logs", "shop", "--trace", &node_trace]).await;
     assert!(found.contains("Showing 1 invocation"), "{found}");
     assert!(collector.tree(&unsampled).is_empty());
     assert!(collector.spans.iter().all(|s| !s.name.contains("health")));
@@ -157,7 +157,7 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
     };
     collector.until(|c| c.spans.iter().any(is_frame)).await;
 
-    let many = traced(
+    let large_trace = traced(
         &tenant,
         3,
         "01",
@@ -166,9 +166,9 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
     )
     .await;
     collector
-        .until(|c| !c.named(&many, INVOKE).is_empty())
+        .until(|c| !c.named(&large_trace, INVOKE).is_empty())
         .await;
-    assert!((490..=500).contains(&collector.tree(&many).len()));
+    assert!((490..=500).contains(&collector.tree(&large_trace).len()));
     assert!(node.metric(&dropped("span_limit", "traces")).await >= 22.0);
 
     tenant.deploy(gate::function("gate", "")).await;
@@ -180,9 +180,9 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
         };
         tokio::join!(traced(&tenant, 4, "01", "shop", "{}".into()), release).0
     };
-    let (_, waited) = tokio::join!(tenant.invoke("gate", ""), second);
-    collector.until(|c| c.tree(&waited).len() == 2).await;
-    let span = |name| collector.named(&waited, name)[0];
+    let (_, queued_trace) = tokio::join!(tenant.invoke("gate", ""), second);
+    collector.until(|c| c.tree(&queued_trace).len() == 2).await;
+    let span = |name| collector.named(&queued_trace, name)[0];
     assert_eq!(span("wait for slot").parent, span(INVOKE).id);
     assert!(span("wait for slot").time.end <= span("shop").time.start);
 
@@ -242,14 +242,14 @@ async fn failing_collector_does_not_affect_invocations() {
         error_message: "too old".into(),
     });
     let partial = ExportLogsServiceResponse { partial_success }.encode_to_vec();
-    let picky = Upstream::start(move |_| match requests.fetch_add(1, Ordering::Relaxed) {
+    let rejecting_collector = Upstream::start(move |_| match requests.fetch_add(1, Ordering::Relaxed) {
         0 => (503, String::new()),
         _ => (200, String::from_utf8(partial.clone()).unwrap()),
     })
     .await;
     node.reconfigure(|builder| {
         builder
-            .env("OTEL_EXPORTER_OTLP_ENDPOINT", &picky.url)
+            .env("OTEL_EXPORTER_OTLP_ENDPOINT", &rejecting_collector.url)
             .env("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "grpc")
             .env("OTEL_BLRP_SCHEDULE_DELAY", "3600000")
     });
@@ -265,10 +265,10 @@ async fn failing_collector_does_not_affect_invocations() {
     }
     await_series(&node, "orama_telemetry_exported_total", 1_993.0).await;
     assert_eq!(node.metric(&dropped("rejected", "logs")).await, 7.0);
-    assert_eq!(picky.take().len(), 2);
+    assert_eq!(rejecting_collector.take().len(), 2);
     tenant.invoke("talker", "").await.expect(200);
     node.stop().await;
-    assert_eq!(picky.take().len(), 1);
+    assert_eq!(rejecting_collector.take().len(), 1);
     let log = node.log();
     assert!(
         log.contains("rejected 7 of 2000 items: too old") && !log.contains("export works"),

@@ -11,7 +11,7 @@ use serde_json::json;
 async fn until_a_guest_runs(node: &Node) {
     let began = Instant::now();
     while node.metric("orama_invocations_running").await < 1.0 {
-        assert!(began.elapsed() < Duration::from_secs(30), "nothing runs");
+        assert!(began.elapsed() < Duration::from_secs(30), "no invocation runs");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -86,7 +86,7 @@ async fn assert_start_fails(builder: NodeBuilder, words: &[&str]) {
         .await
         .err()
         .expect("the start must fail");
-    let status = failure.status.expect("it must end by itself");
+    let status = failure.status.expect("the node must exit by itself");
     assert!([1, 2].contains(&status.code().unwrap_or(-1)), "{failure:?}");
     for word in words {
         assert!(
@@ -142,9 +142,9 @@ async fn port_without_a_host_listens_on_all_addresses() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn missing_or_wrong_master_key_prevents_startup() {
-    let right = master_key("house");
+    let correct_key = master_key("house");
     let mut node = Node::builder()
-        .env("ORAMA_MASTER_KEY", &right)
+        .env("ORAMA_MASTER_KEY", &correct_key)
         .start()
         .await;
     let tenant = node.tenant("sealed").await;
@@ -166,11 +166,11 @@ async fn missing_or_wrong_master_key_prevents_startup() {
         );
         assert!(
             failure.stderr.contains("house"),
-            "it names the key: {}",
+            "the error must name the key: {}",
             failure.stderr
         );
     }
-    node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", right));
+    node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", correct_key));
     node.start_again().await;
     assert_eq!(
         tenant.invoke("reader", "KEY").await.json()["output"],
@@ -200,9 +200,9 @@ async fn the_master_key_is_rotated() {
     node.stop().await;
     node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", format!("{new},{old}")));
     node.start_again().await;
-    let between = node.master_keys().await;
+    let before_rotation = node.master_keys().await;
     assert_eq!(
-        (between.active.as_str(), between.wrapped_by.get("old")),
+        (before_rotation.active.as_str(), before_rotation.wrapped_by.get("old")),
         ("new", before.wrapped_by.get("old"))
     );
     let rotated = node
@@ -242,7 +242,7 @@ async fn the_master_key_is_rotated() {
     let failure = node
         .try_start_again()
         .await
-        .expect_err("the old key opens nothing now");
+        .expect_err("the start must fail with only the old key");
     assert!(failure.stderr.contains("new"), "{}", failure.stderr);
 }
 

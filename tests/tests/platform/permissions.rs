@@ -55,10 +55,10 @@ async fn end_users_can_use_only_allowed_topics() {
     let owner = Orama::for_tenant(&shop);
     owner.ok(&["pubsub", "allow", "list:*"]).await;
     owner.ok(&["pubsub", "allow", "inbox:{user}"]).await;
-    let open = owner.ok(&["pubsub", "allow", "chat", "--publish"]).await;
+    let allowed_topics = owner.ok(&["pubsub", "allow", "chat", "--publish"]).await;
     assert!(
-        open.contains("list:*") && open.contains("listen, publish"),
-        "{open}"
+        allowed_topics.contains("list:*") && allowed_topics.contains("listen, publish"),
+        "{allowed_topics}"
     );
     for (client, topic, rejection) in [
         (&ada, "inbox:ada", None),
@@ -90,9 +90,9 @@ async fn end_users_can_use_only_allowed_topics() {
     assert_eq!(list.next().await, Err(Some(4403)));
     let mistyped = shop.call(Method::DELETE, "/v1/pubsub/allowed?pattern=chats", "");
     mistyped.await.expect_error(NotFound, &["chats"]);
-    let unreadable = json!({"pattern": "list:["});
-    let unreadable = shop.json(Method::PUT, "/v1/pubsub/allowed", &unreadable);
-    unreadable.await.expect_error(ValidationFailed, &["]"]);
+    let invalid_pattern = json!({"pattern": "list:["});
+    let invalid_pattern = shop.json(Method::PUT, "/v1/pubsub/allowed", &invalid_pattern);
+    invalid_pattern.await.expect_error(ValidationFailed, &["]"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -34,8 +34,8 @@ async fn deliver(subscribers: usize, messages: u64) {
     let subscriber_count = subscribers as u64;
     let read = async |mut socket: Subscriber| {
         let mut last: BTreeMap<u64, u64> = BTreeMap::new();
-        let (mut own, mut missing) = (0, 0);
-        while own + missing < messages {
+        let (mut received, mut missing) = (0, 0);
+        while received + missing < messages {
             match socket.next().await {
                 SubscriberEvent::Message(data) => {
                     let text = String::from_utf8(data).unwrap();
@@ -44,7 +44,7 @@ async fn deliver(subscribers: usize, messages: u64) {
                     let next = last.insert(publisher, n).map_or(0, |last| last + 1);
                     assert!(n >= next, "{publisher}: {n} after {next}");
                     assert!(n == next || missing > 0, "{publisher}: {next} is missing");
-                    own += 1;
+                    received += 1;
                     delivered.fetch_add(1, Relaxed);
                 }
                 SubscriberEvent::Dropped(count) => {
@@ -54,7 +54,7 @@ async fn deliver(subscribers: usize, messages: u64) {
                 other => panic!("{other:?}"),
             }
         }
-        assert_eq!(own + missing, messages);
+        assert_eq!(received + missing, messages);
     };
     let publish = async {
         // The publishers receive all messages too, but are not counted.
@@ -132,8 +132,8 @@ async fn slow_subscriber_is_notified_of_dropped_messages() {
         }
     }
     assert!(delivered > 0 && dropped > 0, "{delivered} {dropped}");
-    let counted = node.metric("orama_pubsub_dropped_total{reason=\"slow\"}");
-    assert_eq!(counted.await as u64, dropped);
+    let dropped_metric = node.metric("orama_pubsub_dropped_total{reason=\"slow\"}");
+    assert_eq!(dropped_metric.await as u64, dropped);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -180,8 +180,8 @@ async fn older_member_gets_no_pubsub_traffic() {
     };
     cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let ended = || cluster.node(old).metric("orama_mesh_links_ended_total");
-    let before = ended().await;
+    let closed_links = || cluster.node(old).metric("orama_mesh_links_ended_total");
+    let before = closed_links().await;
     let began = Instant::now();
     let mut on_n1 = Subscriber::open(&tenant, "t").await;
     let mut on_n2 = Subscriber::open(&cluster.node(1).client_for(&tenant), "t").await;
@@ -201,7 +201,7 @@ async fn older_member_gets_no_pubsub_traffic() {
         calls.all(|line| line.contains("\"ok\"") || line.ends_with(" 0")),
         "{metrics}"
     );
-    assert_eq!(ended().await, before);
+    assert_eq!(closed_links().await, before);
     let via_old_node = cluster.node(old).client_for(&tenant);
     via_old_node.get("/v1/functions").await.expect(200);
 }
@@ -278,8 +278,8 @@ async fn the_command_line_prints_messages_until_it_is_interrupted() {
         .id()
         .and_then(|id| rustix::process::Pid::from_raw(id.cast_signed()));
     rustix::process::kill_process(pid.unwrap(), rustix::process::Signal::INT).unwrap();
-    let ended = timeout(limit, child.wait()).await.unwrap().unwrap();
-    assert!(ended.success(), "{ended}");
+    let exit_status = timeout(limit, child.wait()).await.unwrap().unwrap();
+    assert!(exit_status.success(), "{exit_status}");
     // A stopping node sends a close frame, and does not wait for its clients.
     node.stop().await;
     assert_eq!(publisher.next().await, SubscriberEvent::Closed(Some(1012)));

@@ -33,8 +33,8 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
     shop.deploy(limited(deploy("caller"), "per_caller", 1))
         .await;
     let rule = |requests: u32| json!({"requests": requests, "window_seconds": 86_400});
-    let both = json!({"per_caller": rule(1), "per_ip": rule(2)});
-    shop.deploy(deploy("both").metadata("rate_limit", both))
+    let both_rules = json!({"per_caller": rule(1), "per_ip": rule(2)});
+    shop.deploy(deploy("both").metadata("rate_limit", both_rules))
         .await;
 
     let other = node.tenant("other").await;
@@ -115,8 +115,8 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
             .get(format!("{url}/who"))
             .header("x-forwarded-for", hops);
         let response = request.header("x-forwarded-proto", "https").send().await;
-        let seen: Value = response.unwrap().json().await.unwrap();
-        assert_eq!(seen, json!([address, scheme, hops]));
+        let request_info: Value = response.unwrap().json().await.unwrap();
+        assert_eq!(request_info, json!([address, scheme, hops]));
     }
 }
 

@@ -8,9 +8,9 @@ use orama_tests::Node;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-const LONG: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than any test takes.
-const NEVER: &str = "1h";
+const ENDLESS_DELAY: &str = "1h";
 
 /// Sends one request on a keep-alive connection, and returns the whole response.
 async fn get_version(stream: &mut TcpStream) -> String {
@@ -19,7 +19,7 @@ async fn get_version(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     loop {
         let mut buffer = [0; 4096];
-        let read = tokio::time::timeout(LONG, stream.read(&mut buffer)).await;
+        let read = tokio::time::timeout(TIMEOUT, stream.read(&mut buffer)).await;
         let n = read.expect("a response").unwrap();
         assert!(n > 0, "closed before the response");
         bytes.extend_from_slice(&buffer[..n]);
@@ -37,7 +37,7 @@ async fn get_version(stream: &mut TcpStream) -> String {
 async fn until_not_ready(node: &Node) {
     let began = Instant::now();
     while node.is_ready().await {
-        assert!(began.elapsed() < LONG, "it stays ready");
+        assert!(began.elapsed() < TIMEOUT, "the node is still ready");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -47,7 +47,7 @@ async fn until_refused(node: &Node) {
     loop {
         match TcpStream::connect(node.addr()).await {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => return,
-            _ => assert!(began.elapsed() < LONG, "connections are still accepted"),
+            _ => assert!(began.elapsed() < TIMEOUT, "connections are still accepted"),
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -56,7 +56,7 @@ async fn until_refused(node: &Node) {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_keeps_serving_during_the_drain_delay() {
     let mut node = Node::builder()
-        .env("ORAMA_DRAIN_DELAY", NEVER)
+        .env("ORAMA_DRAIN_DELAY", ENDLESS_DELAY)
         .start()
         .await;
     let mut keep_alive = TcpStream::connect(node.addr()).await.unwrap();
@@ -79,7 +79,7 @@ async fn node_keeps_serving_during_the_drain_delay() {
     // A second SIGTERM skips the delay, and the shutdown is still graceful.
     node.terminate();
     until_refused(&node).await;
-    assert_eq!(node.wait(LONG).await.code(), Some(0));
+    assert_eq!(node.wait(TIMEOUT).await.code(), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,15 +89,15 @@ async fn node_exits_after_the_drain_delay() {
     node.terminate();
     until_refused(&node).await;
     assert!(began.elapsed() >= Duration::from_secs(1));
-    assert_eq!(node.wait(LONG).await.code(), Some(0));
+    assert_eq!(node.wait(TIMEOUT).await.code(), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ctrl_c_does_not_wait_for_balancers() {
     let mut node = Node::builder()
-        .env("ORAMA_DRAIN_DELAY", NEVER)
+        .env("ORAMA_DRAIN_DELAY", ENDLESS_DELAY)
         .start()
         .await;
     node.interrupt();
-    assert_eq!(node.wait(LONG).await.code(), Some(0));
+    assert_eq!(node.wait(TIMEOUT).await.code(), Some(0));
 }

@@ -11,7 +11,7 @@ use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
 /// The default size of the file in the failover test, in MiB. Long runs use 500.
-const MIB: u64 = 20;
+const DEFAULT_FILE_MIB: u64 = 20;
 /// The extra memory that a node may use to stream a file of any size.
 const STREAMING_MEMORY_BYTES: u64 = 96 << 20;
 
@@ -57,7 +57,7 @@ async fn status(tenant: &Tenant, cid: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn file_is_replicated_again_when_a_holder_dies() {
-    let bytes = setting("ORAMA_FILE_MIB", MIB) << 20;
+    let bytes = setting("ORAMA_FILE_MIB", DEFAULT_FILE_MIB) << 20;
     let options = Options {
         args: ["--replace-after", "3s"].map(str::to_owned).to_vec(),
         ..Options::default()
@@ -71,47 +71,47 @@ async fn file_is_replicated_again_when_a_holder_dies() {
         .as_str()
         .unwrap()
         .to_owned();
-    let found = status(&tenant, &cid).await;
-    assert_eq!(found["replication_factor"], 3, "{found}");
-    let holders: Vec<usize> = found["peers"]
+    let file_status = status(&tenant, &cid).await;
+    assert_eq!(file_status["replication_factor"], 3, "{file_status}");
+    let holders: Vec<usize> = file_status["peers"]
         .as_array()
         .unwrap()
         .iter()
         .map(|name| cluster.index(name.as_str().unwrap()))
         .collect();
-    let other = (0..4).find(|i| !holders.contains(i)).unwrap();
+    let non_holder = (0..4).find(|i| !holders.contains(i)).unwrap();
     let dead = *holders.iter().find(|i| **i != 0).unwrap();
-    let reader = cluster.node(other).client_for(&tenant);
+    let reader = cluster.node(non_holder).client_for(&tenant);
     let check = async |from: usize, until: usize| {
         let range = format!("bytes={from}-{}", until - 1);
-        let got = download_range(&reader, &cid, &range).await.expect(206);
+        let downloaded = download_range(&reader, &cid, &range).await.expect(206);
         assert!(
-            got.body == content[from..until],
+            downloaded.body == content[from..until],
             "{range} is not what was stored"
         );
     };
     check(1_048_570, 1_048_590).await;
     cluster.kill(dead);
     check(0, 3_000_001).await;
-    let limit = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PATIENCE;
     loop {
-        let found = status(&reader, &cid).await;
-        let peers = found["peers"].as_array().unwrap();
-        let gone = cluster.name(dead);
-        if peers.len() == 3 && !peers.contains(&json!(gone)) {
+        let file_status = status(&reader, &cid).await;
+        let peers = file_status["peers"].as_array().unwrap();
+        let dead_name = cluster.name(dead);
+        if peers.len() == 3 && !peers.contains(&json!(dead_name)) {
             break;
         }
-        assert!(Instant::now() < limit, "no new copy: {found}");
+        assert!(Instant::now() < deadline, "no new copy: {file_status}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     for from in (0..content.len()).step_by(8 << 20) {
         check(from, content.len().min(from + (8 << 20))).await;
     }
     for (i, before) in before.into_iter().enumerate().filter(|(i, _)| *i != dead) {
-        let now = cluster.node(i).resident_bytes();
+        let after = cluster.node(i).resident_bytes();
         assert!(
-            now < before + STREAMING_MEMORY_BYTES,
-            "node {i} grew from {before} to {now} bytes"
+            after < before + STREAMING_MEMORY_BYTES,
+            "node {i} grew from {before} to {after} bytes"
         );
     }
 }
@@ -133,24 +133,24 @@ async fn leaving_node_hands_over_its_files() {
     let name = cluster.name(3);
     let path = format!("/nodes/{name}/leave");
     cluster.operate(1, &path, json!({})).await.expect(200);
-    let gone = |status: &ClusterStatus| {
+    let still_a_member = |status: &ClusterStatus| {
         let is_member = status.nodes.iter().any(|node| node.name == name);
-        is_member.then(|| "it is still a member".to_owned())
+        is_member.then(|| "the node is still a member".to_owned())
     };
-    cluster.wait_until(1, gone).await;
+    cluster.wait_until(1, still_a_member).await;
     // The node and its disk are no longer needed.
     cluster.node_mut(3).kill();
     for cid in &cids {
-        let found = status(&tenant, cid).await;
-        let peers = found["peers"].as_array().unwrap();
-        assert!(peers.len() == 3 && !peers.contains(&json!(name)), "{found}");
+        let file_status = status(&tenant, cid).await;
+        let peers = file_status["peers"].as_array().unwrap();
+        assert!(peers.len() == 3 && !peers.contains(&json!(name)), "{file_status}");
     }
     for (n, cid) in (0..FILES).zip(&cids) {
-        let got = tenant
+        let downloaded = tenant
             .get(&format!("/v1/storage/get/{cid}"))
             .await
             .expect(200);
-        assert_eq!(got.body, vec![n; 10_000]);
+        assert_eq!(downloaded.body, vec![n; 10_000]);
     }
 }
 
@@ -166,38 +166,38 @@ async fn http_api_uploads_pins_serves_and_deletes_files() {
     let cid = "bafkreibm6jg3ux5qumhcn2b3flc3tyu6dmlb4xa7u5bf44yegnrjhc4yeq";
     let expected = json!({"cid": cid, "name": "Gr\u{fc}\u{df}e.txt", "size": 5});
     assert_eq!(stored, expected);
-    let found = status(&tenant, cid).await;
+    let file_status = status(&tenant, cid).await;
     assert_eq!(
-        (&found["status"], &found["replication_max"]),
+        (&file_status["status"], &file_status["replication_max"]),
         (&json!("unpinned"), &json!(1))
     );
-    assert!(found["expires_at"].is_string(), "{found}");
+    assert!(file_status["expires_at"].is_string(), "{file_status}");
     let pin = json!({"cid": cid, "name": "b"});
     let pinned = tenant.json(Method::POST, "/v1/storage/pin", &pin).await;
     assert_eq!(pinned.expect(200).json(), pin);
-    let found = status(&tenant, cid).await;
+    let file_status = status(&tenant, cid).await;
     assert_eq!(
-        (&found["status"], &found["name"]),
+        (&file_status["status"], &file_status["name"]),
         (&json!("pinned"), &json!("b"))
     );
 
     let path = format!("/v1/storage/get/{cid}");
-    let whole = tenant.get(&path).await.expect(200);
-    assert_eq!(whole.body, b"hello");
+    let full_download = tenant.get(&path).await.expect(200);
+    assert_eq!(full_download.body, b"hello");
     assert_eq!(
-        whole.header("content-disposition"),
+        full_download.header("content-disposition"),
         "attachment; filename=\"b\"; filename*=UTF-8''b"
     );
     // Browsers can cache and revalidate the file.
     assert_eq!(
-        whole.header("cache-control"),
+        full_download.header("cache-control"),
         "private, max-age=31536000, immutable"
     );
-    let tag = whole.header("etag").to_owned();
-    let known = download(&tenant, cid, &[("if-none-match", &tag)])
+    let tag = full_download.header("etag").to_owned();
+    let not_modified = download(&tenant, cid, &[("if-none-match", &tag)])
         .await
         .expect(304);
-    assert_eq!((&known.body[..], known.header("etag")), (&b""[..], &*tag));
+    assert_eq!((&not_modified.body[..], not_modified.header("etag")), (&b""[..], &*tag));
     let range = ("range", "bytes=-2");
     let same = download(&tenant, cid, &[range, ("if-range", &tag)]).await;
     let other = download(&tenant, cid, &[range, ("if-range", "\"x\"")]).await;
@@ -247,8 +247,8 @@ async fn http_api_uploads_pins_serves_and_deletes_files() {
     wrong.expect_error(ErrorCode::ValidationFailed, &["true or false"]);
     let form = Form::new().text("pin", "true");
     let request = tenant.request(Method::POST, "/v1/storage/upload");
-    let without = reply(request.multipart(form)).await;
-    without.expect_error(ErrorCode::ValidationFailed, &["no part 'file'"]);
+    let without_file = reply(request.multipart(form)).await;
+    without_file.expect_error(ErrorCode::ValidationFailed, &["no part 'file'"]);
 
     let unpin = format!("/v1/storage/unpin/{cid}");
     let unpinned = tenant.call(Method::DELETE, &unpin, "").await;

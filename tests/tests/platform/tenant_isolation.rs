@@ -16,12 +16,12 @@ use tokio_tungstenite::tungstenite::Message;
 const MIB: usize = 1 << 20;
 
 /// A client's WebSocket frame header, with an all-zero mask.
-fn header(first: u8, length: u64) -> Vec<u8> {
-    [&[first, 0xff], &length.to_be_bytes()[..], &[0; 4]].concat()
+fn header(first_byte: u8, length: u64) -> Vec<u8> {
+    [&[first_byte, 0xff], &length.to_be_bytes()[..], &[0; 4]].concat()
 }
 
-/// Opens a socket, sends `frames` and up to `more` MiB of data, and returns the node's close code.
-async fn close_code_after(node: &Node, path: &str, frames: &[u8], more: usize) -> Option<u16> {
+/// Opens a socket, sends `frames` and up to `extra_mib` MiB of data, and returns the node's close code.
+async fn close_code_after(node: &Node, path: &str, frames: &[u8], extra_mib: usize) -> Option<u16> {
     let stream = TcpStream::connect(node.addr()).await.unwrap();
     let url = format!("ws://{}{path}", node.addr());
     let (client, _) = client_async(url, stream).await.unwrap();
@@ -29,7 +29,7 @@ async fn close_code_after(node: &Node, path: &str, frames: &[u8], more: usize) -
     writer.write_all(frames).await.unwrap();
     let data = vec![b'x'; MIB];
     let sending = async {
-        for _ in 0..more {
+        for _ in 0..extra_mib {
             // The node may have hung up.
             if writer.write_all(&data).await.is_err() {
                 break;
@@ -42,8 +42,8 @@ async fn close_code_after(node: &Node, path: &str, frames: &[u8], more: usize) -
         reader.read_exact(&mut frame).await.ok()?;
         (frame[0] == 0x88).then(|| u16::from_be_bytes([frame[2], frame[3]]))
     };
-    let both = async { tokio::join!(closed, sending).0 };
-    let code = tokio::time::timeout(PATIENCE, both).await;
+    let send_and_await_close = async { tokio::join!(closed, sending).0 };
+    let code = tokio::time::timeout(PATIENCE, send_and_await_close).await;
     code.expect("the node closes the socket")
 }
 
@@ -58,7 +58,7 @@ async fn oversized_websocket_frames_are_rejected_without_buffering() {
     let before = node.resident_bytes();
     // Try one oversized frame, and an oversized message made of many fragments.
     let endless = {
-        let fragment = |first| [header(first, 1_000), vec![b'x'; 1_000]].concat();
+        let fragment = |first_byte| [header(first_byte, 1_000), vec![b'x'; 1_000]].concat();
         [fragment(0x02), fragment(0x00).repeat(2_000)].concat()
     };
     for path in [function, &topic] {
@@ -165,9 +165,9 @@ async fn push_token_has_one_user_during_a_rolling_upgrade() {
     register(&ada, "phone", "phone").await;
     register(&bob, "handed-down", "phone").await;
     let via = |cluster: &Cluster, user: &Tenant| cluster.node(0).client_for(user);
-    let new = via(&cluster, &shop);
-    assert!(notify(&ntfy, &new, "ada").await.is_empty());
-    assert_eq!(notify(&ntfy, &new, "bob").await, ["POST /phone"]);
+    let via_upgraded = via(&cluster, &shop);
+    assert!(notify(&ntfy, &via_upgraded, "ada").await.is_empty());
+    assert_eq!(notify(&ntfy, &via_upgraded, "bob").await, ["POST /phone"]);
     // A registration through an upgraded node has the same effect on the older replica.
     register(&via(&cluster, &ada), "phone", "phone").await;
     assert_eq!(notify(&ntfy, &shop, "ada").await, ["POST /phone"]);
@@ -182,7 +182,7 @@ async fn push_token_has_one_user_during_a_rolling_upgrade() {
     let path = format!("/v1/push/devices/{}", phone["id"].as_str().unwrap());
     let deleted = via(&cluster, &bob).call(Method::DELETE, &path, "").await;
     deleted.expect(200);
-    assert!(notify(&ntfy, &new, "ada").await.is_empty());
+    assert!(notify(&ntfy, &via_upgraded, "ada").await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -244,9 +244,9 @@ async fn functions_can_reach_the_gateway_but_not_internal_ports() {
         let site = fetch(&format!("{}/v1/health", node.url())).await;
         assert_eq!(site["status"], 200, "{site}");
         for path in ["/metrics", "/readyz"] {
-            let inner = fetch(&format!("{}{path}", node.metrics_url())).await;
-            assert_eq!(inner["status"], 403, "{inner}");
-            assert!(!inner.to_string().contains("orama_"), "{inner}");
+            let internal = fetch(&format!("{}{path}", node.metrics_url())).await;
+            assert_eq!(internal["status"], 403, "{internal}");
+            assert!(!internal.to_string().contains("orama_"), "{internal}");
         }
     }
 }

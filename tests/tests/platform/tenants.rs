@@ -10,11 +10,11 @@ const NOT_FOUND: ErrorCode = ErrorCode::NotFound;
 #[tokio::test(flavor = "multi_thread")]
 async fn credentials_are_authenticated_and_authorized() {
     let node = Node::start().await;
-    let (ours, theirs) = (node.tenant("ours").await, node.tenant("theirs").await);
-    ours.deploy(Deploy::new("private", &guests::echo())).await;
-    ours.deploy(Deploy::new("public", &guests::echo()).public())
+    let (owner, other_tenant) = (node.tenant("ours").await, node.tenant("theirs").await);
+    owner.deploy(Deploy::new("private", &guests::echo())).await;
+    owner.deploy(Deploy::new("public", &guests::echo()).public())
         .await;
-    let user = node.user(&ours, "0xWallet", json!({"tier": "gold"})).await;
+    let user = node.user(&owner, "0xWallet", json!({"tier": "gold"})).await;
 
     // A private function: 401 without a credential, 403 with one of another namespace.
     let direct = |name: &str| format!("/v1/invoke/ours/{name}");
@@ -28,30 +28,30 @@ async fn credentials_are_authenticated_and_authorized() {
     node.anonymous(Method::POST, &direct("public"), "1")
         .await
         .output();
-    theirs
+    other_tenant
         .call(Method::POST, &direct("private"), "x")
         .await
         .expect_error(ErrorCode::Forbidden, &[]);
-    theirs
+    other_tenant
         .invoke("private", "x")
         .await
         .expect_error(NOT_FOUND, &[]);
-    for (caller, wallet) in [(&ours, "ours"), (&user, "0xWallet")] {
+    for (caller, wallet) in [(&owner, "ours"), (&user, "0xWallet")] {
         let (_, record) = expect_success(caller, "private", "1").await;
         assert_eq!(record.caller_wallet, wallet);
     }
     // A credential that is present and wrong is 401 even where none is needed.
     for wrong in ["ak_nonsense:ours", "a.b.c", "orama_wrong"] {
-        let invalid = ours.with_credential(wrong);
+        let invalid = owner.with_credential(wrong);
         let reply = invalid.call(Method::POST, &direct("public"), "1").await;
         reply.expect_error(ErrorCode::Unauthorized, &[]);
     }
     // The key is accepted in each supported header format.
     for (name, value) in [
-        ("X-API-Key", ours.credential.clone()),
-        ("Authorization", format!("ApiKey {}", ours.credential)),
-        ("authorization", format!("bearer {}", ours.credential)),
-        ("Authorization", ours.credential.clone()),
+        ("X-API-Key", owner.credential.clone()),
+        ("Authorization", format!("ApiKey {}", owner.credential)),
+        ("authorization", format!("bearer {}", owner.credential)),
+        ("Authorization", owner.credential.clone()),
     ] {
         let url = format!("{}/v1/functions", node.url());
         let response = http_client()
@@ -63,9 +63,9 @@ async fn credentials_are_authenticated_and_authorized() {
         assert_eq!(response.status(), 200, "{name}");
     }
     // `whoami` returns the identity, but never the key.
-    let reply = ours.get("/v1/auth/whoami").await.expect(200);
-    assert!(!reply.text().contains(&ours.credential), "{reply:?}");
-    let identity = ours.whoami().await;
+    let reply = owner.get("/v1/auth/whoami").await.expect(200);
+    assert!(!reply.text().contains(&owner.credential), "{reply:?}");
+    let identity = owner.whoami().await;
     assert!(identity.authenticated);
     assert_eq!(
         (identity.method.as_str(), identity.namespace.as_deref()),
@@ -74,7 +74,7 @@ async fn credentials_are_authenticated_and_authorized() {
     assert!(
         identity
             .api_key
-            .is_some_and(|masked| masked != ours.credential)
+            .is_some_and(|masked| masked != owner.credential)
     );
     let identity = user.whoami().await;
     assert_eq!(
@@ -83,7 +83,7 @@ async fn credentials_are_authenticated_and_authorized() {
     );
     assert!(identity.expires_at.is_some());
     // Tenants cannot use admin routes, and a tampered token is rejected.
-    for caller in [&ours, &user] {
+    for caller in [&owner, &user] {
         let reply = caller.get("/v1/admin/namespaces").await;
         assert!([401, 403].contains(&reply.status), "{reply:?}");
     }
@@ -108,7 +108,7 @@ async fn credentials_are_authenticated_and_authorized() {
         "x"
     };
     token.replace_range(middle..=middle, other);
-    ours.with_credential(&token)
+    owner.with_credential(&token)
         .get("/v1/functions")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
@@ -168,31 +168,31 @@ async fn keys_are_made_listed_and_revoked() {
 #[tokio::test(flavor = "multi_thread")]
 async fn secrets_belong_to_their_namespace() {
     let mut node = Node::start().await;
-    let (ours, theirs) = (node.tenant("ours").await, node.tenant("theirs").await);
+    let (owner, other_tenant) = (node.tenant("ours").await, node.tenant("theirs").await);
     let reader = guests::secret_reader(&["malloc"]);
-    for tenant in [&ours, &theirs] {
+    for tenant in [&owner, &other_tenant] {
         tenant.deploy(Deploy::new("reader", &reader)).await;
         assert_eq!(
             tenant.get("/v1/functions/secrets").await.expect(200).json(),
             json!({"secrets": [], "count": 0})
         );
     }
-    ours.set_secret("B", "second").await;
-    ours.set_secret("A", "first").await;
-    ours.set_secret("A", "changed").await;
-    theirs.set_secret("A", "of the others").await;
-    assert_eq!(ours.secrets().await, ["A", "B"]);
-    assert_eq!(theirs.secrets().await, ["A"]);
+    owner.set_secret("B", "second").await;
+    owner.set_secret("A", "first").await;
+    owner.set_secret("A", "changed").await;
+    other_tenant.set_secret("A", "of the others").await;
+    assert_eq!(owner.secrets().await, ["A", "B"]);
+    assert_eq!(other_tenant.secrets().await, ["A"]);
     // No namespace reads the secrets of another, and a restart keeps them.
     for restarted in [false, true] {
         if restarted {
             node.crash_and_restart().await;
         }
         for (tenant, name, value) in [
-            (&ours, "A", "mchanged"),
-            (&ours, "B", "msecond"),
-            (&theirs, "A", "mof the others"),
-            (&theirs, "B", ""),
+            (&owner, "A", "mchanged"),
+            (&owner, "B", "msecond"),
+            (&other_tenant, "A", "mof the others"),
+            (&other_tenant, "B", ""),
         ] {
             assert_eq!(
                 tenant.invoke("reader", name).await.json()["output"],
@@ -202,24 +202,24 @@ async fn secrets_belong_to_their_namespace() {
         }
     }
     let long = "s".repeat(20_000);
-    ours.set_secret("LONG", &long).await;
+    owner.set_secret("LONG", &long).await;
     assert_eq!(
-        ours.invoke("reader", "LONG").await.json()["output"],
+        owner.invoke("reader", "LONG").await.json()["output"],
         format!("m{long}")
     );
 
-    let deleted = ours
+    let deleted = owner
         .call(Method::DELETE, "/v1/functions/secrets/A", "")
         .await
         .expect(200);
     assert_eq!(deleted.json()["message"], "Secret deleted");
-    assert_eq!(ours.invoke("reader", "A").await.json()["output"], "");
-    ours.call(Method::DELETE, "/v1/functions/secrets/A", "")
+    assert_eq!(owner.invoke("reader", "A").await.json()["output"], "");
+    owner.call(Method::DELETE, "/v1/functions/secrets/A", "")
         .await
         .expect_error(NOT_FOUND, &["secret"]);
     let put = |body: Value| {
-        let ours = &ours;
-        async move { ours.json(Method::PUT, "/v1/functions/secrets", &body).await }
+        let owner = &owner;
+        async move { owner.json(Method::PUT, "/v1/functions/secrets", &body).await }
     };
     let invalid = ErrorCode::ValidationFailed;
     put(json!({"value": "x"}))
@@ -234,7 +234,7 @@ async fn secrets_belong_to_their_namespace() {
     put(json!({"name": "BIG", "value": "x".repeat(64 * 1024 + 1)}))
         .await
         .expect_error(ErrorCode::PayloadTooLarge, &["65536"]);
-    let broken = ours
+    let broken = owner
         .call(Method::PUT, "/v1/functions/secrets", "{not json")
         .await;
     broken.expect_error(invalid, &["JSON"]);

@@ -52,14 +52,14 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     orama.ok(&["namespace", "delete", "shop", "--force"]).await;
     let shop = tenant(&node, "shop", 1).await;
     let namesake = tenant(&node, NAMESAKE, 2).await;
-    let all = [&format!("{NAMESAKE}=2"), "shop=3", "shop=1"];
-    assert_eq!(invocations(&orama, &[]).await, all);
-    assert_eq!(invocations(&orama, &["-n", "shop"]).await, all[1..]);
-    assert_eq!(invocations(&Orama::for_tenant(&shop), &[]).await, all[2..]);
-    assert_eq!(invocations(&orama, &["shop"]).await, all[1..]);
+    let all_rows = [&format!("{NAMESAKE}=2"), "shop=3", "shop=1"];
+    assert_eq!(invocations(&orama, &[]).await, all_rows);
+    assert_eq!(invocations(&orama, &["-n", "shop"]).await, all_rows[1..]);
+    assert_eq!(invocations(&Orama::for_tenant(&shop), &[]).await, all_rows[2..]);
+    assert_eq!(invocations(&orama, &["shop"]).await, all_rows[1..]);
     assert_eq!(
         invocations(&Orama::for_tenant(&shop), &["shop"]).await,
-        all[2..]
+        all_rows[2..]
     );
     let disk = orama.json(&["namespace", "usage", "shop"]).await;
     assert!(disk["count"] == 1 && disk["namespaces"][0]["name"] == "shop");
@@ -83,23 +83,23 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
         .await;
     let began = Instant::now();
     while node.metric("orama_sql_dropped_total").await < 1.0 {
-        assert!(began.elapsed() < PATIENCE, "it is not dropped");
+        assert!(began.elapsed() < PATIENCE, "the database was not dropped");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert_eq!(invocations(&orama, &[]).await, all);
-    assert_eq!(invocations(&orama, &[NAMESAKE]).await, all[..1]);
+    assert_eq!(invocations(&orama, &[]).await, all_rows);
+    assert_eq!(invocations(&orama, &[NAMESAKE]).await, all_rows[..1]);
     // A month without usage gives an empty report rather than "not found", even for a deleted namespace.
     let idle = invocations(&orama, &[NAMESAKE, "--month", "2020-01"]).await;
     assert!(idle.is_empty());
 
     // The CSV has the same fields as the JSON, once the storage has been sampled.
     let month = Month::containing(Timestamp::now()).to_string();
-    let (own, report) = (
+    let (tenant_cli, report) = (
         Orama::for_tenant(&shop),
         ["namespace", "usage", "--month", &month],
     );
-    while own.json(&report).await["rows"][0]["module_bytes"] == 0 {
-        assert!(began.elapsed() < PATIENCE, "no sample");
+    while tenant_cli.json(&report).await["rows"][0]["module_bytes"] == 0 {
+        assert!(began.elapsed() < PATIENCE, "the storage was not sampled");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert!(node.metric("orama_namespace_storage_bytes").await > 0.0);
@@ -137,31 +137,31 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
 async fn a_restore_merges_usage() {
     let home = tempfile::tempdir().unwrap();
     let dirs = ["whole", "single"].map(|name| home.path().join(name));
-    let [whole, single] = dirs.each_ref().map(|dir| dir.to_str().unwrap());
+    let [full_backup, shop_backup] = dirs.each_ref().map(|dir| dir.to_str().unwrap());
     let node = Node::start().await;
     let orama = operator(&node);
     tenant(&node, "gone", 1).await;
     orama.ok(&["namespace", "delete", "gone", "--force"]).await;
     tenant(&node, "shop", 3).await;
-    orama.ok(&["backup", whole]).await;
-    orama.ok(&["backup", single, "-n", "shop"]).await;
+    orama.ok(&["backup", full_backup]).await;
+    orama.ok(&["backup", shop_backup, "-n", "shop"]).await;
     drop(node);
 
     let node = Node::start().await;
     let orama = operator(&node);
     tenant(&node, "blog", 2).await;
-    let backups = orama.json(&["backup", "list", single]).await;
+    let backups = orama.json(&["backup", "list", shop_backup]).await;
     let name = backups["backups"][0]["backup"].as_str().unwrap();
-    orama.ok(&["restore", single, "--from", name]).await;
+    orama.ok(&["restore", shop_backup, "--from", name]).await;
     assert_eq!(invocations(&orama, &[]).await, ["blog=2"]);
     orama.ok(&["namespace", "delete", "shop", "--force"]).await;
 
-    let restored = orama.json(&["restore", whole]).await;
+    let restored = orama.json(&["restore", full_backup]).await;
     let key = restored["api_keys"]["shop"].as_str().unwrap();
     let shop = node.tenant("other").await.with_credential(key);
     shop.invoke("one", "").await.expect(200);
     // A second restore adds nothing.
-    orama.ok(&["restore", whole]).await;
+    orama.ok(&["restore", full_backup]).await;
     assert_eq!(
         invocations(&orama, &[]).await,
         ["blog=2", "gone=1", "shop=4"]

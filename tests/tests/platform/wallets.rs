@@ -169,7 +169,7 @@ async fn wallet_sign_in_works_only_when_enabled() {
     let minimal =
         json!({"signature": solana.sign(&message), "message": message, "namespace": "shop"});
     post(&node, "verify", &minimal).await.expect(200);
-    for (wallet, chain_id, named) in [
+    for (wallet, chain_id, expected_chain) in [
         (&ada, Value::Null, Some("1")),
         (&ada, json!(137), Some("137")),
         (&ada, json!("137"), Some("137")),
@@ -183,26 +183,26 @@ async fn wallet_sign_in_works_only_when_enabled() {
         let request =
             json!({"wallet": wallet.address(), "namespace": "shop", "chain_id": chain_id});
         let challenge = post(&node, "challenge", &request).await;
-        let Some(named) = named else {
+        let Some(expected_chain) = expected_chain else {
             challenge.expect_error(ValidationFailed, &["chain_id"]);
             continue;
         };
         let message = text(&challenge.expect(200).json(), "message");
         assert!(
-            message.contains(&format!("\nChain ID: {named}\n")),
+            message.contains(&format!("\nChain ID: {expected_chain}\n")),
             "{message}"
         );
         let signed = json!({"signature": wallet.sign(&message), "message": message});
         post(&node, "verify", &signed).await.expect(200);
     }
 
-    let good = ada.signed_nonce(&node).await;
-    let bobs = bob.sign(&text(&good, "nonce"));
+    let valid_request = ada.signed_nonce(&node).await;
+    let bobs_signature = bob.sign(&text(&valid_request, "nonce"));
     for (change, code, words) in [
-        (json!({"signature": bobs}), Unauthorized, "signature"),
+        (json!({"signature": bobs_signature}), Unauthorized, "signature"),
         (json!({"signature": "0x00"}), Unauthorized, "signature"),
         (
-            json!({"signature": bobs, "wallet": bob.address()}),
+            json!({"signature": bobs_signature, "wallet": bob.address()}),
             Unauthorized,
             "not issued for",
         ),
@@ -219,7 +219,7 @@ async fn wallet_sign_in_works_only_when_enabled() {
         (json!({"wallet": "shop"}), ValidationFailed, "address"),
         (json!({"message": "hello"}), ValidationFailed, "EIP-4361"),
     ] {
-        let mut wrong = good.clone();
+        let mut wrong = valid_request.clone();
         wrong
             .as_object_mut()
             .unwrap()
@@ -229,7 +229,7 @@ async fn wallet_sign_in_works_only_when_enabled() {
             .expect_error(code, &[words]);
     }
     // Failed attempts do not consume the nonce. Of two concurrent valid attempts, exactly one succeeds.
-    let (one, two) = tokio::join!(post(&node, "verify", &good), post(&node, "verify", &good));
+    let (one, two) = tokio::join!(post(&node, "verify", &valid_request), post(&node, "verify", &valid_request));
     assert_eq!(one.status + two.status, 200 + 401, "{one:?} {two:?}");
 
     owner
@@ -292,7 +292,7 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
     let third = refresh(&node, &second).await.expect(200).json();
     assert_eq!(claims(&third), json!({}));
 
-    let (laptop, phone, bobs) = (
+    let (laptop, phone, bobs_session) = (
         ada.sign_in(&node).await,
         ada.sign_in(&node).await,
         bob.sign_in(&node).await,
@@ -309,10 +309,10 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
 
     // Two tabs refresh at once, or a client retries after a lost response: both get the same next token.
     let tab = ada.sign_in(&node).await;
-    let (one, two) = tokio::join!(refresh(&node, &tab), refresh(&node, &tab));
-    let (one, two) = (one.expect(200).json(), two.expect(200).json());
-    assert_eq!(one["refresh_token"], two["refresh_token"]);
-    let newest = refresh(&node, &two).await.expect(200).json();
+    let (first_tab, second_tab) = tokio::join!(refresh(&node, &tab), refresh(&node, &tab));
+    let (first_tab, second_tab) = (first_tab.expect(200).json(), second_tab.expect(200).json());
+    assert_eq!(first_tab["refresh_token"], second_tab["refresh_token"]);
+    let newest = refresh(&node, &second_tab).await.expect(200).json();
     // The grace period is 30 s, and a retry does not extend it.
     let age_by = async |seconds: u32| {
         let sql = format!("UPDATE orama_wallet_sessions SET expires_at = expires_at - {seconds}");
@@ -321,9 +321,9 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
             .expect(200);
     };
     age_by(15).await;
-    refresh(&node, &two).await.expect(200);
+    refresh(&node, &second_tab).await.expect(200);
     age_by(15).await;
-    refresh(&node, &two)
+    refresh(&node, &second_tab)
         .await
         .expect_error(Unauthorized, &["used before"]);
     refresh(&node, &newest).await.expect(401);
@@ -343,23 +343,23 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
     refresh(&node, &tablet).await.expect(401);
     post(&node, "verify", &signed).await.expect(401);
 
-    let all = json!({"all": true});
-    post(&node, "logout", &all).await.expect(401);
+    let all_sessions = json!({"all": true});
+    post(&node, "logout", &all_sessions).await.expect(401);
     let user = shop.with_credential(&text(&phone, "access_token"));
-    user.json(Method::POST, "/v1/auth/logout", &all)
+    user.json(Method::POST, "/v1/auth/logout", &all_sessions)
         .await
         .expect(200);
-    for ended in [laptop, phone] {
-        refresh(&node, &ended).await.expect(401);
+    for revoked in [laptop, phone] {
+        refresh(&node, &revoked).await.expect(401);
     }
-    let bobs = refresh(&node, &bobs).await.expect(200).json();
+    let bobs_session = refresh(&node, &bobs_session).await.expect(200).json();
 
     // A later sign-in deletes the rows of expired sessions.
     let age = json!({"sql": "UPDATE orama_wallet_sessions SET expires_at = 1"});
     shop.json(Method::POST, "/v1/rqlite/exec", &age)
         .await
         .expect(200);
-    refresh(&node, &bobs).await.expect(401);
+    refresh(&node, &bobs_session).await.expect(401);
     bob.sign_in(&node).await;
     let rows = json!({"sql": "SELECT wallet FROM orama_wallet_sessions"});
     let rows = shop

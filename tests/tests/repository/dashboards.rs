@@ -58,7 +58,7 @@ fn referenced_metrics_exist() {
         sources(&root().join(part), &mut text);
     }
     let known = names(&text);
-    let mut seen = 0;
+    let mut checked = 0;
     for file in files() {
         for name in names(&std::fs::read_to_string(&file).unwrap()) {
             // Strip the suffixes of a histogram's series.
@@ -71,10 +71,10 @@ fn referenced_metrics_exist() {
                 "{} names {family}, which no source has",
                 file.display()
             );
-            seen += 1;
+            checked += 1;
         }
     }
-    assert!(seen > 20, "{seen}");
+    assert!(checked > 20, "{checked}");
 }
 
 /// A PromQL selector: the metric's name, and the label, operator and value of each matcher.
@@ -84,8 +84,8 @@ fn selectors(text: &str) -> Vec<Selector> {
     const PREFIXES: &[&str] = &["orama_", "process_", "up{"];
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     let starts_metric = |at: &usize| {
-        let ours = PREFIXES.iter().any(|ours| text[*at..].starts_with(ours));
-        ours && !text[..*at].ends_with(is_name)
+        let has_prefix = PREFIXES.iter().any(|prefix| text[*at..].starts_with(prefix));
+        has_prefix && !text[..*at].ends_with(is_name)
     };
     let starts = text.char_indices().map(|(at, _)| at).filter(starts_metric);
     let found = starts.map(|at| {
@@ -119,19 +119,19 @@ fn missing(selector: &Selector, series: &[&str]) -> Option<String> {
     };
     let mut matching: Vec<&str> = series.iter().filter(has_name).copied().collect();
     for (label, operator, value) in conditions {
-        let foreign = label == "instance" || label == "cluster_id" || value.contains('$');
-        let has = |line: &str, value: &str| line.contains(&format!("{label}=\"{value}\""));
+        let is_ignored = label == "instance" || label == "cluster_id" || value.contains('$');
+        let has_label = |line: &str, value: &str| line.contains(&format!("{label}=\"{value}\""));
         match *operator {
-            _ if foreign => {}
-            "=" => matching.retain(|line| has(line, value)),
+            _ if is_ignored => {}
+            "=" => matching.retain(|line| has_label(line, value)),
             "=~" => {
-                for one in value.split('|') {
-                    if !matching.iter().any(|line| has(line, one)) {
-                        return Some(format!("{name} with {label}={one}"));
+                for alternative in value.split('|') {
+                    if !matching.iter().any(|line| has_label(line, alternative)) {
+                        return Some(format!("{name} with {label}={alternative}"));
                     }
                 }
             }
-            _ => matching.retain(|line| line.contains(label) && !has(line, value)),
+            _ => matching.retain(|line| line.contains(label) && !has_label(line, value)),
         }
     }
     matching
@@ -159,7 +159,7 @@ async fn panels_and_alerts_have_their_series_from_the_start() {
         .await;
     let metrics = node.metrics_text().await;
     let series: Vec<&str> = metrics.lines().filter(|l| !l.starts_with('#')).collect();
-    let (mut seen, mut problems) = (0, Vec::new());
+    let (mut checked, mut problems) = (0, Vec::new());
     for file in files() {
         let text = std::fs::read_to_string(&file).unwrap();
         let queries = match file.extension().and_then(|e| e.to_str()) {
@@ -171,14 +171,14 @@ async fn panels_and_alerts_have_their_series_from_the_start() {
             if TENANT_METRICS.contains(&selector.0.as_str()) {
                 continue;
             }
-            seen += 1;
+            checked += 1;
             let missing = missing(&selector, &series);
             problems
                 .extend(missing.map(|description| format!("{}: {description}", file.display())));
         }
     }
     assert!(problems.is_empty(), "{problems:#?}\n{metrics}");
-    assert!(seen > 100, "{seen}");
+    assert!(checked > 100, "{checked}");
 }
 
 #[test]

@@ -202,36 +202,36 @@ fn packages() -> Vec<Value> {
 
 #[test]
 fn dependencies_run_one_way() {
-    let mut wrong = Vec::new();
-    let mut seen = BTreeSet::new();
+    let mut violations = Vec::new();
+    let mut checked_crates = BTreeSet::new();
     for package in packages() {
         let name = package["name"].as_str().unwrap().to_owned();
-        let Some((_, allowed)) = EDGES.iter().find(|(of, _)| *of == name) else {
-            wrong.push(format!("{name} is not in the list of crates"));
+        let Some((_, allowed)) = EDGES.iter().find(|(crate_name, _)| *crate_name == name) else {
+            violations.push(format!("{name} is not in the list of crates"));
             continue;
         };
-        seen.insert(name.clone());
+        checked_crates.insert(name.clone());
         for dependency in package["dependencies"].as_array().unwrap() {
-            let on = dependency["name"].as_str().unwrap();
-            if on.starts_with("orama-") && !allowed.contains(&on) {
-                wrong.push(format!("{name} must not depend on {on}"));
+            let dependency_name = dependency["name"].as_str().unwrap();
+            if dependency_name.starts_with("orama-") && !allowed.contains(&dependency_name) {
+                violations.push(format!("{name} must not depend on {dependency_name}"));
             }
-            let measures = ["orama-tests", "orama-benches"].contains(&name.as_str());
+            let is_test_or_bench = ["orama-tests", "orama-benches"].contains(&name.as_str());
             // Development dependencies are not part of the binary.
-            let shipped = dependency["kind"] != "dev";
-            if let Some((_, owners)) = OWNERS.iter().find(|(library, _)| *library == on)
-                && !measures
-                && shipped
+            let is_shipped = dependency["kind"] != "dev";
+            if let Some((_, owners)) = OWNERS.iter().find(|(library, _)| *library == dependency_name)
+                && !is_test_or_bench
+                && is_shipped
                 && !owners.contains(&name.as_str())
             {
-                wrong.push(format!(
-                    "{name} must not depend on {on}, only {owners:?} may"
+                violations.push(format!(
+                    "{name} must not depend on {dependency_name}, only {owners:?} may"
                 ));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert_eq!(seen.len(), EDGES.len(), "crates are missing: {seen:?}");
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    assert_eq!(checked_crates.len(), EDGES.len(), "crates are missing: {checked_crates:?}");
 }
 
 /// The modules that a source file names after `prefix`, outside of its tests.
@@ -263,7 +263,7 @@ fn assert_layers(folder: &str, prefix: &str, layers: &str) {
         }
         modules.insert(module, allowed);
     }
-    let (source, mut files, mut wrong) = (root().join(folder), Vec::new(), Vec::new());
+    let (source, mut files, mut violations) = (root().join(folder), Vec::new(), Vec::new());
     rust_files(&source, &mut files);
     assert!(files.len() > modules.len(), "{folder} has too few files");
     for file in files {
@@ -288,11 +288,11 @@ fn assert_layers(folder: &str, prefix: &str, layers: &str) {
             .flat_map(|prefix| used_modules(&code, prefix))
         {
             if used != module && !allowed.contains(&used) && allowed != &["*"] {
-                wrong.push(format!("{name} must not use {used}"));
+                violations.push(format!("{name} must not use {used}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 #[test]
@@ -346,8 +346,8 @@ fn unsafe_code_is_confined_to_listed_modules() {
     for part in SOURCES {
         rust_files(&root.join(part), &mut files);
     }
-    assert!(files.len() > 20, "the sources are where this test looks");
-    let mut holders = BTreeSet::new();
+    assert!(files.len() > 20, "too few source files were found");
+    let mut unsafe_modules = BTreeSet::new();
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
         if text.lines().any(is_unsafe) {
@@ -359,12 +359,12 @@ fn unsafe_code_is_confined_to_listed_modules() {
                 text.contains("SAFETY"),
                 "{name}: unsafe code without its safety argument"
             );
-            holders.insert(*module);
+            unsafe_modules.insert(*module);
         }
     }
     assert!(
-        holders.len() <= 3,
-        "too many modules with unsafe code: {holders:?}"
+        unsafe_modules.len() <= 3,
+        "too many modules with unsafe code: {unsafe_modules:?}"
     );
 }
 

@@ -14,10 +14,10 @@ fn root() -> PathBuf {
 }
 
 /// Whether a file is in the build context. The last matching rule wins.
-fn is_sent(rules: &str, file: &Path) -> bool {
-    let mut sent = true;
+fn is_in_context(rules: &str, file: &Path) -> bool {
+    let mut is_included = true;
     for rule in rules.lines().filter(|rule| !rule.starts_with('#')) {
-        let (pattern, sends) = match rule.strip_prefix('!') {
+        let (pattern, includes) = match rule.strip_prefix('!') {
             Some(pattern) => (pattern, true),
             None => (rule, false),
         };
@@ -40,17 +40,17 @@ fn is_sent(rules: &str, file: &Path) -> bool {
             }
         };
         if matches {
-            sent = sends;
+            is_included = includes;
         }
     }
-    sent
+    is_included
 }
 
 /// The source files that `orama` was compiled from.
 fn compiled() -> BTreeSet<PathBuf> {
-    let listed = orama_tests::orama_binary().with_extension("d");
-    let listed = std::fs::read_to_string(&listed).unwrap();
-    let (_, files) = listed.split_once(": ").unwrap();
+    let dep_info = orama_tests::orama_binary().with_extension("d");
+    let dep_info = std::fs::read_to_string(&dep_info).unwrap();
+    let (_, files) = dep_info.split_once(": ").unwrap();
     let files = files
         .split_whitespace()
         .map(|file| Path::new(file).canonicalize());
@@ -95,7 +95,7 @@ fn build_context_includes_every_source_file() {
     assert!(sources.len() > 300, "{sources:?}");
     let missing: Vec<_> = sources
         .into_iter()
-        .filter(|file| !is_sent(&rules, file))
+        .filter(|file| !is_in_context(&rules, file))
         .collect();
     assert!(missing.is_empty(), "{IGNORE_FILE} leaves out {missing:?}");
     for unused in [
@@ -103,6 +103,6 @@ fn build_context_includes_every_source_file() {
         "node/target/debug/orama",
         "sdk/go/fn/function.wasm",
     ] {
-        assert!(!is_sent(&rules, Path::new(unused)), "{unused}");
+        assert!(!is_in_context(&rules, Path::new(unused)), "{unused}");
     }
 }

@@ -71,16 +71,16 @@ async fn each_page_works_after_the_readmes_three_nodes() {
         }
     }
     pages.sort_by_key(|page| {
-        let last = DESTRUCTIVE_PAGES.iter().position(|ending| ending == page);
+        let last = DESTRUCTIVE_PAGES.iter().position(|destructive| destructive == page);
         (last.map_or(0, |position| position + 1), page.clone())
     });
-    let mut seen = 0;
+    let mut pages_with_commands = 0;
     for page in pages {
         let parts = commands(&page);
         if parts.is_empty() {
             continue;
         }
-        seen += 1;
+        pages_with_commands += 1;
         let page_script: String = parts.into_iter().map(|part| part.script).collect();
         script += &match DESTRUCTIVE_PAGES.contains(&&*page) {
             // Do not use a subshell: these pages stop nodes, which are background jobs of this shell.
@@ -89,7 +89,7 @@ async fn each_page_works_after_the_readmes_three_nodes() {
             false => format!("({RESET}{page_script})\n"),
         };
     }
-    assert!(seen > 5, "{seen}");
+    assert!(pages_with_commands > 5, "{pages_with_commands}");
     guests::prepare_go_for_http();
     run("docs/", &orama_binary(), &script).await;
 }

@@ -73,18 +73,18 @@ fn documents() -> Vec<(String, String)> {
 /// Extracts inline code spans and the lines of fenced blocks. Continued lines are joined.
 fn code(text: &str) -> Vec<String> {
     let mut found = Vec::new();
-    let mut fenced = false;
-    let mut open: Option<String> = None;
+    let mut in_fence = false;
+    let mut continued_line: Option<String> = None;
     for line in text.lines() {
         if line.trim_start().starts_with("```") {
-            fenced = !fenced;
-        } else if fenced {
-            let mut whole = open.take().unwrap_or_default();
+            in_fence = !in_fence;
+        } else if in_fence {
+            let mut joined = continued_line.take().unwrap_or_default();
             match line.strip_suffix('\\') {
-                Some(part) => open = Some(whole + part),
+                Some(part) => continued_line = Some(joined + part),
                 None => {
-                    whole.push_str(line);
-                    found.push(whole);
+                    joined.push_str(line);
+                    found.push(joined);
                 }
             }
         }
@@ -148,8 +148,8 @@ impl CommandTree {
 
     fn all_flags(&self, into: &mut BTreeSet<String>) {
         into.extend(self.flags.iter().cloned());
-        for one in self.subcommands.values() {
-            one.all_flags(into);
+        for subcommand in self.subcommands.values() {
+            subcommand.all_flags(into);
         }
     }
 
@@ -207,27 +207,27 @@ fn calls(code: &str) -> Vec<Vec<&str>> {
 #[test]
 fn documented_commands_and_flags_exist() {
     let known = CommandTree::from_help(&mut Vec::new());
-    let mut all = BTreeSet::new();
-    known.all_flags(&mut all);
-    all.extend(FOREIGN_FLAGS.iter().map(|(flag, _)| (*flag).to_owned()));
-    let (mut seen, mut problems) = (0, Vec::new());
+    let mut known_flags = BTreeSet::new();
+    known.all_flags(&mut known_flags);
+    known_flags.extend(FOREIGN_FLAGS.iter().map(|(flag, _)| (*flag).to_owned()));
+    let (mut checked, mut problems) = (0, Vec::new());
     for (name, text) in documents() {
         for code in code(&text) {
             for call in calls(&code) {
-                seen += 1;
+                checked += 1;
                 if let Err(error) = known.check(&call) {
                     problems.push(format!("{name}: `{code}`: orama {error}"));
                 }
             }
             // A flag on its own must belong to some command.
             if code.starts_with("--") {
-                let unknown = flags(&code).into_iter().find(|flag| !all.contains(flag));
+                let unknown = flags(&code).into_iter().find(|flag| !known_flags.contains(flag));
                 problems.extend(unknown.map(|flag| format!("{name}: {flag}")));
             }
         }
     }
     assert!(problems.is_empty(), "{problems:#?}");
-    assert!(seen > 30, "{seen}");
+    assert!(checked > 30, "{checked}");
 }
 
 #[test]
@@ -235,18 +235,18 @@ fn documented_settings_exist() {
     let run = help(&["node".into(), "run".into()]);
     let dev = help(&["dev".into()]);
     let known = run + &dev + &help(&[]);
-    let mut seen = 0;
+    let mut checked = 0;
     for (name, text) in documents() {
         let words = text.split(|c: char| !(c.is_ascii_uppercase() || c == '_'));
         for word in words.filter(|word| word.starts_with("ORAMA_") && word.len() > 6) {
             // Any setting may have a `_FILE` variant. Build and test variables are not in the help.
             let setting = word.strip_suffix("_FILE").unwrap_or(word);
-            let not_ours = word.starts_with("ORAMA_BUILD_") || TEST_SETTINGS.contains(&word);
-            assert!(not_ours || known.contains(setting), "{name}: {word}");
-            seen += 1;
+            let is_build_or_test = word.starts_with("ORAMA_BUILD_") || TEST_SETTINGS.contains(&word);
+            assert!(is_build_or_test || known.contains(setting), "{name}: {word}");
+            checked += 1;
         }
     }
-    assert!(seen > 30, "{seen}");
+    assert!(checked > 30, "{checked}");
 }
 
 /// The anchor that Markdown renderers generate for a heading.
@@ -273,7 +273,7 @@ fn anchors(path: &Path) -> BTreeSet<String> {
 
 #[test]
 fn internal_links_resolve() {
-    let mut seen = 0;
+    let mut checked = 0;
     for (name, text) in documents() {
         let path = root().join(&name);
         for rest in text.split("](").skip(1) {
@@ -282,17 +282,17 @@ fn internal_links_resolve() {
                 continue;
             }
             let (file, heading) = target.split_once('#').unwrap_or((target, ""));
-            let to = match file {
+            let target_path = match file {
                 "" => path.clone(),
                 file => path.parent().unwrap().join(file),
             };
-            assert!(to.exists(), "{name}: {target}");
-            let found = heading.is_empty() || anchors(&to).contains(heading);
+            assert!(target_path.exists(), "{name}: {target}");
+            let found = heading.is_empty() || anchors(&target_path).contains(heading);
             assert!(found, "{name}: {target}: no such heading");
-            seen += 1;
+            checked += 1;
         }
     }
-    assert!(seen > 20, "{seen}");
+    assert!(checked > 20, "{checked}");
 }
 
 #[test]
@@ -301,7 +301,7 @@ fn documented_paths_exist() {
         "proto", "cluster", "actors", "node", "tests", "benches", "sdk", "docs", "deploy",
         "charts", "scripts",
     ];
-    let mut seen = 0;
+    let mut checked = 0;
     for (name, text) in documents() {
         for code in code(&text) {
             for word in code.split_whitespace() {
@@ -309,12 +309,12 @@ fn documented_paths_exist() {
                 if top.is_some_and(|top| TOP_DIRS.contains(&top)) {
                     let path = word.split('#').next().unwrap_or_default();
                     assert!(root().join(path).exists(), "{name}: {word}");
-                    seen += 1;
+                    checked += 1;
                 }
             }
         }
     }
-    assert!(seen > 20, "{seen}");
+    assert!(checked > 20, "{checked}");
 }
 
 /// The prose in a line: the whole line in Markdown, the comment in Rust.
@@ -338,16 +338,16 @@ fn cited_documents_are_in_the_repository() {
         .unwrap();
     assert!(list.status.success(), "{list:?}");
     let list = String::from_utf8(list.stdout).unwrap();
-    let (mut seen, mut problems) = (0, Vec::new());
+    let (mut checked, mut problems) = (0, Vec::new());
     for name in list.lines() {
         let text = std::fs::read_to_string(root().join(name)).unwrap();
         for line in text.lines().map(|line| prose(name, line)) {
-            let parts = |c: char| !(c.is_alphanumeric() || "_-./".contains(c));
+            let is_separator = |c: char| !(c.is_alphanumeric() || "_-./".contains(c));
             for file in line
-                .split(parts)
+                .split(is_separator)
                 .filter(|word| word.len() > 3 && word.ends_with(".md"))
             {
-                seen += 1;
+                checked += 1;
                 let suffix = file.trim_start_matches("../");
                 if !list.lines().any(|path| Path::new(path).ends_with(suffix)) {
                     problems.push(format!("{name}: {file}"));
@@ -356,18 +356,18 @@ fn cited_documents_are_in_the_repository() {
             let words: Vec<&str> = line.split_whitespace().collect();
             for pair in words.windows(2) {
                 let document = pair[0].trim_start_matches('(');
-                let capitals =
+                let is_upper_case =
                     document.len() > 4 && document.bytes().all(|b| b.is_ascii_uppercase());
-                let section = pair[1].starts_with(|c: char| c.is_ascii_digit() || c == '§')
+                let is_section_number = pair[1].starts_with(|c: char| c.is_ascii_digit() || c == '§')
                     || pair[1].starts_with("section");
-                if capitals && section && !SQL.contains(&document) {
+                if is_upper_case && is_section_number && !SQL.contains(&document) {
                     problems.push(format!("{name}: {document} {}", pair[1]));
                 }
             }
         }
     }
     assert!(problems.is_empty(), "{problems:#?}");
-    assert!(seen > 20, "{seen}");
+    assert!(checked > 20, "{checked}");
 }
 
 #[test]
@@ -375,7 +375,7 @@ fn error_reference_matches_the_error_codes() {
     let text = std::fs::read_to_string(root().join("docs/reference/errors.md")).unwrap();
     let (table, _) = text.split_once("## CLI exit codes").unwrap();
     let rows = table.lines().filter(|line| line.starts_with("| ["));
-    let mut seen = 0;
+    let mut checked = 0;
     for row in rows {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let name = cells[1].split([']', '[']).nth(1).unwrap();
@@ -383,7 +383,7 @@ fn error_reference_matches_the_error_codes() {
         assert_eq!(cells[2], code.status().to_string(), "{row}");
         let retryable = if code.retryable() { "yes" } else { "no" };
         assert_eq!(cells[3], retryable, "{row}");
-        seen += 1;
+        checked += 1;
     }
     let source = std::fs::read_to_string(root().join("proto/src/error.rs")).unwrap();
     let statuses = source.split("pub fn as_str").nth(1).unwrap();
@@ -391,5 +391,5 @@ fn error_reference_matches_the_error_codes() {
         .lines()
         .take_while(|line| !line.starts_with("    }"))
         .filter(|line| line.contains("=> \""));
-    assert_eq!(seen, codes.count(), "a code without a row");
+    assert_eq!(checked, codes.count(), "a code without a row");
 }

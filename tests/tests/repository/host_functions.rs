@@ -299,19 +299,19 @@ fn reference(functions: &[HostFunction]) -> String {
 /// The path and the content of each generated file.
 fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 5] {
     let hand_written = read(GO_HAND_WRITTEN_STUBS);
-    let of = |sdk| functions.iter().filter(move |f| f.is_in(sdk));
-    let go: String = of(Sdk::Go).map(HostFunction::go_import).collect();
-    let stubs: String = of(Sdk::Go)
+    let functions_in = |sdk| functions.iter().filter(move |f| f.is_in(sdk));
+    let go: String = functions_in(Sdk::Go).map(HostFunction::go_import).collect();
+    let stubs: String = functions_in(Sdk::Go)
         .filter(|f| !hand_written.contains(&format!("\nfunc {}(", go_name(&f.name))))
         .map(HostFunction::go_stub)
         .collect();
-    let rust: String = of(Sdk::Rust).map(HostFunction::rust_import).collect();
-    let forwarded: Vec<String> = of(Sdk::Rust)
+    let rust: String = functions_in(Sdk::Rust).map(HostFunction::rust_import).collect();
+    let forwarded: Vec<String> = functions_in(Sdk::Rust)
         .filter(|f| f.is_forwarded)
         .map(|f| format!("    {:?},\n", f.name))
         .collect();
     let forwarded = forwarded.concat();
-    let js: String = of(Sdk::Js).map(HostFunction::js_import).collect();
+    let js: String = functions_in(Sdk::Js).map(HostFunction::js_import).collect();
 
     let package = "package fn\n\nimport \"unsafe\"\n";
     let stubs = format!("{HEADER}\n\n//go:build !wasm\n\n{package}{stubs}");

@@ -140,8 +140,8 @@ async fn from_a_debian_package(dir: &Path, package: &str) {
     assert_eq!(mode & 0o777, 0o600, "the secrets are for root only");
     let secrets = fs::read_to_string(&settings).unwrap();
     install();
-    let kept = fs::read_to_string(&settings).unwrap();
-    assert!(kept == secrets, "an upgrade keeps the secrets");
+    let after_upgrade = fs::read_to_string(&settings).unwrap();
+    assert!(after_upgrade == secrets, "an upgrade keeps the secrets");
 
     // Start the node with the unit's command and settings, as systemd would.
     let unit = fs::read_to_string(system.join("usr/lib/systemd/system/orama.service")).unwrap();

@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::Value;
 
 /// Dashboards in which every panel must show data under this test's load. Other dashboards need only valid queries.
-const FILLED: [&str; 2] = ["tenants.json", "functions.json"];
+const DASHBOARDS_WITH_DATA: [&str; 2] = ["tenants.json", "functions.json"];
 const ALERTS: [&str; 3] = [
     "OramaFunctionErrors",
     "OramaTenantNearLimit",
@@ -90,22 +90,22 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
         let status = node.admin(Method::GET, "/v1/admin/cluster", None).await;
         let status = status.expect(200).json();
         let cluster = status["cluster_id"].as_str().unwrap();
-        let mut empty = ALERTS
+        let mut awaiting_data = ALERTS
             .map(|name| format!("ALERTS{{alertname=\"{name}\"}}"))
             .to_vec();
         for file in std::fs::read_dir(root().join("deploy/grafana")).unwrap() {
             let file = file.unwrap().path();
             for query in queries(&file, cluster) {
                 prometheus.query(&query).await;
-                empty.extend(FILLED.iter().any(|it| file.ends_with(it)).then_some(query));
+                awaiting_data.extend(DASHBOARDS_WITH_DATA.iter().any(|it| file.ends_with(it)).then_some(query));
             }
         }
-        assert!(empty.len() > 30, "{empty:#?}");
+        assert!(awaiting_data.len() > 30, "{awaiting_data:#?}");
         let deadline = Instant::now() + PATIENCE;
-        while let Some(query) = empty.last() {
+        while let Some(query) = awaiting_data.last() {
             let series = prometheus.query(query).await;
             if series.iter().any(|it| it["value"][1] != "NaN") {
-                empty.pop();
+                awaiting_data.pop();
                 continue;
             }
             assert!(Instant::now() < deadline, "no series for {query}");

@@ -18,10 +18,10 @@ async fn run_quickstart(orama: &Orama) {
     for file in ["function.go", "function.yaml"] {
         assert!(project.join(file).is_file(), "{file}");
     }
-    let twice = orama.run(&["function", "init", "my-function"]).await;
+    let second_init = orama.run(&["function", "init", "my-function"]).await;
     assert!(
-        twice.code != 0 && twice.stderr.contains("already exists"),
-        "{twice:?}"
+        second_init.code != 0 && second_init.stderr.contains("already exists"),
+        "{second_init:?}"
     );
 
     // Both the scaffold and the specification's function build.
@@ -32,7 +32,7 @@ async fn run_quickstart(orama: &Orama) {
     assert_eq!(built.code, 0, "{built:?}");
     assert!(
         built.all().to_lowercase().contains("go"),
-        "it says which toolchain it took: {built:?}"
+        "the build must name its toolchain: {built:?}"
     );
 
     let deployed = orama.ok_in(&project, &["function", "deploy"]).await;
@@ -141,7 +141,7 @@ async fn start_dev(orama: &Orama, data: &Path) -> (tokio::process::Child, String
             Err(_) if url.is_some() => break,
             Err(_) => assert!(
                 began.elapsed() < PATIENCE,
-                "orama dev says nothing: {output:?}"
+                "orama dev printed no URL: {output:?}"
             ),
         }
     }

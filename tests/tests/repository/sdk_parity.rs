@@ -52,16 +52,16 @@ fn name(text: &str) -> String {
 
 /// Converts `RequestID` to `request_id`.
 fn snake_case(name: &str) -> String {
-    let mut written = String::new();
-    let mut before = '_';
+    let mut converted = String::new();
+    let mut previous = '_';
     for c in name.chars() {
-        if c.is_ascii_uppercase() && before.is_ascii_lowercase() {
-            written.push('_');
+        if c.is_ascii_uppercase() && previous.is_ascii_lowercase() {
+            converted.push('_');
         }
-        written.push(c.to_ascii_lowercase());
-        before = c;
+        converted.push(c.to_ascii_lowercase());
+        previous = c;
     }
-    written
+    converted
 }
 
 /// The exported functions and methods of the Go SDK.
@@ -128,8 +128,8 @@ fn go_and_rust_sdks_have_the_same_functions() {
         rust_lacks.is_empty() && go_lacks.is_empty(),
         "Rust lacks {rust_lacks:?}, Go lacks {go_lacks:?}: see EQUIVALENTS for other names"
     );
-    let both = |name: &&str| rust.contains(*name) && go.contains(*name);
-    let outdated: Vec<_> = EQUIVALENTS.iter().map(|(n, _)| *n).filter(both).collect();
+    let is_in_both = |name: &&str| rust.contains(*name) && go.contains(*name);
+    let outdated: Vec<_> = EQUIVALENTS.iter().map(|(n, _)| *n).filter(is_in_both).collect();
     assert!(outdated.is_empty(), "{outdated:?} are in both by now");
 }
 
@@ -187,7 +187,7 @@ fn javascript_functions() -> BTreeSet<String> {
 #[test]
 fn javascript_sdk_covers_the_go_sdk() {
     let (go, javascript) = (go_functions(), javascript_functions());
-    let otherwise = JS_EQUIVALENTS.iter().flat_map(|(names, _)| *names);
-    let otherwise: BTreeSet<String> = otherwise.map(|name| (*name).to_owned()).collect();
-    assert_eq!(&go - &javascript, otherwise, "see JS_EQUIVALENTS");
+    let with_equivalent = JS_EQUIVALENTS.iter().flat_map(|(names, _)| *names);
+    let with_equivalent: BTreeSet<String> = with_equivalent.map(|name| (*name).to_owned()).collect();
+    assert_eq!(&go - &javascript, with_equivalent, "see JS_EQUIVALENTS");
 }

@@ -103,12 +103,12 @@ async fn two_users_share_a_list_while_a_node_restarts() {
     let browser = Browser::start().await;
     let mut ada = sign_up(&browser, &first, "ada@example.com").await;
     let mut bob = sign_up(&browser, &second, "bob@example.com").await;
-    let (adas, bobs) = ("#user_1 form", "#user_2 form");
+    let (adas_form, bobs_form) = ("#user_1 form", "#user_2 form");
 
     // Each user sees only their own items.
-    submit(&mut ada, adas, "milk").await;
+    submit(&mut ada, adas_form, "milk").await;
     submit(&mut bob, "#notify", "bobs-phone").await;
-    submit(&mut bob, bobs, "tea").await;
+    submit(&mut bob, bobs_form, "tea").await;
     ada.until(ITEMS, json!(["milk"])).await;
     bob.until(ITEMS, json!(["tea"])).await;
     let token = bob.value("JSON.parse(localStorage.login).token").await;
@@ -136,14 +136,14 @@ async fn two_users_share_a_list_while_a_node_restarts() {
 
     // Bob's node dies while both keep editing. After its restart, both see every change exactly once.
     cluster.kill(1);
-    submit(&mut bob, adas, "eggs").await;
+    submit(&mut bob, adas_form, "eggs").await;
     bob.click("#user_1 [type=checkbox]").await;
     bob.until(
         "document.querySelector('#status').textContent.startsWith('No connection')",
         json!(true),
     )
     .await;
-    submit(&mut ada, adas, BREAD).await;
+    submit(&mut ada, adas_form, BREAD).await;
     ada.until(ITEMS, json!(["milk", BREAD])).await;
     cluster.start_node(1).await;
     ada.until(ITEMS, json!(["milk+", BREAD, "eggs"])).await;
@@ -184,7 +184,7 @@ async fn two_users_share_a_list_while_a_node_restarts() {
     cy.until(ITEMS, json!([BREAD, "eggs"])).await;
     submit(&mut ada, "#delete", "correct horse").await;
     cy.until(lists, json!(["user_3"])).await;
-    let left = json!({"sql": "SELECT owner FROM items UNION ALL SELECT owner FROM shares"});
-    let left = shop.json(Method::POST, "/v1/rqlite/query", &left).await;
-    assert_eq!(left.expect(200).json()["count"], 0);
+    let leftovers = json!({"sql": "SELECT owner FROM items UNION ALL SELECT owner FROM shares"});
+    let leftovers = shop.json(Method::POST, "/v1/rqlite/query", &leftovers).await;
+    assert_eq!(leftovers.expect(200).json()["count"], 0);
 }

@@ -101,8 +101,8 @@ async fn one_table_is_recovered_from_an_offline_copy_of_the_namespace() {
         let rows = "SELECT group_concat(name) || (SELECT count(*) FROM orders) FROM names";
         assert_eq!(database.value(rows, Vec::new()).await, "Ada,Bob3");
         assert_eq!(database.value(schema, Vec::new()).await, expected);
-        let forget = database.exec("UPDATE users SET name = NULL", Vec::new());
-        forget.await.done();
+        let erase_names = database.exec("UPDATE users SET name = NULL", Vec::new());
+        erase_names.await.done();
     }
 
     orama.ok(&["namespace", "resume", "copy"]).await;

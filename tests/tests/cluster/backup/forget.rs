@@ -18,20 +18,20 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     let greet = || Deploy::new("greet", &guests::constant("hello"));
     let blog = node.tenant("blog").await;
     blog.deploy(greet()).await;
-    let shared = upload(&blog, "logo.png", b"shared".to_vec()).await;
+    let shared_cid = upload(&blog, "logo.png", b"shared".to_vec()).await;
     orama.ok(&["backup", dir, "-n", "blog"]).await;
-    let stored = || BTreeSet::from_iter(chunk_files(home.path()));
-    let blog_chunks = stored();
+    let stored_chunks = || BTreeSet::from_iter(chunk_files(home.path()));
+    let blog_chunks = stored_chunks();
 
     let shop = node.tenant("shop").await;
     shop.deploy(greet()).await;
     upload(&shop, "logo.png", b"shared".to_vec()).await;
     upload(&shop, "orders.csv", b"private".to_vec()).await;
-    let single = orama.json(&["backup", dir, "-n", "shop"]).await;
-    let shop_chunks = &stored() - &blog_chunks;
+    let shop_backup = orama.json(&["backup", dir, "-n", "shop"]).await;
+    let shop_chunks = &stored_chunks() - &blog_chunks;
     assert!(shop_chunks.len() >= 3, "{shop_chunks:?}");
-    let full = orama.json(&["backup", dir]).await;
-    let all = stored();
+    let full_backup = orama.json(&["backup", dir]).await;
+    let all_chunks = stored_chunks();
 
     let forget = |name| ["backup", "forget", dir, "--force", "-n", name];
     let unnamed = orama.run(&forget("")[..4]).await.expect_code(2);
@@ -48,12 +48,12 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
         "{rejected:?}"
     );
     std::fs::remove_file(damaged).unwrap();
-    assert_eq!(stored(), all);
+    assert_eq!(stored_chunks(), all_chunks);
 
-    let done = orama.json(&forget("shop")).await;
-    assert_eq!(done["changed"], json!([full["backup"]]));
-    assert_eq!(done["deleted"], json!([single["backup"]]));
-    assert!(stored().is_disjoint(&shop_chunks) && stored().is_superset(&blog_chunks));
+    let report = orama.json(&forget("shop")).await;
+    assert_eq!(report["changed"], json!([full_backup["backup"]]));
+    assert_eq!(report["deleted"], json!([shop_backup["backup"]]));
+    assert!(stored_chunks().is_disjoint(&shop_chunks) && stored_chunks().is_superset(&blog_chunks));
     assert_eq!(orama.json(&["backup", "verify", dir]).await["backups"], 2);
 
     let (s3, location) = (MockS3::start(), "s3://backups/orama");
@@ -65,9 +65,9 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     let forget = ["backup", "forget", location, "--force", "-n", "shop"];
     // Another backup completes while the command retries its first write.
     let (retrying, mut retries) = tokio::sync::mpsc::unbounded_channel();
-    let mut first = None;
+    let mut first_put = None;
     s3.fail(move |line| {
-        let is_held = line.starts_with("PUT ") && *first.get_or_insert(line.to_owned()) == line;
+        let is_held = line.starts_with("PUT ") && *first_put.get_or_insert(line.to_owned()) == line;
         (is_held && retrying.send(()).is_ok()).then_some(Fault::Status(503))
     });
     upload(&blog, "new.png", b"newer".to_vec()).await;
@@ -96,6 +96,6 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     let restored = orama.json(&["restore", dir]).await;
     assert_eq!(restored["restored"], json!(["blog"]));
     assert_eq!(output_of(&blog, "greet", "").await, b"\"hello\"");
-    let file = blog.get(&format!("/v1/storage/get/{shared}")).await;
+    let file = blog.get(&format!("/v1/storage/get/{shared_cid}")).await;
     assert_eq!(file.expect(200).body, b"shared");
 }

@@ -20,7 +20,7 @@ async fn schedules_and_sleeps_resume_after_the_clock_is_set_back() {
     let shop = application(&node).await;
     clock.set_ahead(600);
     let ticks = row_count(&shop, "tick").await;
-    until("ticks by the wrong clock", async || {
+    until("cron runs while the clock is ahead", async || {
         row_count(&shop, "tick").await > ticks + 1
     })
     .await;
@@ -28,7 +28,7 @@ async fn schedules_and_sleeps_resume_after_the_clock_is_set_back() {
     start_run(&shop, "long", "1h").await;
     clock.set_ahead(0);
     let ticks = row_count(&shop, "tick").await;
-    until("ticks", async || row_count(&shop, "tick").await > ticks + 1).await;
+    until("cron runs again", async || row_count(&shop, "tick").await > ticks + 1).await;
     until("the short sleep ends", async || {
         row_count(&shop, "run").await == 1
     })
@@ -57,10 +57,10 @@ async fn leader_with_clock_skew_steps_down_and_wakes_no_run_early() {
         cluster.make_leader(1, group, 0).await;
     }
     clock.set_ahead(600);
-    let others = |status: &ClusterStatus| {
-        mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders")
+    let n1_leads_nothing = |status: &ClusterStatus| {
+        mismatch_unless(all_leaders_differ_from(status, "n1"), "n1 leads no group")
     };
-    cluster.wait_until(1, others).await;
+    cluster.wait_until(1, n1_leads_nothing).await;
     // The event is stamped with the wrong time.
     let message = json!({"topic": "orders", "data_base64": "eA=="});
     let publish = async || {
@@ -69,10 +69,10 @@ async fn leader_with_clock_skew_steps_down_and_wakes_no_run_early() {
             .status
             == 200
     };
-    until("publishing", publish).await;
-    until("the event", async || row_count(&shop, "event").await > 0).await;
+    until("the publish succeeds", publish).await;
+    until("the event is delivered", async || row_count(&shop, "event").await > 0).await;
     let ticks = row_count(&shop, "tick").await;
-    until("ticks", async || row_count(&shop, "tick").await > ticks).await;
+    until("cron runs again", async || row_count(&shop, "tick").await > ticks).await;
     assert_eq!(row_count(&shop, "run").await, 0);
     assert!(
         cluster

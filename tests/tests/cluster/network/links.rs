@@ -66,17 +66,17 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
         cluster.cut(0, 1);
         cluster.cut(0, 3);
         for node in 0..4 {
-            let is_named = |status: &ClusterStatus| {
-                let both =
+            let is_reported = |status: &ClusterStatus| {
+                let reports_both_links =
                     reports_bad_link(status, "n1", "n2") && reports_bad_link(status, "n1", "n4");
                 mismatch_unless(
-                    both && status.silent.is_empty(),
-                    "both links, and no silent node",
+                    reports_both_links && status.silent.is_empty(),
+                    "both cut links are reported, and no node is silent",
                 )
             };
-            cluster.wait_until(node, is_named).await;
+            cluster.wait_until(node, is_reported).await;
             let via = cluster.node(node).client_for(&shop);
-            until("writes", async || can_write(&via).await).await;
+            until("writes succeed", async || can_write(&via).await).await;
             via.deploy(Deploy::new("f", &guests::constant(&node.to_string())))
                 .await;
         }
@@ -89,14 +89,14 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
         revoke(cluster.node(0), &key).await.expect(200);
         for node in [1, 3] {
             let via = cluster.node(node).client_for(&shop);
-            until("the revocation", async || {
+            until("the revoked key is rejected", async || {
                 status_with(&via, &key).await == 401
             })
             .await;
         }
         cluster.heal();
         let is_healed = |status: &ClusterStatus| {
-            mismatch_unless(!reports_bad_link(status, "n1", "n2"), "the link")
+            mismatch_unless(!reports_bad_link(status, "n1", "n2"), "the link is healthy again")
         };
         cluster.wait_until(2, is_healed).await;
     });
@@ -113,7 +113,7 @@ fn isolated_node_fails_calls_immediately() {
         .await;
         assert_eq!(probe(node, "/readyz").await, 200);
         let leaderless = async || node.metric("orama_cluster_groups_without_leader").await == 2.0;
-        until("no leader counts", leaderless).await;
+        until("both groups are reported as leaderless", leaderless).await;
         let visit = json!({"dmap": "counts", "key": "visits"});
         for (path, body) in [
             ("/v1/rqlite/exec", json!({"sql": "DELETE FROM seen"})),
@@ -134,8 +134,8 @@ fn isolated_node_fails_calls_immediately() {
             until(path, fails_at_once).await;
         }
         cluster.heal();
-        until("writes", async || can_write(&shop).await).await;
-        until("the probe", async || {
+        until("writes succeed", async || can_write(&shop).await).await;
+        until("the probe succeeds", async || {
             probe(cluster.node(0), "/quorumz").await == 200
         })
         .await;
@@ -150,14 +150,14 @@ fn isolated_node_stops_trusting_stale_credentials() {
             let key = new_key(cluster.node(0)).await;
             let mut subscriber = Subscriber::open(&shop, "news").await;
             cluster.isolate(0);
-            let others = |status: &ClusterStatus| {
-                mismatch_unless(all_leaders_differ_from(status, "n1"), "new leaders")
+            let n1_leads_nothing = |status: &ClusterStatus| {
+                mismatch_unless(all_leaders_differ_from(status, "n1"), "n1 leads no group")
             };
-            cluster.wait_until(1, others).await;
+            cluster.wait_until(1, n1_leads_nothing).await;
             let revoke = ["key", "revoke", &key.id, "--namespace", "shop", "--force"];
             let output = operator(cluster.node(1)).ok(&revoke).await;
             assert!(output.contains("Not confirmed by n1"), "{output}");
-            until("503", async || status_with(&shop, &key).await == 503).await;
+            until("the isolated node returns 503", async || status_with(&shop, &key).await == 503).await;
             assert_eq!(subscriber.next().await, SubscriberEvent::Closed(Some(1013)));
             cluster.status(0).await;
 
@@ -167,8 +167,8 @@ fn isolated_node_stops_trusting_stale_credentials() {
                 assert_ne!(status, 200, "the node trusts the revoked key");
                 status == 401
             };
-            until("401", is_rejected).await;
-            until("writes", async || can_write(&shop).await).await;
+            until("the revoked key is rejected", is_rejected).await;
+            until("writes succeed", async || can_write(&shop).await).await;
         },
     );
 }
@@ -179,17 +179,17 @@ fn lossy_node_loses_leadership_and_is_avoided() {
         // The loss is low enough that no election starts, so the leader must hand over by itself.
         cluster.lossy(0, 15);
         let is_avoided = |status: &ClusterStatus| {
-            let is_named = status.network.unstable == ["n1"];
+            let is_reported = status.network.unstable == ["n1"];
             mismatch_unless(
-                is_named && all_leaders_differ_from(status, "n1"),
+                is_reported && all_leaders_differ_from(status, "n1"),
                 "n1 is unstable and leads nothing",
             )
         };
         cluster.wait_until(1, is_avoided).await;
         let unstable = async || cluster.node(0).metric("orama_cluster_node_unstable").await == 1.0;
-        until("the metric", unstable).await;
+        until("n1 reports itself as unstable", unstable).await;
         let via = cluster.node(3).client_for(&shop);
-        until("writes", async || can_write(&via).await).await;
+        until("writes succeed", async || can_write(&via).await).await;
     });
 }
 
@@ -202,29 +202,29 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
             Subscriber::open(&via, "news").await,
         ];
         let id = cluster.status(0).await.workers[0].id.clone();
-        let expect_message = async |end: &mut Subscriber, text: &str| {
-            assert_eq!(end.next().await, SubscriberEvent::Message(text.into()));
+        let expect_message = async |subscriber: &mut Subscriber, text: &str| {
+            assert_eq!(subscriber.next().await, SubscriberEvent::Message(text.into()));
         };
         subscribers[1].send("before").await;
-        for end in &mut subscribers {
-            expect_message(end, "before").await;
+        for subscriber in &mut subscribers {
+            expect_message(subscriber, "before").await;
         }
         cluster.isolate(3);
         let texts = ["from the member", "from the worker"];
         let is_removed =
-            |status: &ClusterStatus| mismatch_unless(status.workers.is_empty(), "no worker");
+            |status: &ClusterStatus| mismatch_unless(status.workers.is_empty(), "the worker is removed");
         cluster.wait_until(0, is_removed).await;
-        for (end, text) in subscribers.iter_mut().zip(texts) {
-            end.send(text).await;
-            expect_message(end, text).await;
+        for (subscriber, text) in subscribers.iter_mut().zip(texts) {
+            subscriber.send(text).await;
+            expect_message(subscriber, text).await;
         }
         cluster.heal();
-        for (end, text) in subscribers.iter_mut().zip(texts.into_iter().rev()) {
-            expect_message(end, text).await;
+        for (subscriber, text) in subscribers.iter_mut().zip(texts.into_iter().rev()) {
+            expect_message(subscriber, text).await;
         }
         assert_eq!(cluster.status(0).await.workers[0].id, id);
         shop.deploy(Deploy::new("f", &guests::constant("1"))).await;
-        until("the deploy", async || {
+        until("the worker serves the new function", async || {
             via.invoke("f", "").await.status == 200
         })
         .await;
@@ -252,7 +252,7 @@ async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
     latency.set(Duration::from_millis(150));
     for node in 0..3 {
         let via = cluster.node(node).client_for(&shop);
-        until("writes", async || can_write(&via).await).await;
+        until("writes succeed", async || can_write(&via).await).await;
         // Weak reads must work, although the leader's lease often expires between heartbeats at this latency.
         let (database, count) = (Database::for_tenant(&via), "SELECT count(*) FROM seen");
         assert!(database.value_at("weak", count, vec![]).await.as_u64() > Some(node as u64));

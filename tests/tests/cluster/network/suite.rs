@@ -49,7 +49,7 @@ fn median(calls: &[Call], kind: Kind) -> Duration {
     times.sort();
     *times
         .get(times.len() / 2)
-        .unwrap_or_else(|| panic!("no {kind:?} was made"))
+        .unwrap_or_else(|| panic!("no {kind:?} call was recorded"))
 }
 
 impl Trial {
@@ -77,34 +77,34 @@ impl Trial {
                 voters: 5,
             })
             .await;
-        let settled = async || {
+        let is_settled = async || {
             let epoch = cluster.status(0).await.epoch;
             sleep(secs(5)).await;
             cluster.status(0).await.epoch == epoch
         };
-        until("the placement is settled", settled).await;
+        until("the placement is settled", is_settled).await;
         cluster.add_worker().await;
         let shop = application(cluster.node(0)).await;
         let (group, status) = (cluster.group_of(0, "shop").await, cluster.status(0).await);
-        let votes = |node: &usize| {
+        let is_voter = |node: &usize| {
             status.groups[group as usize]
                 .voters
                 .contains(&status.nodes[*node].id)
         };
         let follower = [2, 3]
             .into_iter()
-            .find(votes)
+            .find(is_voter)
             .expect("a voter in each zone");
         let load = Workload::start(&cluster, &shop).await;
         sleep(secs(5)).await;
         cluster.make_leader(0, 0, 0).await;
-        let own = status
+        let group_on_n1 = status
             .groups
             .iter()
             .skip(1)
             .find(|it| it.voters.contains(&status.nodes[0].id));
         cluster
-            .make_leader(0, if votes(&0) { group } else { own.unwrap().id }, 0)
+            .make_leader(0, if is_voter(&0) { group } else { group_on_n1.unwrap().id }, 0)
             .await;
         let key = new_key(cluster.node(0)).await;
         let began = Instant::now();
@@ -177,18 +177,18 @@ impl Trial {
             Kind::Upload,
             Kind::Deploy,
         ] {
-            let usual = median(&before, kind);
+            let baseline_median = median(&before, kind);
             let slowest = nodes
                 .iter()
                 .map(|node| median(&self.load.calls(&[*node], &period), kind));
             let slowest = slowest.max().unwrap();
-            println!("{kind:?}: {usual:.1?} before, {slowest:.1?} through the slowest node");
-            let may_wait = if kind == Kind::Deploy {
+            println!("{kind:?}: {baseline_median:.1?} before, {slowest:.1?} through the slowest node");
+            let deploy_allowance = if kind == Kind::Deploy {
                 secs(3)
             } else {
                 Duration::ZERO
             };
-            assert!(slowest <= 3 * usual + extra + may_wait, "{kind:?} is slow");
+            assert!(slowest <= 3 * baseline_median + extra + deploy_allowance, "{kind:?} is slow");
         }
     }
 
@@ -212,9 +212,9 @@ impl Trial {
     /// follow.
     async fn assert_first_is_avoided(&self, began: Instant) -> Range<Instant> {
         let is_avoided = |status: &ClusterStatus| {
-            let is_named = status.network.unstable == ["n1"];
+            let is_reported = status.network.unstable == ["n1"];
             mismatch_unless(
-                is_named && all_leaders_differ_from(status, "n1"),
+                is_reported && all_leaders_differ_from(status, "n1"),
                 "n1 is unstable and leads nothing",
             )
         };
@@ -226,7 +226,7 @@ impl Trial {
                 .await
                 == 1.0
         };
-        until("the metric", unstable).await;
+        until("n1 reports itself as unstable", unstable).await;
         println!("avoided after {:.1?}", began.elapsed());
         // Let leadership settle: each node detects its bad link to n1 separately, and the controller may rebalance.
         sleep(secs(10)).await;
@@ -238,25 +238,25 @@ impl Trial {
     }
 }
 
-const NEARLY_NORMAL: Duration = Duration::from_millis(50);
+const LATENCY_MARGIN: Duration = Duration::from_millis(50);
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
 fn cluster_stays_available_when_a_zone_is_lost() {
     trial(Options::default(), async |mut trial| {
-        let rest = [2, 3, 4, WORKER];
+        let connected = [2, 3, 4, WORKER];
         for (lost, other) in [0, 1]
             .into_iter()
-            .flat_map(|lost| rest.map(|other| (lost, other)))
+            .flat_map(|lost| connected.map(|other| (lost, other)))
         {
             trial.cluster.cut(lost, other);
         }
         let began = Instant::now();
         sleep(secs(8)).await;
-        assert_eq!(trial.revoke_on(&rest).await, json!(["n1", "n2"]));
+        assert_eq!(trial.revoke_on(&connected).await, json!(["n1", "n2"]));
         let end = trial.wait_out(began).await;
         trial.finish().await;
-        trial.assert_available(&rest, began + secs(5)..end, NEARLY_NORMAL);
+        trial.assert_available(&connected, began + secs(5)..end, LATENCY_MARGIN);
         trial.assert_rejected(&[0, 1], began + secs(5)..end - secs(1));
     });
 }
@@ -282,7 +282,7 @@ fn cluster_stays_available_when_links_to_the_leader_are_cut() {
         let end = trial.wait_out(began).await;
         assert_eq!(trial.cluster.status(0).await.workers.len(), 1);
         trial.finish().await;
-        trial.assert_available(&ALL, began + secs(5)..end, NEARLY_NORMAL);
+        trial.assert_available(&ALL, began + secs(5)..end, LATENCY_MARGIN);
     });
 }
 
@@ -292,17 +292,17 @@ fn cluster_stays_available_when_a_member_and_a_worker_are_isolated() {
     trial(Options::default(), async |mut trial| {
         trial.cluster.isolate(0);
         trial.cluster.isolate(WORKER);
-        let (began, rest) = (Instant::now(), [1, 2, 3, 4]);
+        let (began, connected) = (Instant::now(), [1, 2, 3, 4]);
         sleep(secs(5)).await;
         for node in ALL {
-            let status = if rest.contains(&node) { 200 } else { 503 };
+            let status = if connected.contains(&node) { 200 } else { 503 };
             assert_eq!(probe(trial.cluster.node(node), "/quorumz").await, status);
             assert_eq!(probe(trial.cluster.node(node), "/readyz").await, 200);
         }
-        assert_eq!(trial.revoke_on(&rest).await, json!(["n1", "n6"]));
+        assert_eq!(trial.revoke_on(&connected).await, json!(["n1", "n6"]));
         let end = trial.wait_out(began).await;
         trial.finish().await;
-        trial.assert_available(&rest, began + secs(5)..end, NEARLY_NORMAL);
+        trial.assert_available(&connected, began + secs(5)..end, LATENCY_MARGIN);
         trial.assert_rejected(&[0, WORKER], began + secs(5)..end - secs(1));
     });
 }
@@ -336,7 +336,7 @@ fn flapping_node_is_avoided() {
         let period = trial.assert_first_is_avoided(Instant::now()).await;
         drop(flapping);
         trial.finish().await;
-        trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
+        trial.assert_available(&ALL_BUT_FIRST, period, LATENCY_MARGIN);
     });
 }
 
@@ -347,7 +347,7 @@ fn node_with_20_percent_packet_loss_is_avoided() {
         trial.cluster.lossy(0, 20);
         let period = trial.assert_first_is_avoided(Instant::now()).await;
         trial.finish().await;
-        trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
+        trial.assert_available(&ALL_BUT_FIRST, period, LATENCY_MARGIN);
         let recovered = |status: &ClusterStatus| {
             mismatch_unless(status.network.unstable.is_empty(), "n1 is stable")
         };
@@ -362,7 +362,7 @@ fn node_that_drops_large_packets_is_avoided() {
         trial.cluster.drop_large_packets(0);
         let period = trial.assert_first_is_avoided(Instant::now()).await;
         trial.finish().await;
-        trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
+        trial.assert_available(&ALL_BUT_FIRST, period, LATENCY_MARGIN);
     });
 }
 
@@ -372,17 +372,17 @@ fn cluster_stays_available_while_a_clock_is_ahead() {
     trial(Options::default(), async |mut trial| {
         trial.clock.set_ahead(600);
         let began = Instant::now();
-        let others = |status: &ClusterStatus| {
-            mismatch_unless(all_leaders_differ_from(status, "n1"), "other leaders")
+        let n1_leads_nothing = |status: &ClusterStatus| {
+            mismatch_unless(all_leaders_differ_from(status, "n1"), "n1 leads no group")
         };
-        trial.cluster.wait_at_most(secs(5), 4, others).await;
+        trial.cluster.wait_at_most(secs(5), 4, n1_leads_nothing).await;
         sleep_until((began + secs(15)).into()).await;
         trial.clock.set_ahead(0);
         trial.revoke_on(&ALL).await;
         let end = trial.wait_out(began).await;
         trial.finish().await;
         assert!(began.elapsed() < secs(75), "events or runs resumed late");
-        trial.assert_available(&ALL, began + secs(5)..end, NEARLY_NORMAL);
+        trial.assert_available(&ALL, began + secs(5)..end, LATENCY_MARGIN);
     });
 }
 

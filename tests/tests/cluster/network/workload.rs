@@ -100,7 +100,7 @@ impl Client {
                 self.post("/v1/rqlite/exec", insert).await?;
             }
             Kind::Read => {
-                let least = self
+                let min_rows = self
                     .records
                     .lock()
                     .acknowledged
@@ -110,7 +110,7 @@ impl Client {
                 let query = json!({"sql": sql, "level": "linearizable"});
                 let rows = self.post("/v1/rqlite/query", query).await?;
                 assert!(
-                    rows["items"][0]["n"].as_u64() >= Some(least as u64),
+                    rows["items"][0]["n"].as_u64() >= Some(min_rows as u64),
                     "stale: {rows}"
                 );
             }
@@ -248,8 +248,8 @@ impl Workload {
     /// The calls through these nodes that began in a period.
     pub(super) fn calls(&self, nodes: &[usize], period: &Range<Instant>) -> Vec<Call> {
         let records = self.records.lock();
-        let within = |call: &&Call| nodes.contains(&call.node) && period.contains(&call.began);
-        records.calls.iter().filter(within).cloned().collect()
+        let is_selected = |call: &&Call| nodes.contains(&call.node) && period.contains(&call.began);
+        records.calls.iter().filter(is_selected).cloned().collect()
     }
 
     /// Asserts that no acknowledged operation was lost or applied twice.
@@ -280,7 +280,7 @@ impl Workload {
             until(&format!("every acknowledged {name}"), has_all).await;
         }
         for (file, client) in files.iter().zip(self.clients.iter().cycle()) {
-            until("a file", async || client.download(file).await.is_ok()).await;
+            until("the file can be downloaded", async || client.download(file).await.is_ok()).await;
         }
         for Client { node, .. } in &self.clients {
             let received_all = async || {

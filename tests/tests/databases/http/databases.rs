@@ -23,7 +23,7 @@ async fn an_export_is_an_sqlite_file() {
 async fn the_operator_sees_databases_and_their_hashes() {
     let node = Node::builder().several_data_groups().start().await;
     let tenant = seeded_tenant(&node, "seen").await;
-    let mut all = Vec::new();
+    let mut all_databases = Vec::new();
     for group in 1..=4 {
         let path = format!("/v1/admin/cluster/groups/data-{group}/databases");
         let reply = node
@@ -32,19 +32,19 @@ async fn the_operator_sees_databases_and_their_hashes() {
             .expect(200)
             .json();
         assert_eq!(reply["count"], reply["databases"].as_array().unwrap().len());
-        all.extend(reply["databases"].as_array().unwrap().clone());
+        all_databases.extend(reply["databases"].as_array().unwrap().clone());
         tenant
             .get(&path)
             .await
             .expect_error(ErrorCode::Forbidden, &[]);
     }
-    let own: Vec<&Value> = all.iter().filter(|d| d["namespace"] == "seen").collect();
-    assert_eq!(own.len(), 1, "{all:?}");
-    assert!(own[0]["applied"].as_u64().unwrap() > 0, "{own:?}");
-    assert!(own[0]["bytes"].as_u64().unwrap() >= 4096, "{own:?}");
-    let hash = own[0]["hash"].as_str().unwrap();
+    let tenant_databases: Vec<&Value> = all_databases.iter().filter(|d| d["namespace"] == "seen").collect();
+    assert_eq!(tenant_databases.len(), 1, "{all_databases:?}");
+    assert!(tenant_databases[0]["applied"].as_u64().unwrap() > 0, "{tenant_databases:?}");
+    assert!(tenant_databases[0]["bytes"].as_u64().unwrap() >= 4096, "{tenant_databases:?}");
+    let hash = tenant_databases[0]["hash"].as_str().unwrap();
     assert!(!hash.is_empty() && hash.bytes().all(|b| b.is_ascii_hexdigit()));
-    assert!(own[0].get("fenced").is_none());
+    assert!(tenant_databases[0].get("fenced").is_none());
     for (group, status) in [("data-99", 404), ("99", 404), ("x", 400)] {
         let path = format!("/v1/admin/cluster/groups/{group}/databases");
         assert_eq!(
@@ -64,7 +64,7 @@ async fn database_survives_a_restart_and_is_deleted_with_its_namespace() {
     node.admin(Method::DELETE, "/v1/admin/namespaces/lasting", None)
         .await
         .expect(200);
-    let again = node.tenant("lasting").await;
-    let schema = again.get("/v1/rqlite/schema").await.expect(200).json();
+    let recreated = node.tenant("lasting").await;
+    let schema = recreated.get("/v1/rqlite/schema").await.expect(200).json();
     assert_eq!(schema["count"], 0, "{schema}");
 }

@@ -19,18 +19,18 @@ async fn statements_return_rows_counts_and_schema() {
     .await
     .expect(201);
     assert_eq!(created.json(), json!({"status": "ok"}));
-    let done = exec(&tenant, "INSERT INTO t(v) VALUES(?), (?)", json!([1, "x"])).await;
+    let result = exec(&tenant, "INSERT INTO t(v) VALUES(?), (?)", json!([1, "x"])).await;
     assert_eq!(
-        done,
+        result,
         json!({"rows_affected": 2, "last_insert_id": 2, "execution_state": "ok"})
     );
-    let done = exec(
+    let result = exec(
         &tenant,
         "UPDATE t SET v = v WHERE id = ? RETURNING id",
         json!([1]),
     )
     .await;
-    assert_eq!(done["rows"], json!([{"id": 1}]));
+    assert_eq!(result["rows"], json!([{"id": 1}]));
     let none = exec(&tenant, "DELETE FROM t WHERE id = 99", json!([])).await;
     assert_eq!(none["rows_affected"], 0);
 
@@ -81,14 +81,14 @@ async fn transactions_commit_or_roll_back_atomically() {
         {"kind": "query", "sql": "SELECT count(*) AS n FROM steady"},
         {"kind": "exec", "sql": "DELETE FROM steady WHERE name = 'c'"},
     ]);
-    let done = post(
+    let result = post(
         &tenant,
         "transaction",
         json!({"ops": ops, "return_results": true}),
     )
     .await;
     assert_eq!(
-        done.expect(200).json(),
+        result.expect(200).json(),
         json!({"status": "ok", "results": [
             {"rows_affected": 1, "last_insert_id": 3},
             [{"n": 3}],
@@ -179,8 +179,8 @@ async fn circular_foreign_keys_can_be_deferred_in_a_transaction() {
     send(&[defer, rows[0], rows[1]]).await.expect(200);
     let body = send(&[defer, "DELETE FROM a"]).await.expect(409).json();
     assert_eq!(body["code"], "CONSTRAINT_VIOLATION", "{body}");
-    let off = "PRAGMA foreign_keys = OFF";
-    send(&[off, "INSERT INTO a VALUES(2, 7)"]).await.expect(200);
+    let foreign_keys_off = "PRAGMA foreign_keys = OFF";
+    send(&[foreign_keys_off, "INSERT INTO a VALUES(2, 7)"]).await.expect(200);
     let violations = items(&tenant, "PRAGMA foreign_key_check").await;
     assert_eq!(
         (&violations[0]["table"], &violations[0]["rowid"]),
@@ -188,7 +188,7 @@ async fn circular_foreign_keys_can_be_deferred_in_a_transaction() {
     );
     // The pragma applied only to that transaction.
     send(&["INSERT INTO a VALUES(3, 7)"]).await.expect(409);
-    let body = send(&["DELETE FROM b WHERE id = 9", off])
+    let body = send(&["DELETE FROM b WHERE id = 9", foreign_keys_off])
         .await
         .expect(409)
         .json();

@@ -74,14 +74,14 @@ async fn await_rebuild(cluster: &Cluster, tenant: &Tenant, node: usize, metric: 
         assert!(!matches!(response, SqlOutcome::Failed(..)), "{response:?}");
         assert!(
             began.elapsed() < PATIENCE,
-            "it was not rebuilt:\n{}",
+            "the replica was not rebuilt:\n{}",
             cluster.node(node).log_tail()
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(
         counter(cluster.node(node), metric).await >= 1.0,
-        "{metric} counts it"
+        "{metric} was not incremented"
     );
     for other in (0..3).filter(|i| *i != node) {
         let rebuilt = counter(cluster.node(other), "orama_sql_rebuilds_total").await;
@@ -161,10 +161,10 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     if !SmallDisk::is_permitted() {
         return;
     }
-    let full = ["No space left on device", "is full"];
+    let disk_full_messages = ["No space left on device", "is full"];
     let options = Options {
         small_disks: vec![(2, 256)],
-        allowed: full.iter().map(|text| (*text).to_owned()).collect(),
+        allowed: disk_full_messages.iter().map(|text| (*text).to_owned()).collect(),
         ..Options::default()
     };
     let mut cluster = three(options).await;
@@ -208,14 +208,14 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     }
     let group = cluster.group_of(0, "full-disk").await;
     for via in [0, 2] {
-        let seen = cluster.replicas_of(via, group, "full-disk").await;
-        println!("{stored} rows; n{} sees {seen:#?}", via + 1);
+        let replicas = cluster.replicas_of(via, group, "full-disk").await;
+        println!("{stored} rows; n{} sees {replicas:#?}", via + 1);
     }
     let began = Instant::now();
-    while !full.iter().any(|text| cluster.node(2).log().contains(text)) {
+    while !disk_full_messages.iter().any(|text| cluster.node(2).log().contains(text)) {
         assert!(
             began.elapsed() < PATIENCE,
-            "it does not say that its disk is full:\n{}",
+            "the node did not log that its disk is full:\n{}",
             cluster.node(2).log_tail()
         );
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -23,7 +23,7 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
         database.exec(row, vec![json!(secret)]).await.done();
     }
     let group = cluster.group_of(0, "short-lived").await;
-    let first = cluster.replicas_equal(0, "short-lived", 3, false).await;
+    let old_replicas = cluster.replicas_equal(0, "short-lived", 3, false).await;
     let path = "/v1/admin/namespaces/short-lived";
     cluster
         .node(1)
@@ -32,9 +32,9 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
         .expect(200);
 
     // A namespace that is recreated at once with the same name sees none of the old data.
-    let again = cluster.node(2).tenant("short-lived").await;
+    let recreated = cluster.node(2).tenant("short-lived").await;
     for i in 0..3 {
-        let database = database_via(&cluster, i, &again);
+        let database = database_via(&cluster, i, &recreated);
         for level in ["linearizable", "weak", "none"] {
             let tables = database
                 .value_at(level, "SELECT count(*) AS n FROM sqlite_master WHERE name NOT LIKE '\\_orama%' ESCAPE '\\'", vec![])
@@ -42,17 +42,17 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
             assert_eq!(tables, 0, "{level} at n{}", i + 1);
         }
     }
-    let database = database_via(&cluster, 1, &again);
+    let database = database_via(&cluster, 1, &recreated);
     database
         .exec("CREATE TABLE other(v TEXT)", vec![])
         .await
         .done();
     let began = Instant::now();
     loop {
-        let present = cluster.replicas_of(0, group, "short-lived").await;
-        let old = present
+        let replicas = cluster.replicas_of(0, group, "short-lived").await;
+        let old_count = replicas
             .iter()
-            .filter(|d| d.generation == first[0].generation)
+            .filter(|d| d.generation == old_replicas[0].generation)
             .count();
         let mut files = Vec::new();
         for i in 0..3 {
@@ -65,18 +65,18 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
                 .windows(32)
                 .any(|part| part == &secret.as_bytes()[..32])
         });
-        if old == 0 && files.is_empty() {
-            assert_eq!(present.len(), 3, "{present:?}");
+        if old_count == 0 && files.is_empty() {
+            assert_eq!(replicas.len(), 3, "{replicas:?}");
             break;
         }
         assert!(
             began.elapsed() < PATIENCE,
-            "still there: {old} databases, {files:?}"
+            "still there: {old_count} databases, {files:?}"
         );
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
     cluster.replicas_equal(0, "short-lived", 3, false).await;
-    cluster.dumps_equal(&[0, 1, 2], &again).await;
+    cluster.dumps_equal(&[0, 1, 2], &recreated).await;
 }
 
 /// Splits the nodes by whether they have a replica of the group.
@@ -118,11 +118,11 @@ async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica(
     };
     cluster.converged(four).await;
     let group = cluster.group_of(0, "moving").await;
-    let (with, without) = holders(&cluster, group).await;
-    assert_eq!((with.len(), without.len()), (3, 1), "{with:?} {without:?}");
+    let (with_replica, without_replica) = holders(&cluster, group).await;
+    assert_eq!((with_replica.len(), without_replica.len()), (3, 1), "{with_replica:?} {without_replica:?}");
 
     // A node without a replica forwards writes, and reads at every level.
-    let non_replica = database_via(&cluster, without[0], &tenant);
+    let non_replica = database_via(&cluster, without_replica[0], &tenant);
     let count = "SELECT count(*) AS n FROM t";
     for level in ["linearizable", "weak", "none"] {
         assert_eq!(
@@ -141,7 +141,7 @@ async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica(
     assert!(size >= 8192, "{size}");
 
     // When a node with a replica leaves, the replica moves to the node that had none.
-    let leaver = *with.iter().find(|i| **i != 0).expect("another than n1");
+    let leaver = *with_replica.iter().find(|i| **i != 0).expect("a replica on a node other than n1");
     let name = cluster.name(leaver);
     cluster
         .operate(0, &format!("/nodes/{name}/leave"), json!({}))
@@ -149,22 +149,22 @@ async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica(
         .expect(200);
     cluster
         .wait_until(0, |status| {
-            let present = status.nodes.iter().any(|n| n.name == name);
-            present.then(|| format!("{name} is still a member"))
+            let is_member = status.nodes.iter().any(|n| n.name == name);
+            is_member.then(|| format!("{name} is still a member"))
         })
         .await;
     let node = cluster.node_mut(leaver);
     node.terminate();
     node.wait(Duration::from_secs(40)).await;
     cluster.converged(THREE_NODES).await;
-    let (with, without_now) = holders(&cluster, group).await;
-    assert!(without_now.is_empty(), "{without_now:?}");
-    assert!(with.contains(&without[0]), "{with:?}");
+    let (with_replica, still_without_replica) = holders(&cluster, group).await;
+    assert!(still_without_replica.is_empty(), "{still_without_replica:?}");
+    assert!(with_replica.contains(&without_replica[0]), "{with_replica:?}");
     non_replica
         .exec("UPDATE t SET v = v || 'x' WHERE id % 3 = 0", vec![])
         .await
         .done();
     all_caught_up(&cluster, &tenant).await;
     cluster.replicas_equal(0, "moving", 3, false).await;
-    cluster.dumps_equal(&with, &tenant).await;
+    cluster.dumps_equal(&with_replica, &tenant).await;
 }

@@ -4,7 +4,7 @@ use orama_tests::cluster::{Cluster, Convergence, Options};
 
 use super::database_via;
 
-const ONE: Convergence = Convergence {
+const ONE_NODE: Convergence = Convergence {
     members: 1,
     voters: 1,
 };
@@ -16,7 +16,7 @@ async fn a_restart_applies_nothing_twice_and_loses_nothing() {
         ..Options::default()
     };
     let mut cluster = Cluster::start(1, options).await;
-    cluster.converged(ONE).await;
+    cluster.converged(ONE_NODE).await;
     let tenant = cluster.node(0).tenant("counted").await;
     let database = database_via(&cluster, 0, &tenant);
     let create =
@@ -47,7 +47,7 @@ async fn a_restart_applies_nothing_twice_and_loses_nothing() {
             cluster.stop(0).await;
             cluster.start_node(0).await
         };
-        cluster.converged(ONE).await;
+        cluster.converged(ONE_NODE).await;
         let n = database.value("SELECT n FROM counter", vec![]).await;
         assert_eq!(n, expected, "round {round}");
         let again = database.value("SELECT r FROM counter", vec![]).await;

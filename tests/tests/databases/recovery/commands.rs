@@ -112,12 +112,12 @@ async fn a_restore_brings_back_the_schema_and_keeps_foreign_keys() {
     restore(&shop, undo_at, &[]).await;
     // The dropped table keeps its counter.
     let undone = contents(&shop).await;
-    let is_other = |line: &&str| !line.starts_with("sqlite_sequence");
+    let is_not_counter = |line: &&str| !line.starts_with("sqlite_sequence");
     assert!(
         undone
             .lines()
-            .filter(is_other)
-            .eq(migrated.lines().filter(is_other)),
+            .filter(is_not_counter)
+            .eq(migrated.lines().filter(is_not_counter)),
         "{undone}"
     );
     let counter = "SELECT seq FROM sqlite_sequence WHERE name = 'orders'";
@@ -184,12 +184,12 @@ async fn newer_uploads_and_queued_events_survive_a_restore() {
     .await;
 
     // The platform's tables are hidden in past states too.
-    let own = "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '_orama_*'";
+    let internal_tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '_orama_*'";
     let export = shop.get(&format!("{HISTORY}/export?at={at}")).await;
     let path = node.scratch().join("past.db");
     std::fs::write(&path, export.expect(200).body).unwrap();
     let file = rusqlite::Connection::open(path).unwrap();
-    assert!(!file.prepare(own).unwrap().exists([]).unwrap());
+    assert!(!file.prepare(internal_tables).unwrap().exists([]).unwrap());
     let read = json!({"at": at, "sql": "SELECT * FROM _orama_events"});
     post(&shop, QUERY, &read).await.expect(400);
 }
@@ -236,7 +236,7 @@ async fn history_routes_reject_invalid_times_tables_and_credentials() {
     let key = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes));
     let key = key.await.expect(201).json();
     let reader = shop.with_credential(key["api_key"].as_str().unwrap());
-    let are_forbidden = async |tenant: &Tenant, word: &str| {
+    let assert_forbidden = async |tenant: &Tenant, word: &str| {
         let list = tenant.get(HISTORY).await;
         for reply in all_routes(tenant, &at.to_string())
             .await
@@ -246,11 +246,11 @@ async fn history_routes_reject_invalid_times_tables_and_credentials() {
             reply.expect_error(ErrorCode::Forbidden, &[word]);
         }
     };
-    are_forbidden(&reader, "admin").await;
+    assert_forbidden(&reader, "admin").await;
     let path = |action| format!("/v1/admin/namespaces/shop/{action}");
     let operate = async |action| node.admin(Method::POST, &path(action), None).await;
     operate("suspend").await.expect(200);
-    are_forbidden(&shop, "suspended").await;
+    assert_forbidden(&shop, "suspended").await;
     operate("unsuspend").await.expect(200);
     assert_eq!(value(&shop, ORDERS).await, 0);
 

@@ -18,8 +18,8 @@ const SHOP: [&str; 5] = [
 ];
 const MISTAKE: [&str; 2] = ["DELETE FROM orders", "UPDATE stock SET n = 0"];
 const STATE: &str = "SELECT (SELECT count(*) FROM orders) || ' ' || n FROM stock";
-const GOOD: &str = "500 7";
-const BAD: &str = "0 0";
+const STATE_BEFORE_MISTAKE: &str = "500 7";
+const STATE_AFTER_MISTAKE: &str = "0 0";
 
 /// Waits until all three replicas have the same hash and the same rows. Returns [`STATE`].
 async fn agreed_state(cluster: &Cluster, shop: &Tenant) -> Value {
@@ -51,8 +51,8 @@ async fn restore_during_writes(shop: &Tenant, at: Timestamp, tables: &[&str]) ->
     let restoring = async {
         until("writes run", async || count() > 0).await;
         let undo_at = restore(shop, at, tables).await;
-        let then = count();
-        until("writes continue", async || count() > then + 1).await;
+        let count_after_restore = count();
+        until("writes continue", async || count() > count_after_restore + 1).await;
         is_done.store(true, Ordering::SeqCst);
         undo_at
     };
@@ -74,9 +74,9 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
     let range = "SELECT min(n) || ' ' || max(n) || ' ' || count(*) FROM visits";
     let undone = value_at(&shop, undo_at, "SELECT count(*) FROM visits").await;
     let undone = undone.as_u64().unwrap();
-    let kept = format!("{} {written} {}", undone + 1, written - undone);
-    assert_eq!(value(&shop, range).await, kept);
-    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+    let expected_range = format!("{} {written} {}", undone + 1, written - undone);
+    assert_eq!(value(&shop, range).await, expected_range);
+    assert_eq!(agreed_state(&cluster, &shop).await, STATE_BEFORE_MISTAKE);
 
     // The restore of one table loses no write to another.
     write(&shop, &[MISTAKE[0], MISTAKE[1], "DELETE FROM visits"]).await;
@@ -105,13 +105,13 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
         let state = agreed_state(&cluster, &shop).await;
         println!("killed after {delay} of {took} µs: {state}");
         assert!(
-            state == GOOD || (state == BAD && !is_acknowledged),
+            state == STATE_BEFORE_MISTAKE || (state == STATE_AFTER_MISTAKE && !is_acknowledged),
             "{state}"
         );
     }
     write(&shop, &MISTAKE).await;
     restore(&shop, at, &[]).await;
-    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+    assert_eq!(agreed_state(&cluster, &shop).await, STATE_BEFORE_MISTAKE);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,21 +132,21 @@ async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
     })
     .await;
     let undo_at = restore(&shop, at, &[]).await;
-    assert_eq!(value(&shop, STATE).await, GOOD);
+    assert_eq!(value(&shop, STATE).await, STATE_BEFORE_MISTAKE);
     cluster.start_node(1).await;
-    assert_eq!(rebuilt_state(&cluster, &shop).await, GOOD);
+    assert_eq!(rebuilt_state(&cluster, &shop).await, STATE_BEFORE_MISTAKE);
 
     // A member that joins with an empty disk and becomes leader can serve history from before it joined.
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
-    assert_eq!(rebuilt_state(&cluster, &shop).await, GOOD);
+    assert_eq!(rebuilt_state(&cluster, &shop).await, STATE_BEFORE_MISTAKE);
     cluster.make_leader(0, group, 2).await;
     let joined = cluster.node(2).client_for(&shop);
     assert!(history(&joined).await.since.unwrap() <= at);
-    assert_eq!(value_at(&joined, at, STATE).await, GOOD);
+    assert_eq!(value_at(&joined, at, STATE).await, STATE_BEFORE_MISTAKE);
     restore(&joined, undo_at, &[]).await;
-    assert_eq!(agreed_state(&cluster, &shop).await, BAD);
+    assert_eq!(agreed_state(&cluster, &shop).await, STATE_AFTER_MISTAKE);
 
     let worker = cluster.add_worker().await;
     let worker = cluster.node(worker).client_for(&shop);
@@ -195,5 +195,5 @@ async fn recovery_waits_until_every_member_is_upgraded() {
     // Even the first write after the upgrade can be undone.
     write(&shop, &MISTAKE).await;
     restore(&shop, history(&shop).await.changes[0].at, &[]).await;
-    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+    assert_eq!(agreed_state(&cluster, &shop).await, STATE_BEFORE_MISTAKE);
 }

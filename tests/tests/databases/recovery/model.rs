@@ -77,13 +77,13 @@ async fn past_states_match_a_model_after_random_writes_and_kills() {
     let group = cluster.group_of(0, "shop").await;
 
     // Each round kills a node during a write, continues without it, starts it again, and restores.
-    let round = steps / 3;
+    let steps_per_round = steps / 3;
     let mut killed = rng.below(3) as usize;
     for step in 0..steps {
         let op = random_write(&mut rng, &mut model, step);
         let committing = commit(&nodes, rng.fork(), step, op);
-        if step % round == round / 4 {
-            let leader = cluster.leader(0, group).await.filter(|_| step < round);
+        if step % steps_per_round == steps_per_round / 4 {
+            let leader = cluster.leader(0, group).await.filter(|_| step < steps_per_round);
             killed = leader.unwrap_or((killed + 1) % 3);
             let killing = async {
                 tokio::time::sleep(Duration::from_micros(rng.below(5000))).await;
@@ -94,14 +94,14 @@ async fn past_states_match_a_model_after_random_writes_and_kills() {
             committing.await;
         }
         past.push((Timestamp::now(), model.clone()));
-        if step % round == round / 2 {
+        if step % steps_per_round == steps_per_round / 2 {
             cluster.start_node(killed).await;
         }
-        if step % round == round * 3 / 4 {
+        if step % steps_per_round == steps_per_round * 3 / 4 {
             cluster.converged(THREE_NODES).await;
-            let (at, then) = past[rng.below(past.len() as u64) as usize].clone();
+            let (at, past_model) = past[rng.below(past.len() as u64) as usize].clone();
             restore(&nodes[rng.below(3) as usize], at, &["t"]).await;
-            model = then;
+            model = past_model;
             past.push((Timestamp::now(), model.clone()));
         }
     }

@@ -28,9 +28,9 @@ async fn preview_names_dropped_and_cascaded_tables() {
         "CREATE VIRTUAL TABLE search USING fts5(text)",
     ];
     write(&shop, &later).await;
-    let whole = post(&shop, "/v1/rqlite/history/preview", &json!({"at": at})).await;
+    let preview = post(&shop, "/v1/rqlite/history/preview", &json!({"at": at})).await;
     let expected = json!({"dropped": ["memos", "search"], "cascaded": [], "missing": []});
-    assert_eq!(whole.expect(200).json(), expected);
+    assert_eq!(preview.expect(200).json(), expected);
 
     let restore = async |table| {
         let args = ["db", "restore", "--at", &at, "--table", table, "--yes"];

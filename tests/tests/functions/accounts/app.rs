@@ -189,10 +189,10 @@ impl App {
     /// Waits for an email, removes it from the inbox, and returns its text.
     pub async fn email(&self, to: &str, purpose: &str) -> String {
         let subject = format!("Your account: {purpose}");
-        let expected = |email: &Value| email["to"] == to && email["subject"] == subject;
+        let is_expected = |email: &Value| email["to"] == to && email["subject"] == subject;
         let email = eventually(&format!("{subject} to {to}"), async || {
             let mut inbox = self.inbox.lock();
-            let at = inbox.iter().position(expected)?;
+            let at = inbox.iter().position(is_expected)?;
             Some(inbox.remove(at))
         })
         .await;

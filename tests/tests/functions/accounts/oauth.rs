@@ -149,26 +149,26 @@ pub async fn sign_in_must_finish_in_the_same_browser(app: &App) {
             .expect(400);
     }
     for (provider, other) in [("google", "github"), ("github", "google")] {
-        let own = authorize(
+        let finish_body = authorize(
             app,
             provider,
             verified(3, &format!("ida.{provider}@gmail.com")),
         )
         .await;
         let foreign = authorize(app, provider, verified(4, "jo@gmail.com")).await;
-        let other_state = json!(text(&own, "state").replace(provider, other));
+        let other_state = json!(text(&finish_body, "state").replace(provider, other));
         for (field, value, error) in [
             ("state", &foreign["state"], "not started in this browser"),
             ("state", &other_state, "not started in this browser"),
             ("verifier", &Value::Null, "not started in this browser"),
             ("code", &foreign["code"], "the provider rejected"),
         ] {
-            let mut body = own.clone();
+            let mut body = finish_body.clone();
             body[field] = value.clone();
             let reply = app.post("/oauth/finish", body).await.expect(400);
             assert!(reply.text().contains(error), "{}", reply.text());
         }
-        app.post("/oauth/finish", own).await.expect(200);
+        app.post("/oauth/finish", finish_body).await.expect(200);
     }
 }
 
@@ -225,9 +225,9 @@ pub async fn linking_needs_a_verified_address(app: &App) {
 pub async fn a_reset_locks_out_an_earlier_owner_of_the_address(app: &App) {
     for (provider, id, confirms_first) in [("google", 20, false), ("github", 30, true)] {
         let email = &format!("owner{id}@example.com");
-        let earlier = sign_in(app, provider, verified(id, email)).await;
-        let earlier = earlier.expect(200).json();
-        assert_eq!(app.me(&earlier).await.json()["confirmed"], false);
+        let earlier_owner = sign_in(app, provider, verified(id, email)).await;
+        let earlier_owner = earlier_owner.expect(200).json();
+        assert_eq!(app.me(&earlier_owner).await.json()["confirmed"], false);
         let code = app.code(email, "confirm").await;
         if confirms_first {
             app.post("/confirm", json!({"code": code}))
@@ -246,13 +246,13 @@ pub async fn a_reset_locks_out_an_earlier_owner_of_the_address(app: &App) {
         sign_in(app, provider, verified(id, email))
             .await
             .expect(409);
-        app.renew(&earlier).await.expect(401);
+        app.renew(&earlier_owner).await.expect(401);
         // A provider that the owner links afterwards survives the next reset.
-        let own = verified(id + 1, email);
-        sign_in_as(app, &owner, provider, own.clone())
+        let owner_identity = verified(id + 1, email);
+        sign_in_as(app, &owner, provider, owner_identity.clone())
             .await
             .expect(200);
         reset().await;
-        sign_in(app, provider, own).await.expect(200);
+        sign_in(app, provider, owner_identity).await.expect(200);
     }
 }

@@ -111,8 +111,8 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
     let orama = Orama::for_tenant(&shop.0);
     let failed = shop.run("compensated", "failed").await;
     assert_eq!(column(&failed["steps"], "name"), json!(["ship", "refund"]));
-    let again = ["workflow", "start", "jobs", "--id", "compensated"];
-    assert!(orama.ok(&again).await.contains("exists and has failed"));
+    let start_again = ["workflow", "start", "jobs", "--id", "compensated"];
+    assert!(orama.ok(&start_again).await.contains("exists and has failed"));
     let search = async || shop.get("/v1/logs?text=compensated&status=error").await;
     until(search, |found| {
         found.to_string().contains(r#"run \"compensated\" failed"#)
@@ -185,15 +185,15 @@ async fn running_steps_are_still_recorded_after_the_result_limit_is_exceeded() {
     assert!((48..=64).contains(&steps.len()), "{}", steps.len());
     assert!(steps.iter().all(|step| step["status"] == "done"));
     assert_eq!(shop.effects("manyResults step").await, steps.len());
-    let shown = steps.iter().filter(|step| step["output"].is_string());
-    assert_eq!(shown.count(), 11, "8 MiB of them are shown");
+    let steps_with_output = steps.iter().filter(|step| step["output"].is_string());
+    assert_eq!(steps_with_output.count(), 11, "only 8 MiB of step outputs are returned");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn run_pauses_with_a_reason_when_the_database_is_full() {
     let node = Node::start().await;
     let shop = shop(&node, 120).await;
-    let limit = async |bytes: &str| {
+    let set_database_limit = async |bytes: &str| {
         let body = Some(json!({"limits": {"database_bytes": bytes}, "force": true}));
         let path = "/v1/admin/namespaces/shop/limits";
         node.admin(Method::PATCH, path, body).await.expect(200);
@@ -207,7 +207,7 @@ async fn run_pauses_with_a_reason_when_the_database_is_full() {
         ),
         ("fills", "fills fill", "is full", [1, 1]),
     ] {
-        limit("1MiB").await;
+        set_database_limit("1MiB").await;
         shop.start(id, id).await;
         let paused = shop.paused(id).await;
         let error = paused["run"]["error"].as_str().unwrap();
@@ -218,7 +218,7 @@ async fn run_pauses_with_a_reason_when_the_database_is_full() {
         assert_eq!(attempts(&paused), before);
         assert_eq!(shop.effects(effect).await, before);
 
-        limit("default").await;
+        set_database_limit("default").await;
         shop.signal(id, "wake", "").await;
         assert!(shop.await_status(id, "completed").await["run"]["error"].is_null());
         assert_eq!(shop.effects(effect).await, after);

@@ -43,12 +43,12 @@ fn generate(rng: &mut Rng, name: String, branch: Option<&str>, depth: u32) -> Va
 
 /// Generates a workflow that runs `branch` inside a `try`, and then sleeps to force a replay.
 fn program(rng: &mut Rng, branch: &str) -> Value {
-    let tried = [
+    let try_body = [
         generate(rng, "a".into(), Some(branch), 1),
         generate(rng, "b".into(), None, 0),
     ];
     let children = [
-        json!({"kind": "try", "children": tried}),
+        json!({"kind": "try", "children": try_body}),
         json!({"kind": "sleep", "name": "replay", "ms": 100}),
         generate(rng, "c".into(), None, 0),
     ];
@@ -83,15 +83,15 @@ fn of_kind<'a>(events: &'a [Event], kind: &'a str) -> impl Iterator<Item = &'a E
 
 /// Between two retries, every invocation replays the same sequence of calls and results.
 fn replay_is_deterministic(events: &[Event]) -> Result<(), String> {
-    for start in events.split(|event| event.kind == "retry") {
+    for segment in events.split(|event| event.kind == "retry") {
         let mut longest: Vec<&Event> = Vec::new();
-        for invocation in start.split(|event| event.kind == "invocation") {
-            let is_seen = |event: &&Event| matches!(&*event.kind, "call" | "result");
-            let seen: Vec<_> = invocation.iter().filter(is_seen).collect();
-            if let Some((now, before)) = seen.iter().zip(&longest).find(|(a, b)| a != b) {
+        for invocation in segment.split(|event| event.kind == "invocation") {
+            let is_call_or_result = |event: &&Event| matches!(&*event.kind, "call" | "result");
+            let observed: Vec<_> = invocation.iter().filter(is_call_or_result).collect();
+            if let Some((now, before)) = observed.iter().zip(&longest).find(|(a, b)| a != b) {
                 return Err(format!("a replay saw {now:?} instead of {before:?}"));
             }
-            longest.extend(seen.iter().skip(longest.len()));
+            longest.extend(observed.iter().skip(longest.len()));
         }
     }
     Ok(())
@@ -101,12 +101,12 @@ fn attempts_are_limited(events: &[Event]) -> Result<(), String> {
     let retries =
         of_kind(events, "call").filter_map(|call| Some((&call.name, call.value.parse().ok()?)));
     let retries: BTreeMap<&String, usize> = retries.collect();
-    for start in events.split(|event| event.kind == "retry") {
+    for segment in events.split(|event| event.kind == "retry") {
         for (name, retries) in &retries {
-            let count = of_kind(start, "effect")
+            let count = of_kind(segment, "effect")
                 .filter(|e| e.name == **name)
                 .count();
-            if count > retries + 1 + of_kind(start, "crash").count() {
+            if count > retries + 1 + of_kind(segment, "crash").count() {
                 return Err(format!("{name} ran {count} times with {retries} retries"));
             }
         }
@@ -115,8 +115,8 @@ fn attempts_are_limited(events: &[Event]) -> Result<(), String> {
 }
 
 fn nothing_starts_after_a_cancellation(events: &[Event]) -> Result<(), String> {
-    let later = events.split(|event| event.kind == "cancel").nth(1);
-    match of_kind(later.unwrap_or_default(), "effect").next() {
+    let after_cancel = events.split(|event| event.kind == "cancel").nth(1);
+    match of_kind(after_cancel.unwrap_or_default(), "effect").next() {
         Some(effect) => Err(format!("{} ran after the cancellation", effect.name)),
         None => Ok(()),
     }
@@ -126,16 +126,16 @@ fn nothing_starts_after_a_cancellation(events: &[Event]) -> Result<(), String> {
 /// step.
 fn settled_steps_are_not_repeated(events: &[Event]) -> Result<(), String> {
     let (mut settled, mut failed) = (BTreeSet::new(), Vec::new());
-    let mut follows: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
+    let mut failures_before_call: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
     for Event { kind, name, value } in events {
         match kind.as_str() {
             "invocation" => failed.clear(),
             "result" if value.starts_with("ok") => drop(settled.insert(name)),
             "result" => failed.push(name),
-            "call" => drop(follows.entry(name).or_insert_with(|| failed.clone())),
+            "call" => drop(failures_before_call.entry(name).or_insert_with(|| failed.clone())),
             "effect" if settled.contains(name) => return Err(format!("{name} was repeated")),
-            "effect" => settled.extend(&follows[name]),
-            "retry" => follows.clear(),
+            "effect" => settled.extend(&failures_before_call[name]),
+            "retry" => failures_before_call.clear(),
             _ => {}
         }
     }

@@ -96,8 +96,8 @@ async fn a_failed_run_is_retried(shop: &Shop) {
     assert_eq!(column(&failed["runs"], "id"), json!(["outage"]));
     assert_eq!(shop.notes("outage").await, json!(["before"]));
     shop.signal("outage", "meanwhile", "").await;
-    let kept = shop.get("/v1/runs/outage").await;
-    assert_eq!(column(&kept["signals"], "name"), json!(["meanwhile"]));
+    let details = shop.get("/v1/runs/outage").await;
+    assert_eq!(column(&details["signals"], "name"), json!(["meanwhile"]));
     shop.exec("CREATE TABLE parcels (id)").await;
     shop.post("/v1/runs/outage/retry", "").await.expect(200);
     shop.await_status("outage", "completed").await;
@@ -186,6 +186,6 @@ async fn an_endless_run_fails_at_the_limit_of_steps() {
     until(runs, |found| found["runs"][0]["ended_at"].is_string()).await;
     shop.expect_failure("endless", &["\"step 20000\"", "limit of 20000 steps"])
         .await;
-    let kept = shop.get("/v1/runs/endless").await;
-    assert_eq!(kept["steps"].as_array().unwrap().len(), 20_000);
+    let details = shop.get("/v1/runs/endless").await;
+    assert_eq!(details["steps"].as_array().unwrap().len(), 20_000);
 }

@@ -15,12 +15,12 @@ fn entries(dir: &Path) -> Vec<PathBuf> {
 }
 
 fn allocated_bytes(path: &Path) -> u64 {
-    let own = fs::metadata(path).unwrap().blocks() * 512;
+    let entry_bytes = fs::metadata(path).unwrap().blocks() * 512;
     if !path.is_dir() {
-        return own;
+        return entry_bytes;
     }
-    let below = entries(path);
-    own + below.iter().map(|path| allocated_bytes(path)).sum::<u64>()
+    let children = entries(path);
+    entry_bytes + children.iter().map(|path| allocated_bytes(path)).sum::<u64>()
 }
 
 fn script(number: u32) -> Vec<u8> {
@@ -68,11 +68,11 @@ async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
     let blobs = node.data_dir().join("blobs");
     // The scripts differ in length, which must not prevent them from sharing the engine.
     shop.deploy(Deploy::new("f1", &script(1))).await;
-    let first = allocated_bytes(&blobs);
+    let bytes_after_first = allocated_bytes(&blobs);
     shop.deploy(Deploy::new("f22", &script(22))).await;
     shop.deploy(Deploy::new("f333", &script(333))).await;
-    let per_script = (allocated_bytes(&blobs) - first) / 2;
-    assert!(per_script <= 32 << 10, "{per_script} bytes, first {first}");
+    let per_script = (allocated_bytes(&blobs) - bytes_after_first) / 2;
+    assert!(per_script <= 32 << 10, "{per_script} bytes, first {bytes_after_first}");
 
     restart_from_blobs(&mut node).await;
     let shop = node.client_for(&shop);
@@ -134,7 +134,7 @@ async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
     // Wait for the engine to be fetched, because the invocation may have been forwarded to the other node.
     let began = Instant::now();
     while !shared.exists() {
-        assert!(began.elapsed() < PATIENCE, "not fetched");
+        assert!(began.elapsed() < PATIENCE, "the engine was not fetched");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -16,9 +16,9 @@ pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
     for way in ["plain", "async", "generator", "asyncGenerator"] {
         assert_eq!(recurse(way, 2000).await, 2000, "{way}");
     }
-    let all = recurse("", 0).await;
-    assert_eq!(all["atTopLevel"], 2000);
-    for way in all["ways"].as_array().unwrap() {
+    let overview = recurse("", 0).await;
+    assert_eq!(overview["atTopLevel"], 2000);
+    for way in overview["ways"].as_array().unwrap() {
         let way = way.as_str().unwrap();
         let expected = match way {
             "free" => json!(20_000),
@@ -35,8 +35,8 @@ pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
 pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/async-context.js"));
     tenant.deploy(Deploy::new("context", &module)).await;
-    let seen = tenant.invoke("context", "").await.json();
-    assert_eq!(seen, json!(["aaaaaaaa-a", "----------", "bbbbbbbb-b", "-"]));
+    let contexts = tenant.invoke("context", "").await.json();
+    assert_eq!(contexts, json!(["aaaaaaaa-a", "----------", "bbbbbbbb-b", "-"]));
 
     let source = "const seeded = Math.random();
         export default () => {
@@ -62,10 +62,10 @@ pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
     tenant.deploy(Deploy::new("throws", &module)).await;
     let id = tenant.invoke("throws", "").await.request_id();
     await_record(tenant, "throws", &id).await;
-    let shown = Orama::for_tenant(tenant)
+    let logs = Orama::for_tenant(tenant)
         .ok(&["function", "logs", "throws"])
         .await;
-    assert_eq!(shown.matches("only once").count(), 1, "{shown}");
+    assert_eq!(logs.matches("only once").count(), 1, "{logs}");
 }
 
 pub async fn top_level_reads_secrets_without_storing_them_in_snapshots(node: &Node, shop: &Tenant) {
@@ -107,8 +107,8 @@ pub async fn top_level_reads_secrets_without_storing_them_in_snapshots(node: &No
         let frames = 0;
         export default { fetch: () => new Response(KEY), frame: () => `${KEY} ${++frames}` }";
     let module = guests::script(source);
-    let early = other.try_deploy(Deploy::new("needs", &module)).await;
-    early.expect_error(
+    let without_secret = other.try_deploy(Deploy::new("needs", &module)).await;
+    without_secret.expect_error(
         ErrorCode::ValidationFailed,
         &["no key", "before the deploy"],
     );

@@ -41,9 +41,9 @@ pub async fn the_shopping_list_works(node: &Node) {
         assert_eq!(sent.await.unwrap().status(), status);
     }
     let lists = bob.get(&api("lists")).await.expect(200).json();
-    let seen = &lists["lists"][1]["items"][0];
-    assert_eq!(seen["text"], "milk", "{lists}");
-    let picture = seen["picture_url"].as_str().unwrap();
+    let shared_item = &lists["lists"][1]["items"][0];
+    assert_eq!(shared_item["text"], "milk", "{lists}");
+    let picture = shared_item["picture_url"].as_str().unwrap();
     assert_eq!(
         node.anonymous(Method::GET, picture, "").await.body,
         b"pixels"
@@ -58,7 +58,7 @@ pub async fn the_shopping_list_works(node: &Node) {
     orama.ok(&["pubsub", "publish", "night", "{}"]).await;
     let deadline = Instant::now() + PATIENCE;
     while shop.get("/v1/storage/files").await.json()["count"] != 0 {
-        assert!(Instant::now() < deadline, "the picture stays");
+        assert!(Instant::now() < deadline, "the picture was not deleted");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(

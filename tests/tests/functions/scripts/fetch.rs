@@ -83,9 +83,9 @@ async fn a_proxy_streams_tokens(tenant: &Tenant, server: &StreamingServer) {
     let decoded = proxy("/gzip").await.unwrap().text().await.unwrap();
     assert_eq!(decoded, "z".repeat(1000));
 
-    let mut left = proxy("/stalled?left").await.unwrap();
-    assert_eq!(left.chunk().await.unwrap().unwrap(), "first");
-    drop(left);
+    let mut abandoned = proxy("/stalled?left").await.unwrap();
+    assert_eq!(abandoned.chunk().await.unwrap().unwrap(), "first");
+    drop(abandoned);
     server.until("closed left").await;
 }
 

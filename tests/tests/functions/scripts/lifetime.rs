@@ -15,9 +15,9 @@ const EGRESS: (&str, &str) = ("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
 const RAN_ON: &str = "x-orama-node";
 
 /// A pending request from the script to the test's server: its connection, and the rest of its path.
-struct Held(TcpStream, String);
+struct HeldRequest(TcpStream, String);
 
-impl Held {
+impl HeldRequest {
     async fn write(&mut self, text: &str) {
         self.0.write_all(text.as_bytes()).await.unwrap();
     }
@@ -59,7 +59,7 @@ impl App {
         request.send().await.unwrap()
     }
 
-    async fn held(&self, path: &str) -> Held {
+    async fn held(&self, path: &str) -> HeldRequest {
         let accepted = tokio::time::timeout(PATIENCE, self.gate.accept()).await;
         let (mut socket, _) = accepted.expect(path).unwrap();
         let mut head = Vec::new();
@@ -69,7 +69,7 @@ impl App {
         let head = String::from_utf8(head).unwrap();
         let target = head.split(' ').nth(1).unwrap();
         let rest = target.strip_prefix(path).expect(target);
-        Held(socket, rest.to_owned())
+        HeldRequest(socket, rest.to_owned())
     }
 
     /// Expects one record of a request, with this status and these words in its log.
@@ -82,7 +82,7 @@ impl App {
     }
 
     /// Starts a proxied stream, and reads its first token while the upstream response is still open.
-    async fn proxy(&self) -> (Response, Held) {
+    async fn proxy(&self) -> (Response, HeldRequest) {
         let upstream = async {
             let mut upstream = self.held("/upstream").await;
             let head = "HTTP/1.1 200 OK\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n";
@@ -121,15 +121,15 @@ async fn until<T>(description: &str, check: impl AsyncFn() -> Option<T>) -> T {
 }
 
 /// Returns the name of the node that ran the function, as do the other scenarios that return a string.
-async fn response_precedes_background_work(app: &App, then: &str, logged: &str) -> String {
-    let response = app.get(&format!("background?{then}")).await;
+async fn response_precedes_background_work(app: &App, ending: &str, expected_log: &str) -> String {
+    let response = app.get(&format!("background?{ending}")).await;
     let (id, node) = (id_of(&response), header(&response, RAN_ON));
     assert_eq!(response.status(), 201);
     assert_eq!(header(&response, "x-own"), "1");
     assert_eq!(response.content_length(), Some(5));
     assert_eq!(response.text().await.unwrap(), "early");
     app.held("/background").await.release().await;
-    app.logged(&id, InvocationStatus::Success, &[logged]).await;
+    app.logged(&id, InvocationStatus::Success, &[expected_log]).await;
     node
 }
 
@@ -172,7 +172,7 @@ async fn disconnect_before_the_response_aborts_the_signal(app: &App) {
         upstream = app.held("/upstream") => upstream,
     };
     app.held("/background").await.release().await;
-    let record = until("its record", async || {
+    let record = until("the invocation is recorded", async || {
         let mut records = app.tenant.logs("app").await.invocations.into_iter();
         records.find(|record| log(record).contains("left early"))
     })
@@ -303,7 +303,7 @@ async fn forwarded_invocations_stream_and_outlive_their_response() {
     cluster.converged(Convergence { members, voters }).await;
     let app = App::deploy(cluster.node(0).tenant("shop").await).await;
     let origin = cluster.name(0);
-    let peers_are_free = async || {
+    let await_free_peers = async || {
         let eligible = async || cluster.node(0).metric("orama_forward_eligible_peers").await;
         until("two free peers", async || {
             (eligible().await == 2.0).then_some(())
@@ -314,36 +314,36 @@ async fn forwarded_invocations_stream_and_outlive_their_response() {
     // Its background work keeps the origin's only slot, so all other invocations are forwarded.
     assert_eq!(header(&app.get("background").await, RAN_ON), origin);
     let _occupant = app.held("/background").await;
-    peers_are_free().await;
+    await_free_peers().await;
     let plain = app.get("plain").await;
     assert_ne!(header(&plain, RAN_ON), origin);
     assert_eq!(plain.text().await.unwrap(), "plain");
-    peers_are_free().await;
+    await_free_peers().await;
     assert_ne!(
         response_precedes_background_work(&app, "", "background done").await,
         origin
     );
-    peers_are_free().await;
+    await_free_peers().await;
     assert_ne!(tokens_stream(&app).await, origin);
-    peers_are_free().await;
+    await_free_peers().await;
     assert_ne!(a_broken_stream_aborts_the_connection(&app).await, origin);
-    peers_are_free().await;
+    await_free_peers().await;
     assert_ne!(disconnect_cancels_a_stream(&app).await, origin);
-    peers_are_free().await;
+    await_free_peers().await;
     disconnect_before_the_response_aborts_the_signal(&app).await;
-    peers_are_free().await;
+    await_free_peers().await;
     assert_ne!(
         slow_client_pauses_the_stream_but_not_timers(&app).await,
         origin
     );
-    peers_are_free().await;
+    await_free_peers().await;
 
     let (response, _upstream) = app.proxy().await;
     let peer = cluster.index(&header(&response, RAN_ON));
     cluster.kill(peer);
     assert!(
         response.text().await.is_err(),
-        "a stream ends with its node"
+        "the stream must abort when its node is killed"
     );
 }
 

@@ -65,7 +65,7 @@ pub async fn programs_give_the_same_results_as_in_node(tenant: &Tenant) {
     orama.ok_in(&dir, &["function", "deploy"]).await;
 
     let cases: Vec<Case> = serde_json::from_str(&node(&dir, &["in-node.mjs"])).unwrap();
-    let (mut values, mut mismatches) = (BTreeMap::new(), Vec::new());
+    let (mut success_counts, mut mismatches) = (BTreeMap::new(), Vec::new());
     for Case {
         program,
         request,
@@ -79,12 +79,12 @@ pub async fn programs_give_the_same_results_as_in_node(tenant: &Tenant) {
                 reply.text()
             ));
         }
-        *values.entry(program).or_insert(0) += usize::from(expected.starts_with(r#"{"value""#));
+        *success_counts.entry(program).or_insert(0) += usize::from(expected.starts_with(r#"{"value""#));
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
-    assert!(values.len() >= 30 && cases.len() == 20 * values.len());
+    assert!(success_counts.len() >= 30 && cases.len() == 20 * success_counts.len());
     // Each program must mostly succeed. Otherwise the test would compare only errors.
-    assert!(values.values().all(|count| *count >= 10), "{values:?}");
+    assert!(success_counts.values().all(|count| *count >= 10), "{success_counts:?}");
 
     // The source map translates the bundle's position to the original line.
     let reply = tenant.invoke("programs", "null").await.expect(500);

@@ -54,31 +54,31 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
         orama.home().join("apps/f"),
         orama.home().join("node_modules"),
     );
-    let entry = |source: &str| write(dir.join("src/index.ts"), source);
-    let fails = async |orama: &Orama, words: &[&str]| {
-        let printed = orama.run_in(&dir, &["function", "build"]).await;
-        let has_words = words.iter().all(|words| printed.stderr.contains(words));
-        assert!(printed.code != 0 && has_words, "{words:?}: {printed:?}");
+    let write_entry = |source: &str| write(dir.join("src/index.ts"), source);
+    let assert_build_fails = async |orama: &Orama, words: &[&str]| {
+        let cli_output = orama.run_in(&dir, &["function", "build"]).await;
+        let has_words = words.iter().all(|words| cli_output.stderr.contains(words));
+        assert!(cli_output.code != 0 && has_words, "{words:?}: {cli_output:?}");
     };
     write(dir.join("function.yaml"), "name: f");
-    entry("import 'node:crypto'");
+    write_entry("import 'node:crypto'");
     let words = ["`Buffer`", "npm install --save-dev esbuild unenv@2"];
-    fails(&orama, &words).await;
+    assert_build_fails(&orama, &words).await;
     let manifest = r#"{"dependencies": {"legacy": "1"}, "devDependencies": {"wrangler": "4"}}"#;
     write(dir.join("package.json"), manifest);
     write(dir.join("wrangler.jsonc"), "{}");
-    entry("\nimport 'legacy'");
+    write_entry("\nimport 'legacy'");
     let words = [
         "not installed: legacy, wrangler",
         "run `npm install` in",
         "lacks `compatibility: workers`",
     ];
-    fails(&orama, &words).await;
+    assert_build_fails(&orama, &words).await;
     let without_node = Orama::new().env("PATH", "/nowhere");
-    fails(&without_node, &["src/index.ts:2:", "needs Node.js"]).await;
+    assert_build_fails(&without_node, &["src/index.ts:2:", "needs Node.js"]).await;
     // An optional import with a fallback builds without Node.js.
     let optional = "export default () => import('legacy').catch(() => Buffer.name)";
-    entry(optional);
+    write_entry(optional);
     without_node.ok_in(&dir, &["function", "build"]).await;
 
     // Use pnpm's layout, where esbuild and unenv are visible only to Wrangler. The top-level unenv 1 must be ignored.
@@ -94,11 +94,11 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     write(modules.join("legacy/package.json"), exports);
     write(modules.join("legacy/worker.js"), LEGACY);
     for source in ["import('legacy')", "Buffer.from('')"] {
-        entry(source);
-        fails(&without_node, &["needs Node.js"]).await;
+        write_entry(source);
+        assert_build_fails(&without_node, &["needs Node.js"]).await;
     }
-    entry("import 'node:stream'");
-    fails(
+    write_entry("import 'node:stream'");
+    assert_build_fails(
         &orama,
         &[
             ": the script or one of its packages uses Node's streams",
@@ -106,30 +106,30 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
         ],
     )
     .await;
-    entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:email'");
+    write_entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:email'");
     let words = [
         "\"absent\"",
         "src/index.ts:1:",
         "imports WebAssembly",
         "cloudflare:email, which Orama",
     ];
-    fails(&orama, &words).await;
+    assert_build_fails(&orama, &words).await;
 
     install(&modules, &["readable-stream", "bcryptjs"]);
     write(modules.join("mapped/index.js"), MAPPED);
     let map = r#"{"version": 3, "sources": ["../src/call.ts"], "mappings": "AAAA"}"#;
     write(modules.join("mapped/index.js.map"), map);
-    entry(WORKER);
+    write_entry(WORKER);
     write(dir.join("src/data.bin"), [255]);
     write(dir.join("src/page.html"), "<p>");
     let program = include_str!("../../../guests/npm/node-modules.mjs");
     write(dir.join("src/node-modules.mjs"), program);
     let settings = "name: f\ncompatibility: workers";
     write(dir.join("function.yaml"), settings);
-    let printed = orama.run_in(&dir, &["function", "deploy"]).await;
+    let cli_output = orama.run_in(&dir, &["function", "deploy"]).await;
     assert!(
-        printed.code == 0 && !printed.stderr.contains("lacks"),
-        "{printed:?}"
+        cli_output.code == 0 && !cli_output.stderr.contains("lacks"),
+        "{cli_output:?}"
     );
     assert_eq!(
         fs::read_dir(&dir).unwrap().count(),
@@ -162,7 +162,7 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     }
 
     write(dir.join("function.yaml"), "name: f\nenv:\n  NODE_ENV: test");
-    entry("const { env } = process, mode = env.NODE_ENV;\nenum A {}\nexport default () => [mode]");
+    write_entry("const { env } = process, mode = env.NODE_ENV;\nenum A {}\nexport default () => [mode]");
     orama.ok_in(&dir, &["function", "deploy"]).await;
     let mode = tenant.invoke("f", "{}").await.expect(200).json();
     assert_eq!(mode, json!(["test"]));

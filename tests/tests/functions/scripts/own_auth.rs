@@ -24,10 +24,10 @@ async fn send(tenant: &Tenant, path: &str, headers: &[(&str, &str)]) -> (u16, Va
 
 pub async fn functions_get_their_headers_and_no_platform_credential(node: &Node, tenant: &Tenant) {
     let module = guests::script(SCRIPT);
-    let own = || Deploy::new("own", &module).metadata("own_auth", json!(true));
-    let private = tenant.try_deploy(own()).await;
+    let with_own_auth = || Deploy::new("own", &module).metadata("own_auth", json!(true));
+    let private = tenant.try_deploy(with_own_auth()).await;
     private.expect_error(ErrorCode::ValidationFailed, &["own_auth", "public"]);
-    tenant.deploy(own().public()).await;
+    tenant.deploy(with_own_auth().public()).await;
     tenant.deploy(Deploy::new("plain", &module).public()).await;
 
     let path = "/v1/invoke/shop/own";
@@ -55,9 +55,9 @@ pub async fn functions_get_their_headers_and_no_platform_credential(node: &Node,
 
     let (_, token) = send(tenant, "/v1/invoke/shop/own/token", &[]).await;
     let token = format!("Bearer {}", token.as_str().unwrap());
-    let both = [("authorization", token.as_str()), ("x-api-key", "mine")];
+    let both_headers = [("authorization", token.as_str()), ("x-api-key", "mine")];
     assert_eq!(
-        send(tenant, path, &both).await,
+        send(tenant, path, &both_headers).await,
         (200, json!([null, "mine", "ada"]))
     );
 
@@ -65,9 +65,9 @@ pub async fn functions_get_their_headers_and_no_platform_credential(node: &Node,
     let (forged, admin) = (format!("{token}A"), node.admin_token().to_owned());
     for secret in [&tenant.credential, &other.credential, &admin, &forged] {
         for name in ["authorization", "x-api-key"] {
-            let (status, seen) = send(tenant, path, &[(name, secret)]).await;
+            let (status, received) = send(tenant, path, &[(name, secret)]).await;
             assert_eq!(
-                (status, &seen[0], &seen[1]),
+                (status, &received[0], &received[1]),
                 (200, &Value::Null, &Value::Null)
             );
         }

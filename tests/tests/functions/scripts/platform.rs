@@ -63,14 +63,14 @@ pub async fn scripts_can_use_every_platform_service(node: &Node, tenant: &Tenant
     let response = call(tenant, "messages", json!({})).await.json();
     assert_eq!(response["doubled"], 42);
     assert_eq!(response["missing"][0], "NOT_FOUND");
-    let all = "SELECT group_concat(topic || data, ' ' ORDER BY topic) FROM heard";
+    let select_messages = "SELECT group_concat(topic || data, ' ' ORDER BY topic) FROM heard";
     let expected = format!(
         r#"four{{"seq":{}}} later1 one{{"id":7}} three{{"0":255}} two"text""#,
         response["seq"]
     );
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let received = Database::for_tenant(tenant).value(all, Vec::new()).await;
+        let received = Database::for_tenant(tenant).value(select_messages, Vec::new()).await;
         if received == expected.as_str() {
             break;
         }

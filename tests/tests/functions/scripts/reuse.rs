@@ -78,9 +78,9 @@ async fn identities_never_carry_over(node: &Node, tenant: &Tenant, function: &st
                 "{text}"
             );
         } else {
-            let seen: Value = serde_json::from_str(&text).unwrap();
+            let output: Value = serde_json::from_str(&text).unwrap();
             assert_eq!(
-                seen["value"],
+                output["value"],
                 json!([null, name, name, name, body, id]),
                 "{text}"
             );
@@ -102,7 +102,7 @@ async fn identities_never_carry_over(node: &Node, tenant: &Tenant, function: &st
         let sent = join_all(users.iter().zip(&names).map(|user| send_round(user)))
             .await
             .concat();
-        until("the records of a round", async || {
+        until("every request of the round is recorded", async || {
             let records = tenant.logs(function).await.invocations;
             sent.iter().all(|(id, lines)| {
                 let Some(record) = records.iter().find(|r| r.request_id.as_str() == id) else {
@@ -148,7 +148,7 @@ async fn reused_instances_never_mix_up_their_callers() {
     );
     let other = node.tenant("other").await;
     other.deploy(app("workers")).await;
-    assert_eq!(served(&other, "workers").await, 1, "the same module");
+    assert_eq!(served(&other, "workers").await, 1, "namespaces must not share an instance");
 
     let rejected = tenant.try_deploy(reusing("old", &guests::echo())).await;
     rejected.expect_error(
@@ -181,13 +181,13 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     };
     tenant.deploy(function("app")).await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-    let idle = async |count: f64| until("idle", async || node.metric(IDLE).await == count).await;
+    let await_idle_count = async |count: f64| until("the expected number of instances is idle", async || node.metric(IDLE).await == count).await;
 
     assert_eq!(served(&tenant, "app/io").await, 1);
     assert_eq!(served(&tenant, "app/io").await, 2);
     get(&tenant, "app/missing").await.expect(404);
     assert_eq!(get(&tenant, "app/stream").await.text(), "ab");
-    idle(1.0).await;
+    await_idle_count(1.0).await;
     assert_eq!(served(&tenant, "app/background").await, 5);
     let (mut held, _) = gate.accept().await.unwrap();
     assert_ne!(held.read(&mut [0; 1024]).await.unwrap(), 0);
@@ -195,7 +195,7 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     held.write_all(b"HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n")
         .await
         .unwrap();
-    idle(1.0).await;
+    await_idle_count(1.0).await;
     assert_eq!(served(&tenant, "app/remember").await, 6);
     let stuck = get(&tenant, "app/recall").await.expect(500);
     assert!(
@@ -209,7 +209,7 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
         reply = tenant.get(path) => panic!("{reply:?}"),
         accepted = gate.accept() => held = accepted.unwrap().0,
     }
-    until("a disconnect", async || {
+    until("the disconnect discards the instance", async || {
         discarded(&node, "cancelled").await == 1.0
     })
     .await;
@@ -230,18 +230,18 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     for key in ["first", "second"] {
         tenant.set_secret("KEY", key).await;
         for served in [1, 2] {
-            let seen = get(&tenant, "app/key").await.json();
-            assert_eq!(seen, json!({"served": served, "value": key}));
+            let output = get(&tenant, "app/key").await.json();
+            assert_eq!(output, json!({"served": served, "value": key}));
         }
     }
     assert_eq!(discarded(&node, "secret").await, 2.0);
 
     tenant.deploy(function("app")).await;
-    assert_eq!(served(&tenant, "app").await, 1, "a new version");
+    assert_eq!(served(&tenant, "app").await, 1, "a new version must get a new instance");
     assert_eq!(served(&tenant, "app@1").await, 3);
     let deleted = tenant.call(Method::DELETE, "/v1/functions/app", "").await;
     deleted.expect(200);
-    idle(0.0).await;
+    await_idle_count(0.0).await;
     assert_eq!(discarded(&node, "undeployed").await, 2.0);
 
     tenant.deploy(function("brief").timeout(1)).await;
@@ -255,19 +255,19 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     assert!(discarded(&node, "timeout").await >= 2.0);
 
     tenant.deploy(function("leaks").memory(24)).await;
-    let mut most = 0;
+    let mut max_served = 0;
     for _ in 0..60 {
-        most = most.max(served(&tenant, "leaks/leak").await);
+        max_served = max_served.max(served(&tenant, "leaks/leak").await);
     }
     assert!(
-        most > 1 && discarded(&node, "growth").await >= 5.0,
-        "{most}"
+        max_served > 1 && discarded(&node, "growth").await >= 5.0,
+        "{max_served}"
     );
 
     served(&tenant, "leaks").await;
     let deleted = node.admin(Method::DELETE, "/v1/admin/namespaces/shop", None);
     assert!(deleted.await.status < 300);
-    idle(0.0).await;
+    await_idle_count(0.0).await;
     assert_eq!(node.metric("orama_runtime_idle_memory_bytes").await, 0.0);
 }
 

@@ -68,11 +68,11 @@ pub async fn a_custom_bundle_runs_in_production_mode(tenant: &Tenant) {
         orama.ok(&["function", "deploy"]).await;
         assert_eq!(tenant.invoke("own", "").await.json(), json!([expected]));
     }
-    let two = orama
+    let ambiguous = orama
         .run(&["namespace", "delete", "shop", "-n", "other", "--force"])
         .await;
     assert!(
-        two.code != 0 && two.stderr.contains("two namespaces are named"),
-        "{two:?}"
+        ambiguous.code != 0 && ambiguous.stderr.contains("two namespaces are named"),
+        "{ambiguous:?}"
     );
 }

@@ -90,8 +90,8 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.sees("big: Enter a whole number").await;
     page.enter("value:big", "9223372036854775807").await;
     page.enter("value:data", "c0 ff ee").await;
-    let other = r#"UPDATE "a ""b"" <i>" SET "the note" = 'theirs' WHERE _rowid_ = 2"#;
-    db.exec(other, vec![]).await.done();
+    let concurrent_update = r#"UPDATE "a ""b"" <i>" SET "the note" = 'theirs' WHERE _rowid_ = 2"#;
+    db.exec(concurrent_update, vec![]).await.done();
     page.press("Save row").await;
     page.sees("the note is now theirs").await;
     page.check().await;
@@ -123,8 +123,8 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.enter("value:sku", "03").await;
     page.press("Save row").await;
     page.press("Edit row 1").await;
-    let moved = "SELECT length(note) FROM prices WHERE sku = x'03' AND ratio = 9e999";
-    assert_eq!(db.value(moved, vec![]).await, 1_040_000);
+    let select_edited_row = "SELECT length(note) FROM prices WHERE sku = x'03' AND ratio = 9e999";
+    assert_eq!(db.value(select_edited_row, vec![]).await, 1_040_000);
     page.enter("value:ratio", "2").await;
     db.exec("DELETE FROM prices WHERE sku = x'02'", vec![])
         .await

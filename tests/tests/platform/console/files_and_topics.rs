@@ -82,13 +82,13 @@ async fn files_and_messages_render_only_as_text_or_images() {
     );
     client.send([0xff, 0]).await;
     client.send(&line[..900 << 10]).await;
-    for shown in [
+    for text in [
         "<img src=x> שלום",
         "binary ff00",
         "</script>xxx",
         "3 received",
     ] {
-        page.sees(shown).await;
+        page.sees(text).await;
     }
     page.check().await;
 
@@ -100,8 +100,8 @@ async fn files_and_messages_render_only_as_text_or_images() {
     page.sees("1,003 received").await;
     page.lacks("order 1000.").await;
     page.press("Resume").await;
-    let shown = "[...document.querySelectorAll('td.wide')].map(cell => cell.innerText).reverse()";
-    page.until(shown, json!(burst[900..])).await;
+    let visible_messages = "[...document.querySelectorAll('td.wide')].map(cell => cell.innerText).reverse()";
+    page.until(visible_messages, json!(burst[900..])).await;
 
     let address = node.console_url().await.replace("http://", "");
     page.expect_error("net::ERR_");

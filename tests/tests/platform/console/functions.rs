@@ -164,12 +164,12 @@ async fn odd_text_many_functions_and_many_lines_stay_readable() {
     shop.deploy(Deploy::new("noisy", &guests::script(NOISY)))
         .await;
     let echo = shop.deploy(Deploy::new("echo", &guests::echo())).await;
-    let many = |n| json!({"metadata": {"name": format!("job-{n:03}")}, "wasm_cid": echo.wasm_cid});
+    let job = |n| json!({"metadata": {"name": format!("job-{n:03}")}, "wasm_cid": echo.wasm_cid});
     // Fill the namespace up to its limit of functions.
-    let many: Vec<Value> = (2..orama_proto::limits::FUNCTIONS_PER_NAMESPACE)
-        .map(many)
+    let jobs: Vec<Value> = (2..orama_proto::limits::FUNCTIONS_PER_NAMESPACE)
+        .map(job)
         .collect();
-    for functions in many.chunks(100) {
+    for functions in jobs.chunks(100) {
         let body = json!({ "functions": functions });
         shop.json(Method::POST, "/v1/deployments", &body)
             .await

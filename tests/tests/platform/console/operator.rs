@@ -29,8 +29,8 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
         .await;
     shop.invoke("spin", "{}").await.expect(200);
     page.press("Close").await;
-    let first = "[0, 2].map(at => document.querySelector('tbody tr').cells[at].innerText.trim())";
-    page.until(first, json!(["shop", "100%"])).await;
+    let first_row = "[0, 2].map(at => document.querySelector('tbody tr').cells[at].innerText.trim())";
+    page.until(first_row, json!(["shop", "100%"])).await;
     page.check().await;
 
     page.press("Default limits").await;
@@ -53,9 +53,9 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
     let limits = async || {
         let list = shop.get("/v1/namespace/limits").await.json();
         let limits = list["limits"].as_array().unwrap().iter();
-        let set = limits.filter(|limit| limit["source"].as_str().is_some_and(|by| by != "node"));
+        let configured = limits.filter(|limit| limit["source"].as_str().is_some_and(|source| source != "node"));
         json!(Vec::from_iter(
-            set.map(|limit| [&limit["value"], &limit["source"]])
+            configured.map(|limit| [&limit["value"], &limit["source"]])
         ))
     };
     page.enter("cpu", "500ms/s").await;
@@ -146,10 +146,10 @@ async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
     page.press("Raft groups").await;
     page.press("Transfer data-1").await;
     page.sees("New leader").await;
-    let chosen = "document.querySelector('dialog select').selectedOptions[0].text";
-    let chosen = page.value(chosen).await;
+    let new_leader = "document.querySelector('dialog select').selectedOptions[0].text";
+    let new_leader = page.value(new_leader).await;
     page.press("Transfer").await;
-    page.sees(&format!("{} leads data-1", chosen.as_str().unwrap()))
+    page.sees(&format!("{} leads data-1", new_leader.as_str().unwrap()))
         .await;
     page.check().await;
 

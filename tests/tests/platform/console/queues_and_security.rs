@@ -47,8 +47,8 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
     page.visit("queues").await;
     page.sees("No queued events or dead letters").await;
 
-    let odd = dead_letter(&shop, MARKUP, 1 << 20).await;
-    let id = odd["event_id"].as_str().unwrap();
+    let with_markup = dead_letter(&shop, MARKUP, 1 << 20).await;
+    let id = with_markup["event_id"].as_str().unwrap();
     dead_letter(&shop, "mailbox full", 0).await;
     dead_letter(&shop, "no route", 0).await;
     page.visit("queues").await;
@@ -193,13 +193,13 @@ async fn secrets_and_sign_in_settings_are_changed_and_audited() {
     page.check().await;
 
     // The filter offers every kind of action that the node knows.
-    let offered = "[...document.querySelector('[name=action]').options].map(one => one.value)";
-    let offered = page.value(offered).await;
+    let filter_options = "[...document.querySelector('[name=action]').options].map(one => one.value)";
+    let filter_options = page.value(filter_options).await;
     let error = shop.get("/v1/audit?action=x").await.expect(400).json();
-    let (_, known) = error["message"].as_str().unwrap().split_once(": ").unwrap();
-    for action in known.split(", ") {
+    let (_, known_actions) = error["message"].as_str().unwrap().split_once(": ").unwrap();
+    for action in known_actions.split(", ") {
         let subject = json!(action.split('.').next());
-        assert!(offered.as_array().unwrap().contains(&subject), "{action}");
+        assert!(filter_options.as_array().unwrap().contains(&subject), "{action}");
     }
 
     page.sign_in(&credentials[1]).await;

@@ -79,18 +79,18 @@ async fn session_respects_scopes_survives_outages_and_ends_on_revocation() {
     page.sees("The API key was revoked").await;
     assert_eq!(page.value("sessionStorage.credentials").await, "{}");
     // The logs page must stop polling once it is left. It polls faster than this page, so a leak would show by now.
-    let polled = "performance.getEntriesByType('resource')\
+    let has_polled_logs = "performance.getEntriesByType('resource')\
         .filter(one => one.startTime > left).some(one => one.name.includes('/v1/logs'))";
-    assert_eq!(page.value(polled).await, false);
+    assert_eq!(page.value(has_polled_logs).await, false);
     page.sign_in(&shop.credential).await;
     page.sees("32 MiB").await;
 
     // Large integers survive JSON parsing and serialization exactly.
-    let exact = "import('/console/ui.js').then(ui => window.exact = \
+    let round_trip = "import('/console/ui.js').then(ui => window.exact = \
         ui.toJson(ui.parseJson('[9007199254740993,-9223372036854775808,0.12345678901234566,\"9007199254740993\"]')))";
-    page.value(exact).await;
-    let same = r#"[9007199254740993,-9223372036854775808,0.12345678901234566,"9007199254740993"]"#;
-    page.until("window.exact", json!(same)).await;
+    page.value(round_trip).await;
+    let expected = r#"[9007199254740993,-9223372036854775808,0.12345678901234566,"9007199254740993"]"#;
+    page.until("window.exact", json!(expected)).await;
     page.check().await;
 
     // Check that the harness detects deliberate problems.

@@ -71,7 +71,7 @@ async fn a_full_disk_rejects_the_deploy_and_loses_nothing() {
 
     // On a completely full disk, each change is either rejected or durable.
     disk.fill(0);
-    let mut kept = Vec::new();
+    let mut acknowledged = Vec::new();
     for n in 0..40 {
         let name = format!("FULL_{n}");
         let value = "v".repeat(30_000);
@@ -83,7 +83,7 @@ async fn a_full_disk_rejects_the_deploy_and_loses_nothing() {
             )
             .await;
         match reply.status {
-            200 => kept.push(name),
+            200 => acknowledged.push(name),
             503 | 507 => {
                 let code = if reply.status == 507 {
                     ErrorCode::StorageQuotaExceeded
@@ -95,13 +95,13 @@ async fn a_full_disk_rejects_the_deploy_and_loses_nothing() {
             other => panic!("{other}: {reply:?}"),
         }
     }
-    assert!(kept.len() < 40, "a full disk must reject something");
+    assert!(acknowledged.len() < 40, "a full disk must reject something");
     // Existing functions still run.
     assert_eq!(tenant.invoke("one", "").await.output(), b"11");
     disk.free();
     node.crash_and_restart().await;
     let secrets = tenant.secrets().await;
-    for name in &kept {
+    for name in &acknowledged {
         assert!(secrets.contains(name), "{name} was acknowledged");
     }
     let after = state(&tenant).await;

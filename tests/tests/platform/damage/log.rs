@@ -40,7 +40,7 @@ async fn try_damages(
                 assert_eq!(
                     &state(tenant).await,
                     before,
-                    "{description}: it must serve everything or fail to start"
+                    "{description}: the node must serve everything or fail to start"
                 );
                 // A node that starts must also accept writes.
                 tenant.set_secret("AFTER", "damage").await;

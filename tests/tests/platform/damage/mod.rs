@@ -85,23 +85,23 @@ fn files_under(dir: &Path) -> Vec<PathBuf> {
 /// Corrupts `count` random non-zero bytes, and returns their offsets.
 fn corrupt_bytes(file: &Path, rng: &mut Rng, count: usize) -> Vec<usize> {
     let mut bytes = std::fs::read(file).unwrap();
-    let used: Vec<usize> = (0..bytes.len()).filter(|&i| bytes[i] != 0).collect();
-    assert!(!used.is_empty(), "{} holds nothing", file.display());
-    let at: Vec<usize> = (0..count)
-        .map(|_| used[rng.below(used.len() as u64) as usize])
+    let non_zero: Vec<usize> = (0..bytes.len()).filter(|&i| bytes[i] != 0).collect();
+    assert!(!non_zero.is_empty(), "{} holds nothing", file.display());
+    let offsets: Vec<usize> = (0..count)
+        .map(|_| non_zero[rng.below(non_zero.len() as u64) as usize])
         .collect();
-    for &i in &at {
+    for &i in &offsets {
         bytes[i] ^= 0x5a;
     }
     std::fs::write(file, bytes).unwrap();
-    at
+    offsets
 }
 
 /// Asserts a clean startup failure: exit code 1 and one of `words`, without a panic or a hang.
 fn assert_clean_failure(failure: &StartFailure, words: &[&str]) {
     let status = failure
         .status
-        .unwrap_or_else(|| panic!("it neither started nor ended: {}", failure.stderr));
+        .unwrap_or_else(|| panic!("the node neither started nor exited: {}", failure.stderr));
     assert_eq!(status.code(), Some(1), "{failure:?}");
     assert!(!failure.stderr.contains("panicked"), "{}", failure.stderr);
     let stderr = failure.stderr.to_lowercase();
@@ -117,14 +117,14 @@ async fn second_process_cannot_use_the_same_data_directory() {
     let node = Node::start().await;
     let tenant = populate(&node, "locked").await;
     let before = state(&tenant).await;
-    let start_second_process = node.start_second_process().await;
-    assert_clean_failure(&start_second_process, &["in use"]);
+    let failure = node.start_second_process().await;
+    assert_clean_failure(&failure, &["in use"]);
     assert!(
-        start_second_process
+        failure
             .stderr
             .contains(&node.data_dir().display().to_string()),
         "{}",
-        start_second_process.stderr
+        failure.stderr
     );
     assert_eq!(state(&tenant).await, before);
 }
