@@ -77,7 +77,7 @@ impl Browser {
         };
         let began = Instant::now();
         while browser.address.is_empty() {
-            assert!(began.elapsed() < PATIENCE, "Chromium does not start");
+            assert!(began.elapsed() < PATIENCE, "Chromium did not start in time");
             tokio::time::sleep(POLL_INTERVAL).await;
             if let Some((port, _)) = std::fs::read_to_string(&file)
                 .unwrap_or_default()
@@ -192,13 +192,13 @@ impl Tab {
     pub async fn until(&mut self, expression: &str, expected: Value) {
         let began = Instant::now();
         loop {
-            let found = self.value(expression).await;
-            if found == expected {
+            let actual = self.value(expression).await;
+            if actual == expected {
                 return;
             }
             if began.elapsed() > PATIENCE {
                 let page = self.value("document.body.innerText").await;
-                panic!("{expression} is {found} and not {expected}; the page says {page}");
+                panic!("{expression} is {actual} and not {expected}; the page says {page}");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -228,11 +228,11 @@ impl Tab {
     /// Selects a file in a file input.
     pub async fn choose(&mut self, selector: &str, file: &Path) {
         let expression = format!("document.querySelector({})", json!(selector));
-        let found = self
+        let element = self
             .command("Runtime.evaluate", json!({ "expression": expression }))
             .await;
-        let files = json!({"objectId": found["result"]["objectId"], "files": [file]});
-        let chosen = self.command("DOM.setFileInputFiles", files).await;
-        assert!(!chosen.is_null(), "{selector} takes no file: {found}");
+        let files = json!({"objectId": element["result"]["objectId"], "files": [file]});
+        let result = self.command("DOM.setFileInputFiles", files).await;
+        assert!(!result.is_null(), "{selector} is not a file input: {element}");
     }
 }

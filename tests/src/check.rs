@@ -21,20 +21,20 @@ pub async fn await_records(
     let name = function.split('@').next().unwrap_or(function);
     loop {
         let logs = tenant.logs(name).await;
-        let mut found: Vec<_> = logs
+        let mut records: Vec<_> = logs
             .invocations
             .into_iter()
             .filter(|r| r.request_id.as_str() == request_id)
             .collect();
-        if found.len() >= count {
-            assert_eq!(found.len(), count, "one record per attempt: {found:?}");
-            found.reverse();
-            return found;
+        if records.len() >= count {
+            assert_eq!(records.len(), count, "one record per attempt: {records:?}");
+            records.reverse();
+            return records;
         }
         assert!(
             began.elapsed() < JOURNAL_LAG,
             "{} of {count} records of request {request_id} after {JOURNAL_LAG:?}",
-            found.len()
+            records.len()
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -47,17 +47,17 @@ pub async fn await_record(tenant: &Tenant, function: &str, request_id: &str) -> 
         .remove(0)
 }
 
-fn check_common(record: &InvocationRecord, tenant: &Tenant, function: &str, input: usize) {
+fn check_common(record: &InvocationRecord, tenant: &Tenant, function: &str, input_size: usize) {
     let name = function.split('@').next().unwrap_or(function);
     assert_eq!(record.namespace.as_str(), tenant.namespace);
     assert_eq!(record.function.as_str(), name);
     assert!(record.version >= 1);
     assert_eq!(record.trigger_type, Trigger::Http);
-    assert_eq!(record.input_size, input as u64, "{record:?}");
+    assert_eq!(record.input_size, input_size as u64, "{record:?}");
     assert!(record.completed_at >= record.started_at, "{record:?}");
-    let between = (record.completed_at.0 - record.started_at.0) / 1_000;
+    let elapsed_ms = (record.completed_at.0 - record.started_at.0) / 1_000;
     assert!(
-        record.duration_ms.abs_diff(between) <= 20 + record.duration_ms / 10,
+        record.duration_ms.abs_diff(elapsed_ms) <= 20 + record.duration_ms / 10,
         "duration_ms must be the time between the two instants: {record:?}"
     );
     assert!(uuid::Uuid::parse_str(&record.id).is_ok(), "{record:?}");

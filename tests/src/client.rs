@@ -67,8 +67,8 @@ pub struct Reply {
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let body = String::from_utf8_lossy(&self.body);
-        let shown: String = body.chars().take(1_000).collect();
-        write!(f, "{} {shown}", self.status)
+        let excerpt: String = body.chars().take(1_000).collect();
+        write!(f, "{} {excerpt}", self.status)
     }
 }
 
@@ -235,14 +235,14 @@ pub struct Tenant {
     /// The API key or token.
     pub credential: String,
     /// The namespace's API key. It is used to read logs, even if `credential` belongs to an end user.
-    owner: String,
-    base: Arc<Mutex<String>>,
+    owner_key: String,
+    base_url: Arc<Mutex<String>>,
     http: reqwest::Client,
 }
 
 impl Tenant {
     pub(crate) fn new(
-        base: Arc<Mutex<String>>,
+        base_url: Arc<Mutex<String>>,
         http: reqwest::Client,
         namespace: &str,
         credential: &str,
@@ -250,8 +250,8 @@ impl Tenant {
         Self {
             namespace: namespace.into(),
             credential: credential.into(),
-            owner: credential.into(),
-            base,
+            owner_key: credential.into(),
+            base_url,
             http,
         }
     }
@@ -271,7 +271,7 @@ impl Tenant {
     }
     /// The gateway's current URL.
     pub fn url(&self) -> String {
-        self.base.lock().clone()
+        self.base_url.lock().clone()
     }
     /// A request with the credential, not yet sent.
     pub fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
@@ -347,7 +347,7 @@ impl Tenant {
     }
     /// The newest records of a function, up to the API's limit.
     pub async fn logs(&self, name: &str) -> LogsResponse {
-        let owner = self.with_credential(&self.owner);
+        let owner = self.with_credential(&self.owner_key);
         let reply = owner
             .get(&format!("/v1/functions/{name}/logs?limit=500"))
             .await;

@@ -107,8 +107,8 @@ impl Collector {
     fn decode(&mut self, mut request: RecordedRequest) {
         assert_eq!(request.header("content-type"), "application/x-protobuf");
         if request.header("content-encoding") == "gzip" {
-            let packed = std::mem::take(&mut request.bytes);
-            let mut decoder = flate2::read::GzDecoder::new(&packed[..]);
+            let compressed = std::mem::take(&mut request.bytes);
+            let mut decoder = flate2::read::GzDecoder::new(&compressed[..]);
             decoder.read_to_end(&mut request.bytes).expect("gzip");
         }
         request.body = String::from_utf8_lossy(&request.bytes).into_owned();

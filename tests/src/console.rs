@@ -27,7 +27,7 @@ pub fn node() -> NodeBuilder {
 pub struct Console {
     tab: Tab,
     origin: String,
-    expected: Vec<String>,
+    allowed_errors: Vec<String>,
     _browser: Browser,
 }
 
@@ -44,7 +44,7 @@ impl Console {
         let mut console = Self {
             tab: browser.open("about:blank").await,
             origin: origin.to_owned(),
-            expected: Vec::new(),
+            allowed_errors: Vec::new(),
             _browser: browser,
         };
         console.watch_errors().await;
@@ -63,8 +63,8 @@ impl Console {
 
     /// Waits until the page and all its parts have loaded.
     pub async fn settled(&mut self) {
-        let done = "!!document.querySelector('h1') && !document.querySelector('[aria-busy=true]')";
-        self.until(done, json!(true)).await;
+        let is_loaded = "!!document.querySelector('h1') && !document.querySelector('[aria-busy=true]')";
+        self.until(is_loaded, json!(true)).await;
     }
 
     /// Follows a link to a path below `/console/`, such as `logs?status=failed`.
@@ -80,13 +80,13 @@ impl Console {
 
     /// Signs in with an API key or the admin token. A tab can be signed in with both at once.
     pub async fn sign_in(&mut self, credential: &str) {
-        let is_shown = "!!document.querySelector('main.sign-in')";
-        if self.value(is_shown).await != json!(true) {
+        let is_on_sign_in_page = "!!document.querySelector('main.sign-in')";
+        if self.value(is_on_sign_in_page).await != json!(true) {
             self.visit("sign-in").await;
         }
         self.enter("credential", credential).await;
         self.press("Sign in").await;
-        self.until(is_shown, json!(false)).await;
+        self.until(is_on_sign_in_page, json!(false)).await;
         self.settled().await;
     }
 
@@ -102,8 +102,8 @@ impl Console {
     }
 
     async fn shows(&mut self, text: &str, expected: bool) {
-        let shown = format!("document.body.innerText.includes({})", json!(text));
-        self.until(&shown, json!(expected)).await;
+        let has_text = format!("document.body.innerText.includes({})", json!(text));
+        self.until(&has_text, json!(expected)).await;
     }
 
     /// Clicks the first visible button or link with this label or text. Searches the main content before the sidebar.
@@ -173,7 +173,7 @@ impl Console {
 
     /// Allows browser errors that contain this text. Chromium logs every failed request, with its status and URL.
     pub fn expect_error(&mut self, text: &str) {
-        self.expected.push(text.to_owned());
+        self.allowed_errors.push(text.to_owned());
     }
 
     /// The violations that axe-core finds, horizontal overflow, and the unexpected errors since the last call.
@@ -194,7 +194,7 @@ impl Console {
         }
         let errors = self.take_errors().into_iter();
         problems
-            .extend(errors.filter(|error| !self.expected.iter().any(|text| error.contains(text))));
+            .extend(errors.filter(|error| !self.allowed_errors.iter().any(|text| error.contains(text))));
         problems
     }
 

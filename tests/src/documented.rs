@@ -27,9 +27,9 @@ const SKIPPED_COMMANDS: &[&str] = &[
     "sudo",
 ];
 /// The time limit for one block. Building functions takes most of it.
-const LIMIT: Duration = Duration::from_secs(300);
+const BLOCK_TIMEOUT: Duration = Duration::from_secs(300);
 /// The prefix of the line that a script prints before each block.
-const NEXT_BLOCK: &str = "== ";
+const BLOCK_MARKER: &str = "== ";
 
 /// The commands of a part of a document.
 #[derive(Debug, Clone)]
@@ -53,9 +53,9 @@ pub fn commands(document: &str) -> Vec<Commands> {
         let fence = line.trim_start().strip_prefix("```");
         match (&mut block, fence) {
             (None, Some(language)) => {
-                let known = !["sh", "shell", "console", "zsh"].contains(&language)
+                let is_supported = !["sh", "shell", "console", "zsh"].contains(&language)
                     && (!language.starts_with("bash ") || language == "bash kubernetes");
-                assert!(known, "{document}:{number}: only ```bash is tested");
+                assert!(is_supported, "{document}:{number}: only ```bash is tested");
                 block = Some((language == "bash", Vec::new()));
             }
             (None, None) => {
@@ -68,7 +68,7 @@ pub fn commands(document: &str) -> Vec<Commands> {
                     let script = &mut parts.last_mut().expect("a part").script;
                     let _ = writeln!(
                         script,
-                        "echo \"{NEXT_BLOCK}{document}, the block before line {number} ($SECONDS s)\""
+                        "echo \"{BLOCK_MARKER}{document}, the block before line {number} ($SECONDS s)\""
                     );
                     script.push_str(&block_script(lines));
                 }
@@ -133,29 +133,29 @@ pub async fn run(name: &str, orama: &Path, script: &str) -> Option<String> {
         std::fs::create_dir(dir.path().join(subdir)).expect("a directory");
     }
     std::os::unix::fs::symlink(orama, dir.path().join("bin/orama")).expect("a link");
-    let permitted = bash(dir.path(), PRELUDE).output().await;
-    if !permitted.is_ok_and(|output| output.status.success()) {
+    let probe = bash(dir.path(), PRELUDE).output().await;
+    if !probe.is_ok_and(|output| output.status.success()) {
         println!("NOTICE: no namespaces here: the commands of {name} are not covered");
         return None;
     }
     let on_failure = r#"trap 'echo "FAILED: $BASH_COMMAND"; tail -n 20 *.log 2>/dev/null' ERR"#;
     let script = format!("{PRELUDE}{on_failure}\n{script}");
-    let mut running = bash(dir.path(), &script).spawn().expect("running bash");
-    let mut lines = BufReader::new(running.stdout.take().expect("a pipe")).split(b'\n');
-    let (mut transcript, mut deadline) = (String::new(), Instant::now() + LIMIT);
+    let mut child = bash(dir.path(), &script).spawn().expect("running bash");
+    let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).split(b'\n');
+    let (mut transcript, mut deadline) = (String::new(), Instant::now() + BLOCK_TIMEOUT);
     loop {
         let line = timeout_at(deadline, lines.next_segment()).await;
         let line =
-            line.unwrap_or_else(|_| panic!("{transcript}\n{name}: the last block does not end"));
+            line.unwrap_or_else(|_| panic!("{transcript}\n{name}: the last block timed out"));
         let Some(line) = line.expect("the output of bash") else {
             break;
         };
-        if line.starts_with(NEXT_BLOCK.as_bytes()) {
-            deadline = Instant::now() + LIMIT;
+        if line.starts_with(BLOCK_MARKER.as_bytes()) {
+            deadline = Instant::now() + BLOCK_TIMEOUT;
         }
         let _ = writeln!(transcript, "{}", String::from_utf8_lossy(&line));
     }
-    let status = running.wait().await.expect("the end of bash");
+    let status = child.wait().await.expect("waiting for bash");
     assert!(status.success(), "{transcript}\n{name}: {status}");
     println!("{transcript}");
     Some(transcript)

@@ -38,14 +38,14 @@ fn repository() -> PathBuf {
 
 /// Finds Go in `$ORAMA_GO`, the repository's `.build`, or PATH. PATH comes last because its Go may be too old.
 pub fn go_toolchain() -> PathBuf {
-    if let Some(given) = std::env::var_os("ORAMA_GO") {
-        let given = PathBuf::from(given);
+    if let Some(configured) = std::env::var_os("ORAMA_GO") {
+        let configured = PathBuf::from(configured);
         assert!(
-            given.is_file(),
+            configured.is_file(),
             "ORAMA_GO={} is not a file",
-            given.display()
+            configured.display()
         );
-        return given;
+        return configured;
     }
     let in_path = std::env::var_os("PATH").and_then(|path| {
         std::env::split_paths(&path)
@@ -157,7 +157,7 @@ pub fn script(source: &str) -> Vec<u8> {
         orama_js::Script::read(&SingleFile(source), "function.ts").expect("a valid script");
     script
         .module(None)
-        .expect("clang with wasi-libc at the build")
+        .expect("the JavaScript engine, whose build needs clang and wasi-libc")
 }
 
 /// A module from its text form.
@@ -314,7 +314,7 @@ pub fn secret_reader(exports: &[&str]) -> Vec<u8> {
     ))
 }
 
-fn key(files: &[PathBuf], rest: &impl Hash) -> u64 {
+fn key(files: &[PathBuf], other_inputs: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     for file in files {
         file.file_name().hash(&mut hasher);
@@ -322,7 +322,7 @@ fn key(files: &[PathBuf], rest: &impl Hash) -> u64 {
             .unwrap_or_else(|e| panic!("{}: {e}", file.display()))
             .hash(&mut hasher);
     }
-    rest.hash(&mut hasher);
+    other_inputs.hash(&mut hasher);
     hasher.finish()
 }
 
@@ -338,7 +338,7 @@ fn cached(name: &str, build: impl FnOnce(&Path)) -> Vec<u8> {
         if !file.is_file() {
             let unfinished = dir.join(format!("{name}.unfinished"));
             build(&unfinished);
-            fs::rename(&unfinished, &file).expect("naming the guest");
+            fs::rename(&unfinished, &file).expect("renaming the built guest");
         }
     }
     fs::read(&file).unwrap_or_else(|e| panic!("{}: {e}", file.display()))

@@ -87,9 +87,9 @@ pub fn setting(name: &str, default: u64) -> u64 {
 pub fn raise_open_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
-    let expected = Rlimit {
+    let raised_limit = Rlimit {
         current: limit.maximum,
         maximum: limit.maximum,
     };
-    setrlimit(Resource::Nofile, expected).expect("raising the limit of open files");
+    setrlimit(Resource::Nofile, raised_limit).expect("raising the limit of open files");
 }

@@ -49,8 +49,8 @@ pub fn head(
 
 /// Sends bytes on a new connection and reads the whole response. Returns `None` if the server closes without
 /// responding.
-pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> Option<Reply> {
-    let mut stream = TcpStream::connect(to).await.expect("a connection");
+pub async fn exchange(address: SocketAddr, bytes: &[u8]) -> Option<Reply> {
+    let mut stream = TcpStream::connect(address).await.expect("a connection");
     // The server may respond and close before it has read the whole request.
     let _ = stream.write_all(bytes).await;
     let mut response = Vec::new();
@@ -62,8 +62,8 @@ pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> Option<Reply> {
 }
 
 /// Sends these bytes and hangs up at once.
-pub async fn send_and_hang_up(to: SocketAddr, bytes: &[u8]) {
-    let mut stream = TcpStream::connect(to).await.expect("a connection");
+pub async fn send_and_hang_up(address: SocketAddr, bytes: &[u8]) {
+    let mut stream = TcpStream::connect(address).await.expect("a connection");
     let _ = stream.write_all(bytes).await;
     let _ = stream.flush().await;
 }

@@ -94,12 +94,12 @@ impl S3 {
             _home: home,
         };
         let (master, filer) = (&ports[0..2], &ports[4..6]);
-        let shell = |ports: &[u16]| format!("127.0.0.1:{}.{}", ports[0], ports[1]);
+        let shell_address = |ports: &[u16]| format!("127.0.0.1:{}.{}", ports[0], ports[1]);
         let create = format!(
             "echo 's3.bucket.create -name {BUCKET}' | timeout 10 '{}' shell -master={} -filer={}",
             weed.display(),
-            shell(master),
-            shell(filer)
+            shell_address(master),
+            shell_address(filer)
         );
         let began = Instant::now();
         loop {

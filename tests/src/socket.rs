@@ -34,10 +34,10 @@ impl Socket {
         path: &str,
         protocols: Option<&str>,
     ) -> Result<(Self, Option<String>), u16> {
-        let at = url.strip_prefix("http://").expect("a plain URL");
-        let stream = TcpStream::connect(at).await.expect("the gateway listens");
+        let address = url.strip_prefix("http://").expect("a plain URL");
+        let stream = TcpStream::connect(address).await.expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
-        let request = format!("ws://{at}{path}").into_client_request();
+        let request = format!("ws://{address}{path}").into_client_request();
         let mut request = request.expect("an address");
         if let Some(protocols) = protocols {
             let protocols = protocols.parse().expect("a header");
@@ -48,9 +48,9 @@ impl Socket {
         let opened = timeout(PATIENCE, client_async(request, stream)).await;
         match opened.expect("a response in time") {
             Ok((socket, response)) => {
-                let chosen = response.headers().get("sec-websocket-protocol");
-                let chosen = chosen.and_then(|name| name.to_str().ok().map(str::to_owned));
-                Ok((Self(socket), chosen))
+                let protocol = response.headers().get("sec-websocket-protocol");
+                let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
+                Ok((Self(socket), protocol))
             }
             Err(Error::Http(response)) => Err(response.status().as_u16()),
             Err(error) => panic!("the socket cannot be opened: {error}"),

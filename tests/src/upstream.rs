@@ -23,7 +23,7 @@ pub struct RecordedRequest {
 impl RecordedRequest {
     /// A header's value, or an empty string if it is missing.
     pub fn header(&self, name: &str) -> &str {
-        let found = self.headers.iter().find(|(known, _)| known == name);
+        let found = self.headers.iter().find(|(key, _)| key == name);
         found.map_or("", |(_, value)| value)
     }
 
@@ -59,13 +59,13 @@ impl Upstream {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("its address");
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let (seen, handler) = (Arc::clone(&requests), Arc::new(handler));
+        let (recorded, handler) = (Arc::clone(&requests), Arc::new(handler));
         let task = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let (seen, handler) = (Arc::clone(&seen), Arc::clone(&handler));
+                let (recorded, handler) = (Arc::clone(&recorded), Arc::clone(&handler));
                 tokio::spawn(async move {
                     // Clients may disconnect early.
-                    let _ = serve(socket, &seen, &*handler).await;
+                    let _ = serve(socket, &recorded, &*handler).await;
                 });
             }
         });
@@ -91,11 +91,11 @@ impl Drop for Upstream {
 /// Serves one request and closes the connection.
 async fn serve(
     mut socket: TcpStream,
-    seen: &Mutex<Vec<RecordedRequest>>,
+    recorded: &Mutex<Vec<RecordedRequest>>,
     handler: &(dyn Fn(&RecordedRequest) -> (u16, String) + Send + Sync),
 ) -> std::io::Result<()> {
     let mut bytes = Vec::new();
-    let head = loop {
+    let head_len = loop {
         if let Some(at) = bytes.windows(4).position(|four| four == b"\r\n\r\n") {
             break at;
         }
@@ -103,17 +103,17 @@ async fn serve(
             return Ok(());
         }
     };
-    let mut request = RecordedRequest::parse(&String::from_utf8_lossy(&bytes[..head]));
+    let mut request = RecordedRequest::parse(&String::from_utf8_lossy(&bytes[..head_len]));
     let length: usize = request.header("content-length").parse().unwrap_or(0);
-    while bytes.len() < head + 4 + length {
+    while bytes.len() < head_len + 4 + length {
         if socket.read_buf(&mut bytes).await? == 0 {
             return Ok(());
         }
     }
-    request.bytes = bytes.split_off(head + 4);
+    request.bytes = bytes.split_off(head_len + 4);
     request.body = String::from_utf8_lossy(&request.bytes).into_owned();
     let (status, body) = handler(&request);
-    seen.lock().push(request);
+    recorded.lock().push(request);
     let length = body.len();
     let response = format!(
         "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"

@@ -101,8 +101,8 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             );
             app.out.body_or_line(&response, text)?;
             if save {
-                Credentials::update(&app.home, |all| {
-                    all.set_key(
+                Credentials::update(&app.home, |credentials| {
+                    credentials.set_key(
                         &target.key(),
                         &created.namespace,
                         &created.api_key,
@@ -171,7 +171,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 .key(&url, Some(name.as_str()))
                 .is_some()
             {
-                Credentials::update(&app.home, |all| Ok(all.forget(&url, Some(name.as_str()))))?;
+                Credentials::update(&app.home, |credentials| Ok(credentials.forget(&url, Some(name.as_str()))))?;
             }
             print_confirmation(app, &response, format!("Namespace {name:?} deleted."))
         }

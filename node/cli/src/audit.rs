@@ -82,14 +82,14 @@ impl Reader {
             ("since", &args.since),
             ("until", &args.until),
         ];
-        let given = |(name, value): (_, &Option<String>)| Some((name, value.clone()?));
+        let if_set = |(name, value): (_, &Option<String>)| Some((name, value.clone()?));
         Ok(Self {
             is_narrowed: !args.all
                 && target.named_namespace().is_none()
                 && target.credential().is_some()
                 && target.require_admin().is_ok(),
             client: Client::new(target.url, Some(token))?,
-            filters: filters.into_iter().filter_map(given).collect(),
+            filters: filters.into_iter().filter_map(if_set).collect(),
         })
     }
 
@@ -103,15 +103,15 @@ impl Reader {
 
     /// Fetches the newest `limit` records, across several pages if necessary.
     async fn newest(&self, limit: u32) -> Result<AuditPage, CliError> {
-        let mut all = self.page(limit, None).await?;
-        while let Some(next) = all.next
-            && let remaining @ 1.. = limit.saturating_sub(all.count as u32)
+        let mut merged = self.page(limit, None).await?;
+        while let Some(next) = merged.next
+            && let remaining @ 1.. = limit.saturating_sub(merged.count as u32)
         {
             let older = self.page(remaining, Some(("before", next))).await?;
-            all.events.extend(older.events);
-            (all.count, all.next) = (all.events.len(), older.next);
+            merged.events.extend(older.events);
+            (merged.count, merged.next) = (merged.events.len(), older.next);
         }
-        Ok(all)
+        Ok(merged)
     }
 }
 
@@ -173,8 +173,8 @@ async fn follow(
 
 fn print(out: &mut Output, events: &[AuditEvent], csv: bool, header: bool) -> Result<(), CliError> {
     if out.json() {
-        let mut each = events.iter();
-        return each.try_for_each(|event| out.value(&serde_json::json!(event)));
+        let mut events = events.iter();
+        return events.try_for_each(|event| out.value(&serde_json::json!(event)));
     }
     let lines = match csv {
         true => {
@@ -221,22 +221,22 @@ fn table(events: &[AuditEvent]) -> Table {
         "IP",
         "DETAILS",
     ]);
-    let or = |text: &str, otherwise: &str| match text {
+    let text_or = |text: &str, otherwise: &str| match text {
         "" => otherwise.to_owned(),
         text => text.to_owned(),
     };
     for event in events {
         table.row([
             short_time(event.created_at),
-            or(&event.namespace, "-"),
+            text_or(&event.namespace, "-"),
             match event.actor_label.as_str() {
                 "" => event.actor.clone(),
                 label => format!("{} ({label})", event.actor),
             },
             event.action.clone(),
-            or(&event.resource, "-"),
-            or(&event.error, &event.result),
-            or(&event.ip, "-"),
+            text_or(&event.resource, "-"),
+            text_or(&event.error, &event.result),
+            text_or(&event.ip, "-"),
             event.metadata.clone(),
         ]);
     }

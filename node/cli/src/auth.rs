@@ -71,8 +71,8 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliErr
     }
     let namespace = identity.namespace.clone().unwrap_or_default();
     if identity.method == "admin" {
-        Credentials::update(&app.home, |all| {
-            all.set_admin_token(&url, &token);
+        Credentials::update(&app.home, |store| {
+            store.set_admin_token(&url, &token);
             Ok(())
         })?;
     } else {
@@ -83,8 +83,8 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliErr
                 "--namespace is {wanted:?} and the credential belongs to {namespace:?}"
             )));
         }
-        Credentials::update(&app.home, |all| {
-            all.set_key(&url, &namespace, &token, DefaultKey::Yes);
+        Credentials::update(&app.home, |store| {
+            store.set_key(&url, &namespace, &token, DefaultKey::Yes);
             Ok(())
         })?;
         if app.vars.token.is_some() {
@@ -146,8 +146,8 @@ async fn whoami(app: &mut App) -> Result<(), CliError> {
 fn logout(app: &mut App) -> Result<(), CliError> {
     let target = app.target()?;
     let url = target.key();
-    let removed = Credentials::update(&app.home, |all| {
-        Ok(all.forget(&url, target.named_namespace()))
+    let removed = Credentials::update(&app.home, |store| {
+        Ok(store.forget(&url, target.named_namespace()))
     })?;
     if app.vars.token.is_some() {
         app.out

@@ -56,7 +56,7 @@ pub enum IssuersCommand {
 
 pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliError> {
     let (client, path) = (app.client()?, ["auth", "wallets"]);
-    let wanted = match command {
+    let new_settings = match command {
         WalletsCommand::On { domains } => Some(WalletSettings {
             enabled: true,
             domains,
@@ -64,7 +64,7 @@ pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliEr
         WalletsCommand::Off => Some(WalletSettings::default()),
         WalletsCommand::Status => None,
     };
-    let response = match wanted {
+    let response = match new_settings {
         Some(settings) => client.json(Method::PUT, &path, &settings).await?,
         None => client.get(&path, &[]).await?,
     };

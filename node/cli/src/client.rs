@@ -23,7 +23,7 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size limit of a response. A function's output has at most 8 MiB, and JSON may need six characters for a byte.
 const RESPONSE_MAX_BYTES: usize = 64 * 1024 * 1024;
 /// How much of an error body is shown if it is not a JSON envelope.
-const SHOWN_BYTES: usize = 500;
+const ERROR_EXCERPT_BYTES: usize = 500;
 
 /// A successful response.
 pub struct Response {
@@ -194,11 +194,11 @@ impl Client {
     pub async fn download(
         &self,
         path: &[&str],
-        to: &mut (impl std::io::Write + ?Sized),
+        writer: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
         timeout: Duration,
     ) -> Result<u64, CliError> {
-        self.download_with_query(path, &[], to, name, timeout).await
+        self.download_with_query(path, &[], writer, name, timeout).await
     }
 
     /// Like [`Self::download`], with query parameters.
@@ -206,7 +206,7 @@ impl Client {
         &self,
         path: &[&str],
         query: &[(&str, &str)],
-        to: &mut (impl std::io::Write + ?Sized),
+        writer: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
         timeout: Duration,
     ) -> Result<u64, CliError> {
@@ -219,7 +219,7 @@ impl Client {
             let body = self.read(response).await?;
             return Err(CliError::Api(failure(status.as_u16(), &body, &headers)));
         }
-        let announced = response.content_length();
+        let content_length = response.content_length();
         let mut bytes = 0;
         while let Some(chunk) = response
             .chunk()
@@ -227,13 +227,13 @@ impl Client {
             .map_err(|e| self.truncated_response(&e))?
         {
             bytes += chunk.len() as u64;
-            to.write_all(&chunk)
+            writer.write_all(&chunk)
                 .map_err(CliError::file("cannot write", name))?;
         }
-        match announced {
-            Some(announced) if announced != bytes => Err(CliError::BadResponse {
+        match content_length {
+            Some(content_length) if content_length != bytes => Err(CliError::BadResponse {
                 url: self.url(),
-                reason: format!("received {bytes} of {announced} bytes"),
+                reason: format!("received {bytes} of {content_length} bytes"),
             }),
             _ => Ok(bytes),
         }
@@ -392,12 +392,12 @@ fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
     let parsed: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
     let error = parsed.get("error");
-    let inner = |key: &str| text(error.and_then(|e| e.get(key)));
-    let message = inner("message")
+    let error_field = |key: &str| text(error.and_then(|e| e.get(key)));
+    let message = error_field("message")
         .or_else(|| text(error))
         .or_else(|| text(parsed.get("message")))
         .unwrap_or_else(|| {
-            let excerpt = &body[..body.len().min(SHOWN_BYTES)];
+            let excerpt = &body[..body.len().min(ERROR_EXCERPT_BYTES)];
             match String::from_utf8_lossy(excerpt).trim() {
                 "" => "the response has no body".to_owned(),
                 text => text.to_owned(),
@@ -405,11 +405,11 @@ fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
         });
     ApiFailure {
         status,
-        code: inner("code")
+        code: error_field("code")
             .or_else(|| text(parsed.get("code")))
             .unwrap_or_default(),
         message,
-        request_id: inner("request_id")
+        request_id: error_field("request_id")
             .or_else(|| text(parsed.get("request_id")))
             .or_else(|| header_id.map(str::to_owned)),
         advice: None,

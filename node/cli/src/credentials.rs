@@ -69,17 +69,17 @@ pub struct Credentials {
 
 impl Credentials {
     pub fn load(home: &Home) -> Result<Self, CliError> {
-        let mut all: Self = home.read(FILE)?;
+        let mut store: Self = home.read(FILE)?;
         // Normalize the URLs, because other programs may have written the file.
-        all.gateways = std::mem::take(&mut all.gateways)
+        store.gateways = std::mem::take(&mut store.gateways)
             .into_iter()
             .map(|(url, gateway)| match base_url(&url) {
                 Ok(parsed) => (normalized_url(&parsed), gateway),
                 Err(_) => (url, gateway),
             })
             .collect();
-        VERSION.clone_into(&mut all.version);
-        Ok(all)
+        VERSION.clone_into(&mut store.version);
+        Ok(store)
     }
 
     /// Changes the file while holding its lock.
@@ -91,9 +91,9 @@ impl Credentials {
         change: impl FnOnce(&mut Self) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
         let lock = home.lock()?;
-        let mut all = Self::load(home)?;
-        let result = change(&mut all)?;
-        home.write(&lock, FILE, &all)?;
+        let mut store = Self::load(home)?;
+        let result = change(&mut store)?;
+        home.write(&lock, FILE, &store)?;
         Ok(result)
     }
 
@@ -106,19 +106,19 @@ impl Credentials {
             }
             None => Some(0),
         };
-        self.known(url).find_map(|gateway| {
+        self.entries_for(url).find_map(|gateway| {
             let credential = gateway.credentials.get(key_index(gateway)?);
             credential.filter(|c| !c.api_key.is_empty())
         })
     }
 
     pub fn admin_token(&self, url: &str) -> Option<&str> {
-        self.known(url)
+        self.entries_for(url)
             .find_map(|gateway| gateway.admin_token.as_deref())
     }
 
     /// The stored entries of a gateway. `localhost` and `127.0.0.1` are treated as the same host.
-    fn known(&self, url: &str) -> impl Iterator<Item = &Gateway> {
+    fn entries_for(&self, url: &str) -> impl Iterator<Item = &Gateway> {
         const NAMES: [&str; 2] = ["http://localhost:", "http://127.0.0.1:"];
         let port = |name: &&str| url.strip_prefix(*name);
         let other = NAMES
@@ -133,11 +133,11 @@ impl Credentials {
     /// Stores an API key, and replaces an earlier one of the same namespace.
     pub fn set_key(&mut self, url: &str, namespace: &str, api_key: &str, default: Default) {
         let gateway = self.gateways.entry(url.to_owned()).or_default();
-        let known = gateway
+        let existing_index = gateway
             .credentials
             .iter()
             .position(|c| c.namespace == namespace);
-        let index = known.unwrap_or_else(|| {
+        let index = existing_index.unwrap_or_else(|| {
             gateway.credentials.push(Credential {
                 api_key: String::new(),
                 namespace: namespace.to_owned(),
@@ -206,35 +206,35 @@ mod tests {
 
     #[test]
     fn a_key_is_bound_to_its_url_and_namespace() {
-        let mut all = Credentials::default();
-        all.set_key(A, "one", "k1", Default::No);
-        all.set_key(A, "two", "k2", Default::No);
-        let key = |all: &Credentials, url, ns| all.key(url, ns).map(|c| c.api_key.clone());
-        assert_eq!(key(&all, A, None).as_deref(), Some("k1"));
-        assert_eq!(key(&all, A, Some("two")).as_deref(), Some("k2"));
-        assert_eq!(key(&all, A, Some("three")), None);
+        let mut store = Credentials::default();
+        store.set_key(A, "one", "k1", Default::No);
+        store.set_key(A, "two", "k2", Default::No);
+        let key = |store: &Credentials, url, ns| store.key(url, ns).map(|c| c.api_key.clone());
+        assert_eq!(key(&store, A, None).as_deref(), Some("k1"));
+        assert_eq!(key(&store, A, Some("two")).as_deref(), Some("k2"));
+        assert_eq!(key(&store, A, Some("three")), None);
         for other in [
             "http://b.test",
             "https://a.test",
             "http://a.test:81",
             "http://a.test.evil",
         ] {
-            assert_eq!(key(&all, other, None), None, "{other}");
+            assert_eq!(key(&store, other, None), None, "{other}");
         }
-        let here = "http://localhost:6001";
-        all.set_key(here, "one", "k3", Default::No);
+        let localhost = "http://localhost:6001";
+        store.set_key(localhost, "one", "k3", Default::No);
         assert_eq!(
-            key(&all, "http://127.0.0.1:6001", None).as_deref(),
+            key(&store, "http://127.0.0.1:6001", None).as_deref(),
             Some("k3")
         );
-        assert_eq!(key(&all, "http://127.0.0.1:6002", None), None);
-        all.set_key(A, "two", "k2b", Default::Yes);
-        assert_eq!(key(&all, A, None).as_deref(), Some("k2b"));
-        assert_eq!(all.forget(A, Some("one")), 1);
-        assert_eq!(key(&all, A, None).as_deref(), Some("k2b"));
-        all.set_admin_token(A, "t");
-        assert_eq!(all.forget(A, None), 2);
-        assert_eq!(all.forget(A, None), 0);
+        assert_eq!(key(&store, "http://127.0.0.1:6002", None), None);
+        store.set_key(A, "two", "k2b", Default::Yes);
+        assert_eq!(key(&store, A, None).as_deref(), Some("k2b"));
+        assert_eq!(store.forget(A, Some("one")), 1);
+        assert_eq!(key(&store, A, None).as_deref(), Some("k2b"));
+        store.set_admin_token(A, "t");
+        assert_eq!(store.forget(A, None), 2);
+        assert_eq!(store.forget(A, None), 0);
     }
 
     #[test]
@@ -246,9 +246,9 @@ mod tests {
             r#"{"version":"2.0","gateways":{"http://A.test/":{"credentials":[{"api_key":"k","namespace":"n","wallet":"0x1"}],"default_index":7}}}"#,
         )
         .unwrap();
-        Credentials::update(&home, |all| {
-            assert_eq!(all.key(A, None).unwrap().api_key, "k");
-            all.set_key(A, "n", "k2", Default::Yes);
+        Credentials::update(&home, |store| {
+            assert_eq!(store.key(A, None).unwrap().api_key, "k");
+            store.set_key(A, "n", "k2", Default::Yes);
             Ok(())
         })
         .unwrap();

@@ -94,20 +94,20 @@ async fn register_in(
     let parsed = base_url(url)?;
     let url = normalized_url(&parsed);
     let port = parsed.port_or_known_default().unwrap_or_default();
-    let other = is_another_node_running(&home, port).await?;
+    let is_local_taken = is_another_node_running(&home, port).await?;
     // Credentials are stored first, so that an active environment always has its key.
     Credentials::update(&home, |all| {
         all.set_key(&url, namespace, api_key, DefaultKey::Yes);
         all.set_admin_token(&url, admin_token);
         Ok(())
     })?;
-    let environment = match other {
+    let environment = match is_local_taken {
         false => LOCAL.to_owned(),
         true => format!("{LOCAL}-{port}"),
     };
     let active = Environments::update(&home, |all| {
         all.add(&environment, &url, "a node on this machine")?;
-        if !other {
+        if !is_local_taken {
             all.activate(&environment)?;
         }
         let active = all.active().filter(|active| active.name != environment);

@@ -15,15 +15,15 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
             url,
             description,
         } => {
-            let new = Environments::update(&app.home, |all| all.add(&name, &url, &description))?;
-            let all = Environments::load(&app.home)?;
+            let is_new = Environments::update(&app.home, |environments| environments.add(&name, &url, &description))?;
+            let environments = Environments::load(&app.home)?;
             if app.out.json() {
-                return match all.find(&name) {
+                return match environments.find(&name) {
                     Some(found) => app.out.value(&to_json(found)),
                     None => Ok(()),
                 };
             }
-            app.out.line(if new {
+            app.out.line(if is_new {
                 format!(
                     "Environment {name:?} added; `orama env use {name}` makes it the active one."
                 )
@@ -32,19 +32,19 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
             })
         }
         EnvCommand::Use { name } => {
-            Environments::update(&app.home, |all| all.activate(&name))?;
+            Environments::update(&app.home, |environments| environments.activate(&name))?;
             current(app, true)
         }
         EnvCommand::List => {
-            let all = Environments::load(&app.home)?;
+            let environments = Environments::load(&app.home)?;
             if app.out.json() {
-                let list: Vec<_> = all.all().iter().map(to_json).collect();
+                let list: Vec<_> = environments.all().iter().map(to_json).collect();
                 return app
                     .out
                     .value(&json!({"count": list.len(), "environments": list}));
             }
             let mut table = Table::new(&["ACTIVE", "NAME", "URL", "DESCRIPTION"]);
-            for entry in all.all() {
+            for entry in environments.all() {
                 table.row([
                     if entry.is_active { "*" } else { "" }.to_owned(),
                     entry.name.clone(),
@@ -56,7 +56,7 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
         }
         EnvCommand::Current => current(app, false),
         EnvCommand::Remove { name } => {
-            Environments::update(&app.home, |all| all.remove(&name))?;
+            Environments::update(&app.home, |environments| environments.remove(&name))?;
             let json = json!({"removed": name});
             let text = format!("Environment {name:?} removed.");
             app.out.value_or_line(&json, text)

@@ -97,10 +97,10 @@ impl Environments {
         check_name(name)?;
         let url = base_url(url)?;
         match self.environments.iter_mut().find(|e| e.name == name) {
-            Some(known) => {
-                known.gateway_url = normalized_url(&url);
+            Some(existing) => {
+                existing.gateway_url = normalized_url(&url);
                 if !description.is_empty() {
-                    known.description = description.to_owned();
+                    existing.description = description.to_owned();
                 }
                 Ok(false)
             }
@@ -169,13 +169,13 @@ fn check_name(name: &str) -> Result<(), CliError> {
 /// [`CliError::Usage`] naming what is wrong.
 pub fn base_url(text: &str) -> Result<Url, CliError> {
     let invalid =
-        |why: &str| CliError::Usage(format!("{text:?} is not the URL of a gateway: {why}"));
-    let given = text.trim();
-    let host = given.split(['/', ':']).next().unwrap_or_default();
-    let url = match (given.contains("://"), host) {
-        (true, _) | (_, "") => Url::parse(given),
-        (false, "localhost" | "127.0.0.1") => Url::parse(&format!("http://{given}")),
-        (false, _) => Url::parse(&format!("https://{given}")),
+        |reason: &str| CliError::Usage(format!("{text:?} is not the URL of a gateway: {reason}"));
+    let input = text.trim();
+    let host = input.split(['/', ':']).next().unwrap_or_default();
+    let url = match (input.contains("://"), host) {
+        (true, _) | (_, "") => Url::parse(input),
+        (false, "localhost" | "127.0.0.1") => Url::parse(&format!("http://{input}")),
+        (false, _) => Url::parse(&format!("https://{input}")),
     };
     let url = url.map_err(|e| invalid(&e.to_string()))?;
     if !matches!(url.scheme(), "http" | "https") {
@@ -256,12 +256,12 @@ mod tests {
             let e = base_url(bad).unwrap_err();
             assert!(!e.to_string().contains("u:p"), "{e}");
         }
-        for (given, expected) in [
+        for (input, expected) in [
             ("http://h:80/api/", "http://h/api"),
             ("127.0.0.1:6001", "http://127.0.0.1:6001"),
             ("orama.example.com", "https://orama.example.com"),
         ] {
-            assert_eq!(normalized_url(&base_url(given).unwrap()), expected);
+            assert_eq!(normalized_url(&base_url(input).unwrap()), expected);
         }
     }
 }

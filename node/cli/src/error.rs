@@ -323,7 +323,7 @@ mod tests {
             failure.retryable = retryable;
             failure
         };
-        for (status, code, retryable, known) in [
+        for (status, code, retryable, expected) in [
             (400, "VALIDATION_FAILED", Some(false), true),
             (408, "", None, false),
             (409, "CONFLICT", Some(false), true),
@@ -337,7 +337,7 @@ mod tests {
             (507, "STORAGE_QUOTA_EXCEEDED", None, true),
         ] {
             let failure = failure(status, code, retryable);
-            assert_eq!(failure.changed_nothing(), known, "{status} {code}");
+            assert_eq!(failure.changed_nothing(), expected, "{status} {code}");
         }
         let hint = CliError::Api(failure(503, "", Some(false))).hint().unwrap();
         assert!(!hint.contains("may be temporary"), "{hint}");

@@ -103,7 +103,7 @@ impl Home {
     /// When it cannot be written; the old content is then still there.
     pub fn write<T: Serialize>(
         &self,
-        _held: &HomeLock,
+        _lock: &HomeLock,
         name: &str,
         value: &T,
     ) -> Result<(), CliError> {

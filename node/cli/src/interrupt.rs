@@ -41,8 +41,8 @@ impl Interrupt {
             }
             Self::Elsewhere => std::future::pending().await,
             #[cfg(test)]
-            Self::Scripted(given) => {
-                if given.recv().await.is_none() {
+            Self::Scripted(receiver) => {
+                if receiver.recv().await.is_none() {
                     std::future::pending::<()>().await;
                 }
             }

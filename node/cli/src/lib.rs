@@ -81,10 +81,10 @@ impl App {
             ("--api-url", api_url),
             ("-n", namespace),
         ];
-        let given = flags
+        let set_flags = flags
             .iter()
             .filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
-        given.fold("orama".to_owned(), |line, (flag, value)| {
+        set_flags.fold("orama".to_owned(), |line, (flag, value)| {
             format!("{line} {flag} {value}")
         })
     }

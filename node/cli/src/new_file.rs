@@ -27,13 +27,13 @@ pub struct Target {
 impl Target {
     /// Checks before any request to the gateway whether the file can be written. `example` is a file name for
     /// the error when the path is a directory.
-    pub fn check(given: &Path, force: bool, example: &str) -> Result<Self, CliError> {
-        let usage = |problem: String| Err(CliError::Usage(format!("{}{problem}", given.display())));
-        let meta = match fs::symlink_metadata(given) {
+    pub fn check(path: &Path, force: bool, example: &str) -> Result<Self, CliError> {
+        let usage = |problem: String| Err(CliError::Usage(format!("{}{problem}", path.display())));
+        let meta = match fs::symlink_metadata(path) {
             Err(e) if e.kind() == ErrorKind::NotFound => None,
-            Err(e) => return Err(CliError::file("cannot access", given)(e)),
+            Err(e) => return Err(CliError::file("cannot access", path)(e)),
             // Follow a symlink, so that its target is replaced and the link is kept.
-            Ok(meta) if meta.is_symlink() => match fs::metadata(given) {
+            Ok(meta) if meta.is_symlink() => match fs::metadata(path) {
                 Ok(meta) => Some(meta),
                 Err(_) => {
                     return usage(
@@ -50,10 +50,10 @@ impl Target {
             ));
         }
         let file = match meta {
-            None => given.to_owned(),
+            None => path.to_owned(),
             Some(meta) if !meta.is_file() => return usage(" is not a file".into()),
             Some(_) if !force => return usage(" exists; add --force to replace it".into()),
-            Some(_) => fs::canonicalize(given).map_err(CliError::file("cannot access", given))?,
+            Some(_) => fs::canonicalize(path).map_err(CliError::file("cannot access", path))?,
         };
         let target = Self {
             file,
@@ -120,16 +120,16 @@ impl PartialFile {
     /// Creates the file in the target's directory, so that it can be renamed.
     pub fn create(target: &Target, extension: &str) -> Result<(Self, File), CliError> {
         let name = target.file.file_name().unwrap_or_default();
-        let mut tried = 0;
+        let mut attempt = 0;
         loop {
-            let mut hidden = std::ffi::OsString::from(".");
-            hidden.push(name);
-            hidden.push(format!(".{}-{tried}.{extension}", std::process::id()));
-            let path = target.file.with_file_name(hidden);
+            let mut hidden_name = std::ffi::OsString::from(".");
+            hidden_name.push(name);
+            hidden_name.push(format!(".{}-{attempt}.{extension}", std::process::id()));
+            let path = target.file.with_file_name(hidden_name);
             match Self::create_at(path, target.mode) {
                 Ok(created) => return Ok(created),
-                Err(e) if e.kind() == ErrorKind::AlreadyExists && tried < NAME_ATTEMPTS => {
-                    tried += 1
+                Err(e) if e.kind() == ErrorKind::AlreadyExists && attempt < NAME_ATTEMPTS => {
+                    attempt += 1
                 }
                 Err(e) => {
                     return Err(CliError::file("cannot write to directory", target.dir())(e));

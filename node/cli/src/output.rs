@@ -185,31 +185,31 @@ fn stdout_result(result: std::io::Result<()>) -> Result<(), CliError> {
 /// Escapes control characters and other misleading characters. Names and log lines must not move the terminal's cursor
 /// or reverse adjacent text. Newlines and tabs are kept.
 pub fn printable(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut output_text = String::with_capacity(text.len());
     for c in text.chars() {
         if is_misleading(c) && c != '\n' && c != '\t' {
-            shown.extend(c.escape_default());
+            output_text.extend(c.escape_default());
         } else {
-            shown.push(c);
+            output_text.push(c);
         }
     }
-    shown
+    output_text
 }
 
 /// Escapes control characters in JSON, except newlines and tabs. They can occur only inside strings, so the parsed
 /// value does not change.
 fn escaped(json: &str) -> String {
-    let mut shown = String::with_capacity(json.len());
+    let mut output_text = String::with_capacity(json.len());
     for c in json.chars() {
         if is_misleading(c) && c != '\n' && c != '\t' {
             for unit in c.encode_utf16(&mut [0; 2]) {
-                shown.push_str(&format!("\\u{unit:04x}"));
+                output_text.push_str(&format!("\\u{unit:04x}"));
             }
         } else {
-            shown.push(c);
+            output_text.push(c);
         }
     }
-    shown
+    output_text
 }
 
 /// Control characters, marks of writing direction, unusual line ends, and characters without width, except for
@@ -286,16 +286,16 @@ mod tests {
         };
         let original = format!("{body:#}\n");
         assert!(original.contains('\u{9b}'));
-        let shown = printed(true, true, original.as_bytes());
+        let output_text = printed(true, true, original.as_bytes());
         assert!(
-            !shown.chars().any(|c| is_misleading(c) && c != '\n'),
-            "{shown}"
+            !output_text.chars().any(|c| is_misleading(c) && c != '\n'),
+            "{output_text}"
         );
         assert!(
-            shown.contains(r"\u009b2J\u007f\u202e\udb40\udc41é"),
-            "{shown}"
+            output_text.contains(r"\u009b2J\u007f\u202e\udb40\udc41é"),
+            "{output_text}"
         );
-        assert_eq!(serde_json::from_str::<Value>(&shown).unwrap(), body);
+        assert_eq!(serde_json::from_str::<Value>(&output_text).unwrap(), body);
         // Output to a pipe, and a function's own output, are not escaped.
         assert_eq!(printed(true, false, original.as_bytes()), original);
         assert_eq!(printed(false, true, original.as_bytes()), original);

@@ -24,11 +24,11 @@ pub async fn confirm(app: &mut App, force: bool, question: &str) -> Result<(), C
 /// Like [`confirm`], for a command whose `flag` skips the question.
 pub async fn confirm_unless(
     app: &mut App,
-    is_given: bool,
+    skip_prompt: bool,
     flag: &str,
     question: &str,
 ) -> Result<(), CliError> {
-    if is_given {
+    if skip_prompt {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
@@ -47,15 +47,15 @@ pub async fn confirm_unless(
 /// Reads a credential: from the terminal without showing it, or as a line of stdin.
 pub async fn credential(app: &mut App, question: &str) -> Result<Token, CliError> {
     let terminal = std::io::stdin().is_terminal();
-    let hidden = terminal && {
+    let is_echo_off = terminal && {
         app.out.prompt(format_args!("{question}: "));
         echo(false)
     };
     let reply = tokio::select! {
         reply = line() => reply,
-        _ = tokio::signal::ctrl_c(), if hidden => Err(CliError::Failed("cancelled".into())),
+        _ = tokio::signal::ctrl_c(), if is_echo_off => Err(CliError::Failed("cancelled".into())),
     };
-    if hidden {
+    if is_echo_off {
         echo(true);
         app.out.progress("");
     }

@@ -23,7 +23,7 @@ use super::output::printable;
 use super::socket::Socket;
 use super::table::Table;
 
-const ALLOWED: [&str; 2] = ["pubsub", "allowed"];
+const ALLOWED_PATH: [&str; 2] = ["pubsub", "allowed"];
 
 /// Gateways ping every 30 s, so a longer silence means that the connection is dead.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -56,16 +56,16 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
         }
         PubsubCommand::Allow { pattern, publish } => {
             let open = OpenTopic { pattern, publish };
-            let response = app.client()?.json(Method::PUT, &ALLOWED, &open).await?;
+            let response = app.client()?.json(Method::PUT, &ALLOWED_PATH, &open).await?;
             show_allowed(app, &response)
         }
         PubsubCommand::Deny { pattern } => {
             let query = [("pattern", pattern.as_str())];
-            let response = app.client()?.delete_with_query(&ALLOWED, &query).await?;
+            let response = app.client()?.delete_with_query(&ALLOWED_PATH, &query).await?;
             show_allowed(app, &response)
         }
         PubsubCommand::Allowed => {
-            let response = app.client()?.get(&ALLOWED, &[]).await?;
+            let response = app.client()?.get(&ALLOWED_PATH, &[]).await?;
             show_allowed(app, &response)
         }
     }
@@ -86,7 +86,7 @@ fn show_allowed(app: &mut App, response: &Response) -> Result<(), CliError> {
 async fn subscribe(app: &mut App, topic: &str, mut interrupt: Interrupt) -> Result<(), CliError> {
     let client = app.client()?;
     tokio::select! {
-        ended = receive(app, &client, topic) => ended,
+        result = receive(app, &client, topic) => result,
         () = interrupt.next() => Ok(()),
     }
 }
@@ -98,8 +98,8 @@ async fn receive(app: &mut App, client: &Client, topic: &str) -> Result<(), CliE
     app.out
         .progress(format!("Subscribed to {topic:?}. Press Ctrl-C to stop."));
     loop {
-        let why = print(app, &mut socket).await?;
-        app.out.warn(format!("{why}; reconnecting"));
+        let cause = print(app, &mut socket).await?;
+        app.out.warn(format!("{cause}; reconnecting"));
         let mut pause = RECONNECT_DELAY;
         socket = loop {
             sleep(pause).await;
@@ -123,11 +123,11 @@ async fn print(app: &mut App, socket: &mut Socket) -> Result<String, CliError> {
             Ok(Some(Ok(Message::Close(reason)))) => {
                 // Flush the close reply, which the library has already queued.
                 let _ = socket.flush().await;
-                let why = reason.map(|reason| reason.reason.to_string());
-                let why = why.filter(|why| !why.is_empty());
+                let cause = reason.map(|reason| reason.reason.to_string());
+                let cause = cause.filter(|cause| !cause.is_empty());
                 return Ok(
-                    why.map_or("the gateway closed the connection".into(), |why| {
-                        format!("the gateway closed the connection: {why}")
+                    cause.map_or("the gateway closed the connection".into(), |cause| {
+                        format!("the gateway closed the connection: {cause}")
                     }),
                 );
             }
@@ -217,7 +217,7 @@ mod tests {
             ..Default::default()
         };
         let (mut app, out, err) = harness::app(home, global);
-        let (interrupt, given) = mpsc::channel(1);
+        let (interrupt, interrupts) = mpsc::channel(1);
         let gateway = async {
             let message = json!({ "data": "b25l", "timestamp": 1, "topic": "t" });
             let dropped = json!({ "_orama": "pubsub.dropped", "topic": "t", "count": 3 });
@@ -228,7 +228,7 @@ mod tests {
             }
             interrupt.send(()).await.unwrap();
         };
-        let subscribed = subscribe(&mut app, "t", Interrupt::Scripted(given));
+        let subscribed = subscribe(&mut app, "t", Interrupt::Scripted(interrupts));
         let (subscribed, ()) = tokio::join!(subscribed, gateway);
         subscribed.unwrap();
         let stderr = err.text();

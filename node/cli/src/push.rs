@@ -95,9 +95,9 @@ pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
 }
 
 /// Takes the token from the argument, stdin or a file. Input from stdin or a file is trimmed.
-fn token(given: Option<String>, file: Option<PathBuf>) -> Result<Option<String>, CliError> {
-    let bytes = match (given, file) {
-        (Some(given), _) if given != "-" => return Ok(Some(given)),
+fn token(argument: Option<String>, file: Option<PathBuf>) -> Result<Option<String>, CliError> {
+    let bytes = match (argument, file) {
+        (Some(argument), _) if argument != "-" => return Ok(Some(argument)),
         (Some(_), _) => prompt::stdin_bytes(SECRET_VALUE_MAX_BYTES)?,
         (None, Some(file)) => prompt::file_bytes(&file, SECRET_VALUE_MAX_BYTES)?,
         (None, None) => return Ok(None),

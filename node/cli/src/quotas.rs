@@ -13,7 +13,7 @@ use super::client::Response;
 use super::error::CliError;
 use super::table::Table;
 
-const OWN_LIMITS: [&str; 2] = ["namespace", "limits"];
+const TENANT_LIMITS_PATH: [&str; 2] = ["namespace", "limits"];
 
 /// `orama namespace limits …`
 #[derive(Debug, Args)]
@@ -51,7 +51,7 @@ pub struct LimitsArgs {
 
 impl LimitsArgs {
     fn changes(&self) -> Result<BTreeMap<String, String>, CliError> {
-        let given = [
+        let flags = [
             (Limit::Requests, &self.requests),
             (Limit::Messages, &self.messages),
             (Limit::Cpu, &self.cpu),
@@ -61,7 +61,7 @@ impl LimitsArgs {
             (Limit::FileBytes, &self.file_bytes),
         ];
         let mut changes = BTreeMap::new();
-        for (limit, text) in given {
+        for (limit, text) in flags {
             let Some(text) = text else { continue };
             if text != REMOVE_LIMIT {
                 limit
@@ -85,7 +85,7 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
                 "use either --defaults or a namespace".into(),
             ));
         }
-        (None, false) if limits.is_empty() => return app.client()?.get(&OWN_LIMITS, &[]).await,
+        (None, false) if limits.is_empty() => return app.client()?.get(&TENANT_LIMITS_PATH, &[]).await,
         (None, false) => {
             let text = "name the namespace whose limits to change, or pass --defaults";
             return Err(CliError::Usage(text.into()));
@@ -94,7 +94,7 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
     if limits.is_empty() && name.is_some() {
         return match Viewer::resolve(app, name.as_ref())? {
             Viewer::Operator(client) => client.get(&path, &[]).await,
-            Viewer::Tenant(client) => client.get(&OWN_LIMITS, &[]).await,
+            Viewer::Tenant(client) => client.get(&TENANT_LIMITS_PATH, &[]).await,
         };
     }
     let (_, client) = admin_client(app)?;

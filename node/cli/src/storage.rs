@@ -122,9 +122,9 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
                 out.line(format!("Name:    {}", file.name))?;
                 out.line(format!("Size:    {} bytes", file.size))?;
                 out.line(format!("Status:  {}", status(&file)))?;
-                let (has, wants) = (file.replication_factor, file.replication_max);
+                let (replicas, target_replicas) = (file.replication_factor, file.replication_max);
                 let nodes = file.peers.join(", ");
-                out.line(format!("Copies:  {has} of {wants}: {nodes}"))
+                out.line(format!("Copies:  {replicas} of {target_replicas}: {nodes}"))
             })
         }
         StorageCommand::Pin { cid, name } => {
@@ -165,8 +165,8 @@ async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Res
             // Stop at the announced length, because a file such as a log may grow during the upload.
             let chunks = stream::try_unfold(open.take(meta.len()), async |mut file| {
                 let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-                let more = file.read_buf(&mut chunk).await? > 0;
-                Ok::<_, std::io::Error>(more.then_some((chunk, file)))
+                let has_more = file.read_buf(&mut chunk).await? > 0;
+                Ok::<_, std::io::Error>(has_more.then_some((chunk, file)))
             });
             let name = file.file_name().unwrap_or_default().to_string_lossy();
             FormPart::stream_with_length(Body::wrap_stream(chunks), meta.len())
@@ -196,10 +196,10 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
     if file == Path::new(STREAM) {
         let path = ["storage", "get", cid];
         let mut stdout = std::io::stdout();
-        let got = client
+        let result = client
             .download(&path, &mut stdout, file, TRANSFER_TIMEOUT)
             .await;
-        return got.map(drop);
+        return result.map(drop);
     }
     let target = Target::check(file, force, "picture.jpg")?;
     let mut interrupt = Interrupt::new()?;
@@ -229,7 +229,7 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
 async fn list(app: &mut App) -> Result<(), CliError> {
     let client = app.client()?;
     let mut table = Table::new(&["CID", "NAME", "BYTES", "STORED", "LAST USED", "STATUS"]);
-    let (mut after, mut all) = (String::new(), Vec::new());
+    let (mut after, mut all_files) = (String::new(), Vec::new());
     loop {
         let query = [("after", after.as_str()), ("used", "1")];
         let response = client.get(&["storage", "files"], &query).await?;
@@ -237,14 +237,14 @@ async fn list(app: &mut App) -> Result<(), CliError> {
         if let Some(text) = silent_nodes_warning(&list.silent) {
             app.out.warn(text);
         }
-        let more = list.count == FILES_LISTED;
+        let has_more = list.count == FILES_LISTED;
         after = list.files.last().map_or(String::new(), |f| f.cid.clone());
         if app.out.json() {
-            all.extend(list.files);
-            if more {
+            all_files.extend(list.files);
+            if has_more {
                 continue;
             }
-            let list = serde_json::json!({ "count": all.len(), "files": all });
+            let list = serde_json::json!({ "count": all_files.len(), "files": all_files });
             return app.out.value(&list);
         }
         for file in list.files {
@@ -253,7 +253,7 @@ async fn list(app: &mut App) -> Result<(), CliError> {
             let used = last_used(file.last_used);
             table.row([file.cid, file.name, size, stored, used, status]);
         }
-        if !more {
+        if !has_more {
             return app.out.table(&table, "No files stored.");
         }
     }

@@ -83,10 +83,10 @@ impl Table {
 
     fn line(&self, cells: &[String], widths: &[usize]) -> String {
         let mut line = String::new();
-        for ((cell, width), right) in cells.iter().zip(widths).zip(&self.align_right) {
+        for ((cell, width), is_right_aligned) in cells.iter().zip(widths).zip(&self.align_right) {
             let cell = truncate(cell, *width);
             let pad = width.saturating_sub(cell.width());
-            let (before, after) = if *right { (pad, 0) } else { (0, pad) };
+            let (before, after) = if *is_right_aligned { (pad, 0) } else { (0, pad) };
             line.extend(std::iter::repeat_n(' ', before));
             line.push_str(&cell);
             line.extend(std::iter::repeat_n(' ', after + GAP));
@@ -98,17 +98,17 @@ impl Table {
 
 /// Makes the widest columns narrower until all fit.
 fn fit(widths: &mut [usize], total: usize) {
-    let room = total.saturating_sub(GAP * widths.len().saturating_sub(1));
+    let available_width = total.saturating_sub(GAP * widths.len().saturating_sub(1));
     let used = |cap: usize| -> usize { widths.iter().map(|w| (*w).min(cap)).sum() };
     let widest = widths.iter().copied().max().unwrap_or(0);
-    if used(widest) <= room {
+    if used(widest) <= available_width {
         return;
     }
     // Binary search for the largest column width at which the table fits.
     let (mut low, mut high) = (COLUMN_MIN.min(widest), widest);
     while low < high {
         let middle = low + (high - low).div_ceil(2);
-        if used(middle) <= room {
+        if used(middle) <= available_width {
             low = middle;
         } else {
             high = middle - 1;
@@ -124,17 +124,17 @@ fn truncate(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
     }
-    let mut shown = String::new();
+    let mut truncated = String::new();
     let mut used = 1;
     for c in text.chars() {
         used += c.width().unwrap_or(0);
         if used > width {
             break;
         }
-        shown.push(c);
+        truncated.push(c);
     }
-    shown.push(ELLIPSIS);
-    shown
+    truncated.push(ELLIPSIS);
+    truncated
 }
 
 #[cfg(test)]

@@ -242,26 +242,26 @@ mod tests {
     fn stored_key_is_used_only_for_its_url() {
         let (_dir, home) = home();
         let vars = Variables::default();
-        let with = |global: &GlobalArgs| {
+        let credential_for = |global: &GlobalArgs| {
             let target = Target::resolve(&home, &vars, global).unwrap();
             target.credential().map(|t| t.to_string())
         };
-        assert_eq!(with(&GlobalArgs::default()).as_deref(), Some("localkey"));
+        assert_eq!(credential_for(&GlobalArgs::default()).as_deref(), Some("localkey"));
         let prod = GlobalArgs {
             environment: Some("prod".into()),
             ..GlobalArgs::default()
         };
-        assert_eq!(with(&prod).as_deref(), Some("prodkey"));
+        assert_eq!(credential_for(&prod).as_deref(), Some("prodkey"));
         let other = GlobalArgs {
             api_url: Some("https://prod.test.evil".into()),
             ..GlobalArgs::default()
         };
-        assert_eq!(with(&other), None);
+        assert_eq!(credential_for(&other), None);
         let other_namespace = GlobalArgs {
             namespace: Some("else".into()),
             ..prod
         };
-        assert_eq!(with(&other_namespace), None);
+        assert_eq!(credential_for(&other_namespace), None);
     }
 
     #[test]
@@ -275,15 +275,15 @@ mod tests {
         let global = GlobalArgs::default();
         let same = vars("http://x.test/", "http://X.test:80");
         assert!(Target::resolve(&home, &same, &global).is_ok());
-        let differ = vars("http://x.test", "http://y.test");
-        let e = Target::resolve(&home, &differ, &global).err().unwrap();
+        let conflicting = vars("http://x.test", "http://y.test");
+        let e = Target::resolve(&home, &conflicting, &global).err().unwrap();
         assert!(matches!(e, CliError::Usage(_)), "{e}");
         // A flag overrides both variables.
         let flag = GlobalArgs {
             environment: Some("prod".into()),
             ..global
         };
-        assert!(Target::resolve(&home, &differ, &flag).is_ok());
+        assert!(Target::resolve(&home, &conflicting, &flag).is_ok());
     }
 
     #[test]

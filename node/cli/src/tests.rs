@@ -18,7 +18,7 @@ fn every_command_and_argument_has_help() {
     let mut root = Cli::command();
     root.clone().debug_assert();
     root.build();
-    let mut seen = 0;
+    let mut command_count = 0;
     let mut todo = vec![root];
     while let Some(mut command) = todo.pop() {
         let help = command.render_long_help().to_string();
@@ -29,10 +29,10 @@ fn every_command_and_argument_has_help() {
             let id = argument.get_id();
             assert!(argument.get_help().is_some(), "{name}: {id}");
         }
-        seen += 1;
+        command_count += 1;
         todo.extend(command.get_subcommands().cloned());
     }
-    assert!(seen > 40, "{seen}");
+    assert!(command_count > 40, "{command_count}");
 }
 
 #[test]
@@ -59,10 +59,10 @@ fn old_flag_names_are_hidden_aliases() {
             " https://x.test",
         ),
     ] {
-        let with = |flag: &str| parse(format!("{command} {flag}{value}")).unwrap();
-        assert_eq!(with(old), with(new), "{command} {old}");
+        let parse_with = |flag: &str| parse(format!("{command} {flag}{value}")).unwrap();
+        assert_eq!(parse_with(old), parse_with(new), "{command} {old}");
         assert_ne!(
-            with(old),
+            parse_with(old),
             parse(command.to_owned()).unwrap(),
             "{command} {old}"
         );

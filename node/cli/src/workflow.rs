@@ -316,7 +316,7 @@ fn show(app: &mut App, response: &Response) -> Result<(), CliError> {
 }
 
 fn step_cells(step: WorkflowStep) -> [String; 7] {
-    let took = step
+    let duration_micros = step
         .ended_at
         .map(|at| at.0.saturating_sub(step.started_at.0));
     let result = [
@@ -331,7 +331,7 @@ fn step_cells(step: WorkflowStep) -> [String; 7] {
         step.status,
         step.attempts.to_string(),
         short_time(step.started_at),
-        took.map_or_else(
+        duration_micros.map_or_else(
             || "-".to_owned(),
             |micros| seconds(Duration::from_micros(micros)),
         ),

@@ -8,7 +8,7 @@ use crate::Rng;
 /// The size of the file system that gets filled. The Raft log reserves 32 MiB of it.
 const DISK_MIB: u64 = 256;
 /// Messages that nodes are expected to log at level ERROR.
-const ALLOWED: &[&str] = &[
+const ALLOWED_ERRORS: &[&str] = &[
     // A full disk is one of the injected faults.
     "No space left on device",
     "disk is full",
@@ -43,7 +43,7 @@ pub enum Fault {
 pub struct Chaos {
     net: Net,
     nodes: usize,
-    disks: bool,
+    can_fill_disks: bool,
 }
 
 impl Chaos {
@@ -52,16 +52,16 @@ impl Chaos {
         Self {
             net,
             nodes,
-            disks: SmallDisk::is_permitted(),
+            can_fill_disks: SmallDisk::is_permitted(),
         }
     }
     /// The options for the cluster under test.
     pub fn options(&self) -> Options {
-        let small = self.disks.then_some((self.nodes - 1, DISK_MIB));
+        let small_disk = self.can_fill_disks.then_some((self.nodes - 1, DISK_MIB));
         Options {
             net: self.net,
-            allowed: ALLOWED.iter().map(|text| (*text).to_owned()).collect(),
-            small_disks: small.into_iter().collect(),
+            allowed: ALLOWED_ERRORS.iter().map(|text| (*text).to_owned()).collect(),
+            small_disks: small_disk.into_iter().collect(),
             ..Options::default()
         }
         .several_data_groups()
@@ -74,7 +74,7 @@ impl Chaos {
         if self.net == Net::Namespaces {
             kinds.extend([Cut, CutOneWay, IsolateLeader, Loss, Slow]);
         }
-        if self.disks {
+        if self.can_fill_disks {
             kinds.push(DiskFull);
         }
         for i in (1..kinds.len()).rev() {
@@ -123,13 +123,13 @@ impl Chaos {
             }
             Fault::RestartAllAtNewAddresses => cluster.restart_all_at_new_addresses().await,
             Fault::DiskFull => {
-                let small = self.nodes - 1;
-                cluster.disk(small).fill(rng.below(3));
+                let small_disk_node = self.nodes - 1;
+                cluster.disk(small_disk_node).fill(rng.below(3));
                 sleep_between(rng, 3.0, 5.0).await;
-                cluster.disk(small).free();
+                cluster.disk(small_disk_node).free();
                 // After a full disk, the Raft log rejects writes until the node restarts.
-                cluster.kill(small);
-                cluster.start_node(small).await;
+                cluster.kill(small_disk_node);
+                cluster.start_node(small_disk_node).await;
             }
         }
         cluster.heal();

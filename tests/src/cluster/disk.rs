@@ -56,15 +56,15 @@ impl SmallDisk {
     pub fn fill(&self, leave_mib: u64) {
         let stats = rustix::fs::statvfs(&self.path).expect("the file system's size");
         let free = stats.f_bavail * stats.f_frsize;
-        let mut left = free.saturating_sub(leave_mib << 20);
+        let mut remaining = free.saturating_sub(leave_mib << 20);
         let mut file = File::create(self.path.join("ballast")).expect("the ballast");
         let chunk = vec![0xaau8; 1 << 20];
-        while left > 0 {
-            let next = left.min(chunk.len() as u64) as usize;
-            if file.write_all(&chunk[..next]).is_err() {
+        while remaining > 0 {
+            let length = remaining.min(chunk.len() as u64) as usize;
+            if file.write_all(&chunk[..length]).is_err() {
                 break;
             }
-            left -= next as u64;
+            remaining -= length as u64;
         }
     }
     /// Frees the space that [`Self::fill`] used.

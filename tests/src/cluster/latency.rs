@@ -29,15 +29,15 @@ impl Latency {
             self.clone(),
         );
         tokio::spawn(async move {
-            while let Ok((near, _)) = listener.accept().await {
-                let Ok(far) = TcpStream::connect(target).await else {
+            while let Ok((client, _)) = listener.accept().await {
+                let Ok(server) = TcpStream::connect(target).await else {
                     continue;
                 };
-                let _ = (near.set_nodelay(true), far.set_nodelay(true));
-                let ((from_near, to_near), (from_far, to_far)) =
-                    (near.into_split(), far.into_split());
-                tokio::spawn(latency.clone().forward(from_near, to_far));
-                tokio::spawn(latency.clone().forward(from_far, to_near));
+                let _ = (client.set_nodelay(true), server.set_nodelay(true));
+                let ((from_client, to_client), (from_server, to_server)) =
+                    (client.into_split(), server.into_split());
+                tokio::spawn(latency.clone().forward(from_client, to_server));
+                tokio::spawn(latency.clone().forward(from_server, to_client));
             }
         });
         address
@@ -48,12 +48,12 @@ impl Latency {
         tokio::spawn(async move {
             let mut buffer = vec![0; 64 << 10];
             while let Ok(read @ 1..) = from.read(&mut buffer).await {
-                let arrives = Instant::now() + *self.0.lock();
-                let _ = sender.send((arrives, buffer[..read].to_vec()));
+                let due_at = Instant::now() + *self.0.lock();
+                let _ = sender.send((due_at, buffer[..read].to_vec()));
             }
         });
-        while let Some((arrives, bytes)) = in_flight.recv().await {
-            sleep_until(arrives).await;
+        while let Some((due_at, bytes)) = in_flight.recv().await {
+            sleep_until(due_at).await;
             if to.write_all(&bytes).await.is_err() {
                 return;
             }

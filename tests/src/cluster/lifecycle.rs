@@ -89,7 +89,7 @@ impl Cluster {
     pub async fn await_ready(&mut self, i: usize) -> Duration {
         let name = self.name(i);
         match self.slots[i].node.await_ready().await {
-            Ok(took) => took,
+            Ok(startup_time) => startup_time,
             Err(failure) => panic!(
                 "{name} did not become ready ({:?}); its log:\n{}",
                 failure.status, failure.stderr

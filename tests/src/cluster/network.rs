@@ -250,18 +250,18 @@ impl Links {
                 ("api", "api0", format!("{}/25", self.host(i))),
             ];
             run_in_namespace(&pid, "ip", &["link", "set", "lo", "up"]);
-            for (bridge, inside, address) in links {
-                let outside = format!("{bridge}{i}");
+            for (bridge, node_interface, address) in links {
+                let host_interface = format!("{bridge}{i}");
                 run_or_panic(
                     "ip",
                     &[
-                        "link", "add", &outside, "type", "veth", "peer", "name", inside, "netns",
+                        "link", "add", &host_interface, "type", "veth", "peer", "name", node_interface, "netns",
                         &pid,
                     ],
                 );
-                run_or_panic("ip", &["link", "set", &outside, "master", bridge, "up"]);
-                run_in_namespace(&pid, "ip", &["address", "add", &address, "dev", inside]);
-                run_in_namespace(&pid, "ip", &["link", "set", inside, "up"]);
+                run_or_panic("ip", &["link", "set", &host_interface, "master", bridge, "up"]);
+                run_in_namespace(&pid, "ip", &["address", "add", &address, "dev", node_interface]);
+                run_in_namespace(&pid, "ip", &["link", "set", node_interface, "up"]);
             }
             holder
         });
@@ -299,11 +299,11 @@ impl Links {
             for (from, _) in faults.cut.iter().filter(|(_, to)| *to == i) {
                 rule(format!("ip saddr {}", self.endpoints[*from].mesh.ip()));
             }
-            for (node, matching) in &faults.dropped {
+            for (node, expression) in &faults.dropped {
                 match *node == i {
-                    true => rule(matching.clone()),
+                    true => rule(expression.clone()),
                     false => rule(format!(
-                        "ip saddr {} {matching}",
+                        "ip saddr {} {expression}",
                         self.endpoints[*node].mesh.ip()
                     )),
                 }

@@ -13,7 +13,7 @@ use crate::history::{Action, Event, Outcome, Recorder};
 use crate::node::Gateway;
 
 /// How long a client waits for a response.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The registers that a test uses. Cheap to clone.
 #[derive(Clone)]
@@ -98,7 +98,7 @@ impl Subject for Registers {
                 })
             }
         };
-        let response = crate::client::try_send(request.timeout(PATIENCE)).await;
+        let response = crate::client::try_send(request.timeout(REQUEST_TIMEOUT)).await;
         let is_read = action == Action::Read;
         let outcome = match response {
             Ok(reply) => match reply.status {

@@ -95,17 +95,17 @@ impl Cluster {
         let began = Instant::now();
         loop {
             let status = self.try_status(via).await;
-            let missing = match &status {
+            let mismatch = match &status {
                 Some(status) => condition(status),
                 None => Some("it does not respond".into()),
             };
-            match (missing, status) {
+            match (mismatch, status) {
                 (None, Some(status)) => return status,
-                (missing, status) => assert!(
+                (mismatch, status) => assert!(
                     began.elapsed() < limit,
                     "{} after {limit:?}: {}; status: {status:#?}",
                     self.name(via),
-                    missing.unwrap_or_default()
+                    mismatch.unwrap_or_default()
                 ),
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -118,8 +118,8 @@ impl Cluster {
     /// so clients may keep writing.
     pub async fn converged(&self, expected: Convergence) {
         for i in self.running() {
-            let logs = Mutex::new(BTreeMap::new());
-            self.wait_until(i, |status| missing(status, expected, &mut logs.lock()))
+            let target_indexes = Mutex::new(BTreeMap::new());
+            self.wait_until(i, |status| convergence_problem(status, expected, &mut target_indexes.lock()))
                 .await;
         }
         self.await_same_leaders().await;
@@ -159,11 +159,11 @@ pub(super) fn group_of(status: &ClusterStatus, id: u32) -> Option<&ClusterGroup>
     status.groups.iter().find(|g| g.id == id)
 }
 
-/// Describes why the cluster has not converged. `logs` holds each group's last index at the first check.
-fn missing(
+/// Describes why the cluster has not converged. `target_indexes` holds each group's last index at the first check.
+fn convergence_problem(
     status: &ClusterStatus,
     expected: Convergence,
-    logs: &mut BTreeMap<u32, u64>,
+    target_indexes: &mut BTreeMap<u32, u64>,
 ) -> Option<String> {
     if status.nodes.len() != expected.members {
         return Some(format!("{} members", status.nodes.len()));
@@ -195,7 +195,7 @@ fn missing(
         if group.leader.is_none() {
             return Some(format!("{} has no leader", group.name));
         }
-        let last = *logs.entry(group.id).or_insert(group.last);
+        let last = *target_indexes.entry(group.id).or_insert(group.last);
         if group.applied < last.min(group.last) {
             return Some(format!(
                 "{} has applied {} of {last}",

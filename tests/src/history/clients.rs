@@ -44,14 +44,14 @@ pub async fn client<S: Subject>(
 ) {
     let recorder = subject.recorder();
     // The last values that this client saw, so that its swaps have a chance to succeed.
-    let mut seen: HashMap<S::Key, Option<String>> = HashMap::new();
+    let mut last_values: HashMap<S::Key, Option<String>> = HashMap::new();
     while !*stop.borrow() {
         let key = subject.pick(&mut rng);
         let action = match rng.below(10) {
             0..4 => Action::Read,
             4..7 => Action::Write(recorder.fresh_value(name)),
             _ => Action::Swap {
-                expected: seen.get(&key).cloned().unwrap_or_default(),
+                expected: last_values.get(&key).cloned().unwrap_or_default(),
                 new: recorder.fresh_value(name),
             },
         };
@@ -59,11 +59,11 @@ pub async fn client<S: Subject>(
         let outcome = subject.perform(name, node, &key, action.clone()).await;
         let failed = matches!(outcome, Outcome::Failed | Outcome::Unknown);
         match (action, outcome) {
-            (Action::Read, Outcome::Value(value)) => seen.insert(key, value),
+            (Action::Read, Outcome::Value(value)) => last_values.insert(key, value),
             (Action::Write(new) | Action::Swap { new, .. }, Outcome::Done) => {
-                seen.insert(key, Some(new))
+                last_values.insert(key, Some(new))
             }
-            _ => seen.remove(&key),
+            _ => last_values.remove(&key),
         };
         // A connection to a stopped node fails at once, so back off to avoid a busy loop.
         let pause = if failed { pause * 4 } else { pause };
@@ -144,7 +144,7 @@ mod tests {
                 .all(|times| *times <= OPERATIONS_PER_REGISTER + 1),
             "{used:?}"
         );
-        let known = used.keys().all(|key| rotation.all().contains(key));
-        assert!(known && used.len() >= 10, "{used:?}");
+        let all_are_listed = used.keys().all(|key| rotation.all().contains(key));
+        assert!(all_are_listed && used.len() >= 10, "{used:?}");
     }
 }

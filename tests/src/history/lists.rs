@@ -131,20 +131,20 @@ fn check_key(ops: &[&ListEvent]) -> Vec<String> {
     for group in order.chunk_by(|a, b| a.0 == b.0) {
         for (_, op) in group {
             // An append without a response may take effect long after the client gave up.
-            let ended = !matches!(op.action, ListAction::Tried(_));
-            if let Some(before) = latest
-                && ended
-                && op.end < before.start
+            let is_acknowledged = !matches!(op.action, ListAction::Tried(_));
+            if let Some(predecessor) = latest
+                && is_acknowledged
+                && op.end < predecessor.start
             {
                 violations.push(format!(
                     "the first had ended before the second began, and yet it comes later in the list: {} | {}",
                     describe(op),
-                    describe(before)
+                    describe(predecessor)
                 ));
             }
         }
         for (_, op) in group {
-            if latest.is_none_or(|before| op.start > before.start) {
+            if latest.is_none_or(|predecessor| op.start > predecessor.start) {
                 latest = Some(op);
             }
         }

@@ -59,14 +59,14 @@ fn observed(event: &Event) -> Option<&str> {
 /// The operation that wrote a value, and the end time of the first operation that observed it.
 struct Provenance<'a> {
     writer: Option<&'a Event>,
-    proven_by: u64,
+    first_observed_at: u64,
 }
 
 fn provenances<'a>(events: &[&'a Event]) -> Result<HashMap<&'a str, Provenance<'a>>, String> {
     let mut provenances: HashMap<&str, Provenance<'_>> = HashMap::new();
     let unseen = || Provenance {
         writer: None,
-        proven_by: u64::MAX,
+        first_observed_at: u64::MAX,
     };
     for event in events {
         if let Some(value) = written(&event.action) {
@@ -79,7 +79,7 @@ fn provenances<'a>(events: &[&'a Event]) -> Result<HashMap<&'a str, Provenance<'
         }
         if let Some(value) = observed(event) {
             let provenance = provenances.entry(value).or_insert_with(unseen);
-            provenance.proven_by = provenance.proven_by.min(event.end);
+            provenance.first_observed_at = provenance.first_observed_at.min(event.end);
         }
     }
     prove_chains(events, &mut provenances);
@@ -97,16 +97,16 @@ fn prove_chains(events: &[&Event], provenances: &mut HashMap<&str, Provenance<'_
             else {
                 continue;
             };
-            let proven = provenances
+            let observed_at = provenances
                 .get(new.as_str())
-                .map_or(u64::MAX, |l| l.proven_by);
+                .map_or(u64::MAX, |l| l.first_observed_at);
             let before = expected
                 .as_deref()
                 .and_then(|value| provenances.get_mut(value));
             if let Some(provenance) = before
-                && provenance.proven_by > proven
+                && provenance.first_observed_at > observed_at
             {
-                provenance.proven_by = proven;
+                provenance.first_observed_at = observed_at;
                 changed = true;
             }
         }
@@ -121,7 +121,7 @@ fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
     let provenances = provenances(&events)?;
     // These violations need no search, and get clearer messages here.
     for (value, provenance) in &provenances {
-        if provenance.proven_by == u64::MAX {
+        if provenance.first_observed_at == u64::MAX {
             continue;
         }
         match provenance.writer {
@@ -132,7 +132,7 @@ fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
                     describe(writer)
                 ));
             }
-            Some(writer) if writer.start > provenance.proven_by => {
+            Some(writer) if writer.start > provenance.first_observed_at => {
                 return Err(format!(
                     "{value} was seen before it was written: {}",
                     describe(writer)
@@ -173,15 +173,15 @@ fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
             }
             (action, Outcome::Done | Outcome::Unknown) => {
                 if event.outcome == Outcome::Unknown {
-                    let proven = written(action)
+                    let observed_at = written(action)
                         .and_then(|value| provenances.get(value))
-                        .map_or(u64::MAX, |provenance| provenance.proven_by);
+                        .map_or(u64::MAX, |provenance| provenance.first_observed_at);
                     // No read or failed swap can have observed this write, so omitting it does not change the verdict.
-                    if proven == u64::MAX && event.start > last_mismatch {
+                    if observed_at == u64::MAX && event.start > last_mismatch {
                         continue;
                     }
                     // The write took effect before the first operation that observed it ended.
-                    end = proven;
+                    end = observed_at;
                 }
                 match action {
                     Action::Write(value) => Effect::Set(number(Some(value))),
@@ -227,18 +227,18 @@ fn describe(event: &Event) -> String {
 
 /// Formats the end of the longest valid order, and the operations that could not follow it.
 fn report(events: &[&Event], order: &[usize]) -> String {
-    const SHOWN: usize = 8;
+    const EVENTS_SHOWN_MAX: usize = 8;
     let mut text = format!(
         "not linearizable: {} of {} operations fit into an order. Its end:\n",
         order.len(),
         events.len()
     );
-    for i in &order[order.len().saturating_sub(SHOWN)..] {
+    for i in &order[order.len().saturating_sub(EVENTS_SHOWN_MAX)..] {
         let _ = writeln!(text, "    {}", describe(events[*i]));
     }
     text.push_str("  and none of these can follow:\n");
     let rest = (0..events.len()).filter(|i| !order.contains(i));
-    for i in rest.take(SHOWN) {
+    for i in rest.take(EVENTS_SHOWN_MAX) {
         let _ = writeln!(text, "    {}", describe(events[i]));
     }
     text

@@ -35,8 +35,8 @@ use Outcome::{Done, Failed, Mismatch, Unknown};
 #[test]
 fn possible_histories_are_accepted() {
     let histories: &[(&str, Vec<Event>)] = &[
-        ("nothing", vec![]),
-        ("a read of nothing", vec![read("", 0, 1)]),
+        ("an empty history", vec![]),
+        ("a read of an empty register", vec![read("", 0, 1)]),
         (
             "concurrent reads may see old and new in either order of their starts",
             vec![
@@ -101,7 +101,7 @@ fn possible_histories_are_accepted() {
             ],
         ),
         (
-            "an unknown swap between two done ones",
+            "an unknown swap between two acknowledged swaps",
             vec![
                 swap("", "a", Done, 0, 1),
                 swap("a", "b", Unknown, 2, 3),
@@ -111,8 +111,8 @@ fn possible_histories_are_accepted() {
         ),
     ];
     for (name, history) in histories {
-        let found = check(history);
-        assert!(found.is_empty(), "{name}: {}", found[0]);
+        let violations = check(history);
+        assert!(violations.is_empty(), "{name}: {}", violations[0]);
     }
 }
 
@@ -146,7 +146,7 @@ fn impossible_histories_are_rejected() {
             ],
         ),
         (
-            "an unknown write that comes back after another was seen over it",
+            "an unknown write that reappears after it was overwritten",
             vec![
                 write("a", Unknown, 0, 1),
                 read("a", 2, 3),
@@ -167,7 +167,7 @@ fn impossible_histories_are_rejected() {
             ],
         ),
         (
-            "a swap that was rejected although nothing else was there",
+            "a swap that was rejected although its expected value matched",
             vec![write("a", Done, 0, 1), swap("a", "b", Mismatch, 2, 3)],
         ),
         (
@@ -198,26 +198,26 @@ fn keys_are_checked_independently() {
         event.key = "other".into();
     }
     bad.append(&mut good);
-    let found = check(&bad);
-    assert_eq!(found.len(), 1);
-    assert_eq!(found[0].key, "k");
+    let violations = check(&bad);
+    assert_eq!(violations.len(), 1);
+    assert_eq!(violations[0].key, "k");
     assert!(
-        found[0].to_string().contains("not linearizable"),
+        violations[0].to_string().contains("not linearizable"),
         "{}",
-        found[0]
+        violations[0]
     );
 }
 
 /// Simulates a register sequentially, then widens each operation's time interval. The history stays linearizable.
 fn simulate(choices: &[(u8, u8, u8, u8)], key: &str) -> Vec<Event> {
     let mut state: Option<String> = None;
-    let mut past: Vec<Option<String>> = vec![None];
+    let mut past_values: Vec<Option<String>> = vec![None];
     let mut events = Vec::new();
     for (i, (kind, roll, before, after)) in choices.iter().enumerate() {
         let at = 1_000 + i as u64 * 10;
         let new = format!("v{i}");
         let guess = match roll % 3 {
-            0 => past[usize::from(*before) % past.len()].clone(),
+            0 => past_values[usize::from(*before) % past_values.len()].clone(),
             _ => state.clone(),
         };
         let action = match kind % 4 {
@@ -229,21 +229,21 @@ fn simulate(choices: &[(u8, u8, u8, u8)], key: &str) -> Vec<Event> {
             },
         };
         // One operation in eight gets no response. Half of these still take effect.
-        let unknown = roll % 8 == 7;
-        let happens = !unknown || roll % 16 == 7;
+        let is_unacknowledged = roll % 8 == 7;
+        let takes_effect = !is_unacknowledged || roll % 16 == 7;
         let outcome = match &action {
             Action::Read => Outcome::Value(state.clone()),
-            Action::Write(_) if happens => Done,
-            Action::Swap { expected, .. } if happens && *expected != state => Mismatch,
-            Action::Swap { .. } if happens => Done,
+            Action::Write(_) if takes_effect => Done,
+            Action::Swap { expected, .. } if takes_effect && *expected != state => Mismatch,
+            Action::Swap { .. } if takes_effect => Done,
             _ => Unknown,
         };
         if outcome == Done {
             state = Some(new);
-            past.push(state.clone());
+            past_values.push(state.clone());
         }
         let outcome = match outcome {
-            _ if unknown && action != Action::Read => Unknown,
+            _ if is_unacknowledged && action != Action::Read => Unknown,
             other => other,
         };
         let end = if outcome == Unknown {
@@ -273,8 +273,8 @@ proptest! {
 
     #[test]
     fn simulated_histories_are_accepted(choices in choices(1..120)) {
-        let found = check(&simulate(&choices, "k"));
-        prop_assert!(found.is_empty(), "{}", found[0]);
+        let violations = check(&simulate(&choices, "k"));
+        prop_assert!(violations.is_empty(), "{}", violations[0]);
     }
 
     #[test]
@@ -319,7 +319,7 @@ proptest! {
 }
 
 #[test]
-fn ten_thousand_operations_take_seconds() {
+fn ten_thousand_operations_are_checked_within_seconds() {
     let mut seed = crate::Rng::new(7);
     let mut events = Vec::new();
     for key in 0..80 {
@@ -332,8 +332,8 @@ fn ten_thousand_operations_take_seconds() {
         events.extend(simulate(&choices, &format!("k{key}")));
     }
     let began = Instant::now();
-    let found = check(&events);
-    assert!(found.is_empty(), "{}", found[0]);
+    let violations = check(&events);
+    assert!(violations.is_empty(), "{}", violations[0]);
     assert!(
         began.elapsed() < Duration::from_secs(20),
         "{:?}",

@@ -20,7 +20,7 @@ pub(super) enum Effect {
 }
 
 impl Effect {
-    fn is_pure(self) -> bool {
+    fn is_read_only(self) -> bool {
         matches!(self, Self::Is(_) | Self::IsNot(_))
     }
     fn apply(self, state: u32) -> Option<u32> {
@@ -43,7 +43,7 @@ pub(super) struct Step {
 }
 
 impl Step {
-    fn optional(&self) -> bool {
+    fn is_optional(&self) -> bool {
         self.end == u64::MAX
     }
 }
@@ -115,7 +115,7 @@ impl Search<'_> {
         // No alternative needs to be tried.
         let read_only = found.iter().copied().find(|i| {
             let effect = self.steps[*i].effect;
-            effect.is_pure() && effect.apply(self.state).is_some()
+            effect.is_read_only() && effect.apply(self.state).is_some()
         });
         if let Some(read_only) = read_only {
             return vec![read_only];
@@ -128,7 +128,7 @@ impl Search<'_> {
     fn push(&mut self, i: usize, state: u32) {
         self.placed[i] = true;
         self.order.push(i);
-        self.remaining -= usize::from(!self.steps[i].optional());
+        self.remaining -= usize::from(!self.steps[i].is_optional());
         self.state = state;
         while self.placed.get(self.low) == Some(&true) {
             self.low += 1;
@@ -139,7 +139,7 @@ impl Search<'_> {
         if let Some(i) = self.order.pop() {
             self.placed[i] = false;
             self.low = self.low.min(i);
-            self.remaining += usize::from(!self.steps[i].optional());
+            self.remaining += usize::from(!self.steps[i].is_optional());
             self.state = state;
         }
     }
@@ -159,20 +159,20 @@ pub(super) fn search(steps: &[Step]) -> Verdict {
         steps,
         placed: vec![false; steps.len()],
         low: 0,
-        remaining: steps.iter().filter(|step| !step.optional()).count(),
+        remaining: steps.iter().filter(|step| !step.is_optional()).count(),
         state: 0,
         order: Vec::new(),
     };
     let mut seen = HashSet::new();
-    let mut best = Vec::new();
+    let mut longest_order = Vec::new();
     let mut frames = vec![Frame {
         state: 0,
         untried: search.candidates().into_iter(),
     }];
-    let mut tried = 0u64;
+    let mut attempts = 0u64;
     while search.remaining > 0 {
         let Some(frame) = frames.last_mut() else {
-            return Verdict::Impossible(best);
+            return Verdict::Impossible(longest_order);
         };
         let Some(next) = frame.untried.next() else {
             frames.pop();
@@ -181,8 +181,8 @@ pub(super) fn search(steps: &[Step]) -> Verdict {
             }
             continue;
         };
-        tried += 1;
-        if tried > STEPS_MAX {
+        attempts += 1;
+        if attempts > STEPS_MAX {
             return Verdict::GaveUp;
         }
         let before = frame.state;
@@ -190,8 +190,8 @@ pub(super) fn search(steps: &[Step]) -> Verdict {
             continue;
         };
         search.push(next, after);
-        if search.order.len() > best.len() {
-            best.clone_from(&search.order);
+        if search.order.len() > longest_order.len() {
+            longest_order.clone_from(&search.order);
         }
         if seen.insert(search.config()) {
             frames.push(Frame {

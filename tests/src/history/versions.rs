@@ -63,25 +63,25 @@ pub fn check(history: &[VersionEvent]) -> Vec<String> {
         let (Some(before), value) = (newest, next.value()) else {
             continue;
         };
-        let stale = match next.change {
+        let is_stale = match next.change {
             Change::Incremented(_) => value <= before.value(),
             _ => value < before.value(),
         };
-        if stale {
+        if is_stale {
             violations.push(format!(
                 "it went back: {before:?} ended before {next:?} began"
             ));
         }
     }
-    let mut raised: Vec<(u64, &VersionEvent)> = history
+    let mut increments: Vec<(u64, &VersionEvent)> = history
         .iter()
         .filter_map(|v| match v.change {
             Change::Incremented(value) => Some((value, v)),
             _ => None,
         })
         .collect();
-    raised.sort_by_key(|(value, _)| *value);
-    for pair in raised.windows(2) {
+    increments.sort_by_key(|(value, _)| *value);
+    for pair in increments.windows(2) {
         if pair[0].0 == pair[1].0 {
             violations.push(format!(
                 "given out twice: {:?} and {:?}",

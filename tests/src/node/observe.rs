@@ -57,20 +57,20 @@ impl Node {
     /// Returns the log's panics, and the ERROR lines that the test has not allowed.
     pub(super) fn unexpected_log_lines(&self) -> Vec<String> {
         let allowed = self.allowed.lock();
-        let mut found = Vec::new();
+        let mut unexpected = Vec::new();
         for start in 1..=self.starts {
             for line in self.log_of(start).lines() {
                 let panicked =
                     line.contains("panicked at") || line.contains("has overflowed its stack");
-                let error = serde_json::from_str::<serde_json::Value>(line)
+                let is_error = serde_json::from_str::<serde_json::Value>(line)
                     .is_ok_and(|entry| entry["level"] == "ERROR");
                 let is_allowed = self.failed_starts.contains(&start)
                     || allowed.iter().any(|text| line.contains(text.as_str()));
-                if panicked || (error && !is_allowed) {
-                    found.push(line.to_owned());
+                if panicked || (is_error && !is_allowed) {
+                    unexpected.push(line.to_owned());
                 }
             }
         }
-        found
+        unexpected
     }
 }

@@ -132,7 +132,7 @@ impl Node {
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("killing the node");
-            let status = child.wait().expect("the node's end");
+            let status = child.wait().expect("waiting for the node to exit");
             assert!(
                 status.signal() == Some(9) || status.success(),
                 "the node had ended by itself before it was killed: {status}\n{}",
@@ -198,7 +198,7 @@ impl Node {
     /// Restarts the node on the same data directory, and returns its startup time.
     pub async fn start_again(&mut self) -> Duration {
         match self.try_start_again().await {
-            Ok(took) => took,
+            Ok(startup_time) => startup_time,
             Err(failure) => panic!(
                 "the node did not start again ({:?}); its stderr:\n{}",
                 failure.status, failure.stderr

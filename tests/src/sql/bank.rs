@@ -17,16 +17,16 @@ use crate::Rng;
 const ACCOUNTS: u64 = 8;
 const BALANCE: i64 = 100;
 const TOTAL: i64 = ACCOUNTS as i64 * BALANCE;
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const SUM: &str = "SELECT sum(balance) AS total, count(*) AS accounts FROM accounts";
 
 /// One bank, through several nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct Bank {
     nodes: Arc<Vec<Database>>,
-    next: Arc<AtomicU64>,
+    next_id: Arc<AtomicU64>,
     /// The transfers with a known outcome, by id: `true` if acknowledged, `false` if rejected or rolled back.
-    known: Arc<Mutex<BTreeMap<u64, bool>>>,
+    outcomes: Arc<Mutex<BTreeMap<u64, bool>>>,
     reads: Arc<AtomicU64>,
 }
 
@@ -52,11 +52,11 @@ impl Bank {
         for node in nodes {
             super::replicas::caught_up(node).await;
         }
-        let nodes = nodes.iter().map(|db| db.clone().timeout(PATIENCE));
+        let nodes = nodes.iter().map(|db| db.clone().timeout(REQUEST_TIMEOUT));
         Self {
             nodes: Arc::new(nodes.collect()),
-            next: Arc::default(),
-            known: Arc::default(),
+            next_id: Arc::default(),
+            outcomes: Arc::default(),
             reads: Arc::default(),
         }
     }
@@ -80,7 +80,7 @@ impl Bank {
     }
 
     async fn transfer(&self, node: usize, rng: &mut Rng) {
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let source = rng.below(ACCOUNTS);
         let target = (source + 1 + rng.below(ACCOUNTS - 1)) % ACCOUNTS;
         // Some amounts exceed the balance, so the CHECK constraint rolls the transfer back.
@@ -113,16 +113,16 @@ impl Bank {
                     "a query must see its transaction's writes, and no concurrent writes: {results:?}"
                 );
                 check_sum(&rows_of(&results[4])[0]);
-                self.known.lock().insert(id, true);
+                self.outcomes.lock().insert(id, true);
             }
             SqlOutcome::Failed(status, body) => {
                 assert_eq!(status, 409, "{body}");
                 assert_eq!(body["status"], "rollback", "{body}");
                 assert_eq!(body["failed_index"], 2, "{body}");
-                self.known.lock().insert(id, false);
+                self.outcomes.lock().insert(id, false);
             }
             SqlOutcome::Rejected(_) => {
-                self.known.lock().insert(id, false);
+                self.outcomes.lock().insert(id, false);
             }
             SqlOutcome::Unknown(_) => {}
         }
@@ -144,7 +144,7 @@ impl Bank {
     /// Asserts that every node has all acknowledged transfers and no rejected transfer, and that the balances match
     /// them.
     pub async fn verify(&self) {
-        let known = self.known.lock().clone();
+        let outcomes = self.outcomes.lock().clone();
         for (node, db) in self.nodes.iter().enumerate() {
             let mut tries = 0;
             while !self.read(node, "linearizable").await {
@@ -155,7 +155,7 @@ impl Bank {
             assert!(self.read(node, "none").await && self.read(node, "weak").await);
             let db = db.clone().timeout(Duration::from_secs(15));
             let stored = self.transfers(&db).await;
-            for (id, acknowledged) in &known {
+            for (id, acknowledged) in &outcomes {
                 assert_eq!(
                     stored.contains(id),
                     *acknowledged,
@@ -168,7 +168,7 @@ impl Bank {
                     }
                 );
             }
-            let wrong = db
+            let mismatches = db
                 .query_at(
                     "none",
                     "SELECT count(*) AS n FROM accounts AS a WHERE balance <> ? \
@@ -178,25 +178,25 @@ impl Bank {
                 )
                 .await
                 .done();
-            assert_eq!(wrong[0]["n"], 0, "balances without transfers");
+            assert_eq!(mismatches[0]["n"], 0, "balances must match the transfers");
         }
-        let done = known.values().filter(|done| **done).count();
+        let committed = outcomes.values().filter(|committed| **committed).count();
         println!(
-            "bank: {} transfers tried, {done} acknowledged, {} reads",
-            self.next.load(Ordering::Relaxed),
+            "bank: {} transfers tried, {committed} acknowledged, {} reads",
+            self.next_id.load(Ordering::Relaxed),
             self.reads.load(Ordering::Relaxed)
         );
-        assert!(done > 20, "too few transfers succeeded");
+        assert!(committed > 20, "too few transfers succeeded");
     }
 
     async fn transfers(&self, db: &Database) -> BTreeSet<u64> {
-        let (mut all, mut after) = (BTreeSet::new(), -1);
+        let (mut ids, mut after) = (BTreeSet::new(), -1);
         loop {
             let sql = "SELECT id FROM transfers WHERE id > ? ORDER BY id LIMIT 5000";
             let rows = db.query_at("none", sql, vec![json!(after)]).await.done();
-            all.extend(rows.iter().filter_map(|row| row["id"].as_u64()));
+            ids.extend(rows.iter().filter_map(|row| row["id"].as_u64()));
             let Some(last) = rows.last() else {
-                return all;
+                return ids;
             };
             after = last["id"].as_i64().unwrap_or(i64::MAX);
         }

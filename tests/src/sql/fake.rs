@@ -36,7 +36,7 @@ enum Flaw {
 
 struct Server {
     conn: Mutex<rusqlite::Connection>,
-    old: Mutex<rusqlite::Connection>,
+    stale_copy: Mutex<rusqlite::Connection>,
     flaw: Flaw,
     calls: AtomicU64,
 }
@@ -78,7 +78,7 @@ impl Server {
         let memory = || Mutex::new(rusqlite::Connection::open_in_memory().unwrap());
         let server = Arc::new(Self {
             conn: memory(),
-            old: memory(),
+            stale_copy: memory(),
             flaw,
             calls: AtomicU64::new(0),
         });
@@ -109,11 +109,11 @@ impl Server {
         let unknown_outcome = (503, json!({ "error": { "retryable": false } }));
         match path {
             "/v1/rqlite/query" => {
-                let old = self.old.lock();
+                let stale_copy = self.stale_copy.lock();
                 let stale = self.should_inject(Flaw::Stale, 7);
-                let (_, items) = run(if stale { &old } else { &conn }, body).unwrap();
+                let (_, items) = run(if stale { &stale_copy } else { &conn }, body).unwrap();
                 if !stale && self.calls.load(Ordering::Relaxed).is_multiple_of(3) {
-                    drop(old);
+                    drop(stale_copy);
                     self.save_stale_copy(&conn);
                 }
                 (200, json!({ "count": items.len(), "items": items }))
@@ -159,8 +159,8 @@ impl Server {
 
     /// Copies the database, for later stale reads.
     fn save_stale_copy(&self, conn: &rusqlite::Connection) {
-        let mut old = self.old.lock();
-        let backup = rusqlite::backup::Backup::new(conn, &mut old).unwrap();
+        let mut stale_copy = self.stale_copy.lock();
+        let backup = rusqlite::backup::Backup::new(conn, &mut stale_copy).unwrap();
         backup
             .run_to_completion(10_000, Duration::ZERO, None)
             .unwrap();
@@ -238,8 +238,8 @@ async fn registers_and_lists(flaw: Flaw) -> (usize, usize, usize) {
     rows.final_reads().await;
     lists.final_reads().await;
     let events = recorder.events();
-    let swaps = events.iter().filter(|e| e.outcome == Outcome::Mismatch);
-    assert!(swaps.count() > 5, "swaps fail sometimes");
+    let failed_swaps = events.iter().filter(|e| e.outcome == Outcome::Mismatch);
+    assert!(failed_swaps.count() > 5, "too few swaps found a mismatch");
     let unknown = events.iter().filter(|e| e.outcome == Outcome::Unknown);
     let unknown = unknown.count();
     let violations = history::check(&events).len();
@@ -286,7 +286,7 @@ async fn bank(flaw: Flaw) -> Result<(), tokio::task::JoinError> {
 #[tokio::test(flavor = "multi_thread")]
 async fn bank_workload_detects_torn_transactions() {
     bank(Flaw::None).await.unwrap();
-    assert!(bank(Flaw::Torn).await.is_err(), "money went missing");
+    assert!(bank(Flaw::Torn).await.is_err(), "a torn transfer must be detected");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -311,8 +311,8 @@ async fn dumps_show_every_row() {
     let dump = super::replicas::dump(&database, "none").await;
     assert!(!dump.contains("_orama"), "internal tables must be omitted");
     assert!(dump.contains(r#"b {"rowid_":7,"v":"seven"}"#), "{dump}");
-    let of_a: Vec<&str> = dump.lines().filter(|l| l.starts_with("a ")).collect();
-    assert_eq!(of_a, [r#"a {"k":"x","n":1}"#, r#"a {"k":"x","n":2}"#]);
+    let rows_of_a: Vec<&str> = dump.lines().filter(|l| l.starts_with("a ")).collect();
+    assert_eq!(rows_of_a, [r#"a {"k":"x","n":1}"#, r#"a {"k":"x","n":2}"#]);
     assert_eq!(dump.lines().filter(|l| l.starts_with("b ")).count(), 1602);
     let failed = database.transaction(&[Op::exec("SELEC", vec![])]).await;
     assert!(matches!(failed, SqlOutcome::Failed(409, _)));

@@ -15,7 +15,7 @@ use crate::history::lists::{ListAction, ListEvent};
 
 /// A list is replaced at about this length, because every read returns all its elements.
 const ELEMENTS_PER_LIST: u64 = 300;
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The table that holds the lists.
 pub const TABLE: &str =
@@ -27,18 +27,18 @@ pub struct Lists {
     recorder: Recorder,
     nodes: Arc<Vec<Database>>,
     history: Arc<Mutex<Vec<ListEvent>>>,
-    used: Arc<AtomicU64>,
+    operation_count: Arc<AtomicU64>,
 }
 
 impl Lists {
     /// All `nodes` must refer to the same database.
     pub fn new(nodes: &[Database], recorder: &Recorder) -> Self {
-        let nodes = nodes.iter().map(|db| db.clone().timeout(PATIENCE));
+        let nodes = nodes.iter().map(|db| db.clone().timeout(REQUEST_TIMEOUT));
         Self {
             recorder: recorder.clone(),
             nodes: Arc::new(nodes.collect()),
             history: Arc::default(),
-            used: Arc::default(),
+            operation_count: Arc::default(),
         }
     }
     /// The operations recorded so far.
@@ -56,8 +56,8 @@ impl Lists {
     ) {
         while !*stop.borrow() {
             // Two lists at a time.
-            let used = self.used.fetch_add(1, Ordering::Relaxed);
-            let key = 2 * (used / (4 * ELEMENTS_PER_LIST)) + rng.below(2);
+            let operation_count = self.operation_count.fetch_add(1, Ordering::Relaxed);
+            let key = 2 * (operation_count / (4 * ELEMENTS_PER_LIST)) + rng.below(2);
             let node = rng.below(self.nodes.len() as u64) as usize;
             if rng.below(2) == 0 {
                 self.read(&name, node, key).await;
@@ -75,8 +75,8 @@ impl Lists {
         let sql = "INSERT INTO lists(k, v) VALUES (?, ?) ON CONFLICT(k) DO UPDATE SET v = v || excluded.v";
         let args = vec![json!(key), json!(format!("{element} "))];
         let action = match db.exec(sql, args).await {
-            SqlOutcome::Done(done) => {
-                assert_eq!(done.rows_affected, 1, "{sql}");
+            SqlOutcome::Done(result) => {
+                assert_eq!(result.rows_affected, 1, "{sql}");
                 ListAction::Appended(element)
             }
             SqlOutcome::Failed(status, body) => panic!("{sql}: {status} {body}"),
@@ -113,7 +113,7 @@ impl Lists {
 
     /// Reads every list through every node, retrying until it succeeds.
     pub async fn final_reads(&self) {
-        let last = 2 * (self.used.load(Ordering::Relaxed) / (4 * ELEMENTS_PER_LIST)) + 1;
+        let last = 2 * (self.operation_count.load(Ordering::Relaxed) / (4 * ELEMENTS_PER_LIST)) + 1;
         for key in 0..=last {
             for node in 0..self.nodes.len() {
                 let mut tries = 0;

@@ -24,7 +24,7 @@ use crate::Tenant;
 use crate::client::{Reply, try_send};
 
 /// The default request timeout. It is longer than a healthy node takes to respond.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The outcome of a statement, as far as the response proves it.
 #[derive(Debug, Clone, PartialEq)]
@@ -122,7 +122,7 @@ impl Database {
     pub fn for_tenant(tenant: &Tenant) -> Self {
         Self {
             tenant: tenant.clone(),
-            timeout: PATIENCE,
+            timeout: REQUEST_TIMEOUT,
         }
     }
     /// Sets the request timeout. A request that times out has an unknown outcome.
@@ -228,9 +228,9 @@ fn executed(body: &Value) -> Executed {
     }
 }
 
-fn map<T, U>(outcome: SqlOutcome<T>, with: impl FnOnce(T) -> U) -> SqlOutcome<U> {
+fn map<T, U>(outcome: SqlOutcome<T>, convert: impl FnOnce(T) -> U) -> SqlOutcome<U> {
     match outcome {
-        SqlOutcome::Done(done) => SqlOutcome::Done(with(done)),
+        SqlOutcome::Done(done) => SqlOutcome::Done(convert(done)),
         SqlOutcome::Failed(status, body) => SqlOutcome::Failed(status, body),
         SqlOutcome::Rejected(reason) => SqlOutcome::Rejected(reason),
         SqlOutcome::Unknown(reason) => SqlOutcome::Unknown(reason),

@@ -88,9 +88,9 @@ impl Cluster {
     }
     /// The replicas of a namespace's database, as node `via` reports them.
     pub async fn replicas_of(&self, via: usize, group: u32, namespace: &str) -> Vec<Replica> {
-        let mut all = self.databases(via, group).await.unwrap_or_default();
-        all.retain(|d| d.namespace == namespace);
-        all
+        let mut replicas = self.databases(via, group).await.unwrap_or_default();
+        replicas.retain(|d| d.namespace == namespace);
+        replicas
     }
 
     /// Waits until a database has `count` unfenced replicas with the same index and hash, and returns them.
@@ -106,11 +106,11 @@ impl Cluster {
         let began = Instant::now();
         let group = self.group_of(via, namespace).await;
         loop {
-            let all = self.replicas_of(via, group, namespace).await;
+            let replicas = self.replicas_of(via, group, namespace).await;
             if !expect_fencing {
-                let mut seen: BTreeMap<u64, &Replica> = BTreeMap::new();
-                for replica in &all {
-                    let other = *seen.entry(replica.applied).or_insert(replica);
+                let mut by_index: BTreeMap<u64, &Replica> = BTreeMap::new();
+                for replica in &replicas {
+                    let other = *by_index.entry(replica.applied).or_insert(replica);
                     assert_eq!(
                         other.hash, replica.hash,
                         "{namespace} differs at index {}: {other:?} {replica:?}",
@@ -119,16 +119,16 @@ impl Cluster {
                     assert_eq!(replica.fenced, None, "{replica:?}");
                 }
             }
-            let equal = all.len() == count
-                && all.iter().all(|d| {
-                    d.fenced.is_none() && (d.applied, &d.hash) == (all[0].applied, &all[0].hash)
+            let equal = replicas.len() == count
+                && replicas.iter().all(|d| {
+                    d.fenced.is_none() && (d.applied, &d.hash) == (replicas[0].applied, &replicas[0].hash)
                 });
             if equal {
-                return all;
+                return replicas;
             }
             assert!(
                 began.elapsed() < crate::PATIENCE,
-                "the replicas of {namespace} are not equal in time: {all:#?}"
+                "the replicas of {namespace} are not equal in time: {replicas:#?}"
             );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -161,9 +161,9 @@ impl Cluster {
                 Some((other, expected)) => {
                     if *expected != dump {
                         let pair = expected.lines().zip(dump.lines());
-                        let differs = pair.enumerate().find(|(_, (a, b))| a != b);
+                        let first_difference = pair.enumerate().find(|(_, (a, b))| a != b);
                         panic!(
-                            "{} differs between {} and {}: {differs:?}; {} and {} bytes",
+                            "{} differs between {} and {}: {first_difference:?}; {} and {} bytes",
                             tenant.namespace,
                             self.name(*other),
                             self.name(*node),
@@ -179,7 +179,7 @@ impl Cluster {
 }
 
 /// The number of rows that a dump reads per query.
-const PAGE: usize = 500;
+const PAGE_ROWS: usize = 500;
 
 /// Dumps everything that the tenant can see: the schema, then each table's rows in key order.
 pub async fn dump(database: &Database, level: &str) -> String {
@@ -196,16 +196,16 @@ pub async fn dump(database: &Database, level: &str) -> String {
     for row in &schema {
         let _ = writeln!(out, "{row}");
     }
-    let number = database
+    let user_version = database
         .query_at(level, "PRAGMA user_version", vec![])
         .await
         .done();
-    let _ = writeln!(out, "user_version {number:?}");
+    let _ = writeln!(out, "user_version {user_version:?}");
     let tables = schema.iter().filter(|row| row["type"] == "table");
     for table in tables {
         let (name, sql) = (text(&table["name"]), text(&table["sql"]));
-        let rowid = !sql.to_uppercase().contains("WITHOUT ROWID");
-        let (columns, order) = match rowid {
+        let has_rowid = !sql.to_uppercase().contains("WITHOUT ROWID");
+        let (columns, order) = match has_rowid {
             // Rowids must match across replicas too.
             true => ("rowid AS rowid_, *", "rowid"),
             false => ("*", "1, 2"),
@@ -213,14 +213,14 @@ pub async fn dump(database: &Database, level: &str) -> String {
         let mut offset = 0;
         loop {
             let query = format!(
-                "SELECT {columns} FROM \"{name}\" ORDER BY {order} LIMIT {PAGE} OFFSET {offset}"
+                "SELECT {columns} FROM \"{name}\" ORDER BY {order} LIMIT {PAGE_ROWS} OFFSET {offset}"
             );
             let rows = database.query_at(level, &query, vec![]).await.done();
             for row in &rows {
                 let _ = writeln!(out, "{name} {row}");
             }
             offset += rows.len();
-            if rows.len() < PAGE {
+            if rows.len() < PAGE_ROWS {
                 break;
             }
         }

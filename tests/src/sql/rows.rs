@@ -15,7 +15,7 @@ use crate::history::clients::{self, Rotation, Subject};
 use crate::history::{Action, Event, Outcome, Recorder};
 
 /// How long a client waits for a response.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The table that holds the registers.
 pub const TABLE: &str = "CREATE TABLE IF NOT EXISTS registers(k TEXT PRIMARY KEY, v TEXT)";
@@ -31,7 +31,7 @@ pub struct Rows {
 impl Rows {
     /// Uses `width` rows at a time. All `nodes` must refer to the same database.
     pub fn new(nodes: &[Database], width: usize, recorder: &Recorder) -> Self {
-        let nodes = nodes.iter().map(|db| db.clone().timeout(PATIENCE));
+        let nodes = nodes.iter().map(|db| db.clone().timeout(REQUEST_TIMEOUT));
         Self {
             recorder: recorder.clone(),
             nodes: Arc::new(nodes.collect()),
@@ -52,9 +52,9 @@ impl Rows {
 
     async fn write(&self, db: &Database, sql: &str, args: Vec<Value>) -> Outcome {
         match db.exec(sql, args).await {
-            SqlOutcome::Done(done) if done.rows_affected == 1 => Outcome::Done,
-            SqlOutcome::Done(done) => {
-                assert_eq!(done.rows_affected, 0, "one row, or none: {sql}");
+            SqlOutcome::Done(result) if result.rows_affected == 1 => Outcome::Done,
+            SqlOutcome::Done(result) => {
+                assert_eq!(result.rows_affected, 0, "one row, or none: {sql}");
                 Outcome::Mismatch
             }
             SqlOutcome::Failed(status, body) => panic!("{sql}: {status} {body}"),

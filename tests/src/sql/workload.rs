@@ -218,7 +218,7 @@ impl Workload {
             "INSERT INTO audit(what, dice) VALUES (?, random())",
             vec![name.clone()],
         );
-        let undone = Op::exec(
+        let rolled_back_insert = Op::exec(
             "INSERT INTO pairs(a, b, c) VALUES ('undone in a transaction', ?, datetime('now'))",
             vec![number.clone()],
         );
@@ -242,13 +242,13 @@ impl Workload {
             2 => Statement {
                 kind: "transaction that rolls back",
                 expect: Expect::Fails,
-                ops: vec![undone, Op::exec("INSERT INTO nowhere VALUES (1)", vec![])],
+                ops: vec![rolled_back_insert, Op::exec("INSERT INTO nowhere VALUES (1)", vec![])],
             },
             3 => Statement {
                 kind: "transaction with or rollback",
                 expect: Expect::Fails,
                 ops: vec![
-                    undone,
+                    rolled_back_insert,
                     Op::exec(
                         "INSERT OR ROLLBACK INTO pairs VALUES ('undone', 1, 0), ('undone', 1, 0)",
                         vec![],
@@ -259,7 +259,7 @@ impl Workload {
                 kind: "transaction with a query that fails",
                 expect: Expect::Fails,
                 ops: vec![
-                    undone,
+                    rolled_back_insert,
                     Op::query("SELECT abs(-9223372036854775808)", vec![]),
                 ],
             },
@@ -375,11 +375,11 @@ impl Tally {
     }
     /// Merges another client's tally.
     pub fn add(&mut self, other: Self) {
-        for (kind, (expect, done, failed, reason)) in other.kinds {
+        for (kind, (expect, successes, failures, reason)) in other.kinds {
             let entry = self.kinds.entry(kind).or_default();
             entry.0 = expect;
-            entry.1 += done;
-            entry.2 += failed;
+            entry.1 += successes;
+            entry.2 += failures;
             if !reason.is_empty() {
                 entry.3 = reason;
             }
@@ -394,13 +394,13 @@ impl Tally {
     /// Returns the unexpected outcomes. A kind that never succeeded is reported only after at least `tries` attempts.
     pub fn check(&self, tries: u64) -> Vec<String> {
         let mut unexpected = Vec::new();
-        for (kind, (expect, done, failed, reason)) in &self.kinds {
+        for (kind, (expect, successes, failures, reason)) in &self.kinds {
             match expect {
-                Some(Expect::Done) if *done == 0 && *failed >= tries => {
+                Some(Expect::Done) if *successes == 0 && *failures >= tries => {
                     unexpected.push(format!("{kind:?} never succeeded: {reason}"));
                 }
-                Some(Expect::Fails | Expect::Denied) if *done > 0 => {
-                    unexpected.push(format!("{kind:?} succeeded {done} times"));
+                Some(Expect::Fails | Expect::Denied) if *successes > 0 => {
+                    unexpected.push(format!("{kind:?} succeeded {successes} times"));
                 }
                 _ => {}
             }
@@ -409,8 +409,8 @@ impl Tally {
     }
     /// Formats a human-readable table.
     pub fn table(&self) -> String {
-        let line = |(kind, (_, done, failed, _)): (&&str, &(_, u64, u64, String))| {
-            format!("  {kind}: {done} done, {failed} failed\n")
+        let line = |(kind, (_, successes, failures, _)): (&&str, &(_, u64, u64, String))| {
+            format!("  {kind}: {successes} done, {failures} failed\n")
         };
         self.kinds.iter().map(line).collect()
     }

@@ -75,12 +75,12 @@ impl AwsSettings {
             return Ok(self);
         };
         let mut profile = self.profile(name)?;
-        let mut wanted = vec![
+        let mut key_to_variable = vec![
             ("region", "AWS_DEFAULT_REGION"),
             ("ca_bundle", "AWS_CA_BUNDLE"),
         ];
         if self.endpoint().is_none() {
-            wanted.push(("endpoint_url", "AWS_ENDPOINT_URL"));
+            key_to_variable.push(("endpoint_url", "AWS_ENDPOINT_URL"));
         }
         if !self.has_credentials() {
             if profile.is_empty() {
@@ -95,13 +95,13 @@ impl AwsSettings {
                 )));
             }
             self.0.remove("AWS_SESSION_TOKEN");
-            wanted.extend([
+            key_to_variable.extend([
                 ("aws_access_key_id", "AWS_ACCESS_KEY_ID"),
                 ("aws_secret_access_key", "AWS_SECRET_ACCESS_KEY"),
                 ("aws_session_token", "AWS_SESSION_TOKEN"),
             ]);
         }
-        for (key, variable) in wanted {
+        for (key, variable) in key_to_variable {
             if let Some(value) = profile.remove(key) {
                 self.0.entry(variable.to_owned()).or_insert(value);
             }
@@ -194,16 +194,16 @@ fn scheme(url: &str) -> Option<String> {
 fn section(text: &str, name: &str) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
     // A setting is nested if it is indented further than the previous top-level setting.
-    let (mut is_inside, mut outer_indent) = (false, usize::MAX);
+    let (mut in_section, mut outer_indent) = (false, usize::MAX);
     for line in text.lines() {
         let indent = line.len() - line.trim_start().len();
         let line = line.trim();
         if let Some((header, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             let header = header.trim();
-            is_inside = header.strip_prefix("profile ").unwrap_or(header).trim() == name;
+            in_section = header.strip_prefix("profile ").unwrap_or(header).trim() == name;
             outer_indent = usize::MAX;
         } else if let Some((key, value)) = line.split_once('=')
-            && is_inside
+            && in_section
             && indent <= outer_indent
             && !line.starts_with(['#', ';'])
         {
@@ -251,14 +251,14 @@ mod tests {
             values(&[profile]),
             ["id", "se=cret", "eu-west-3", "http://127.0.0.1:1"]
         );
-        let own = [
+        let overrides = [
             profile,
             ("AWS_ACCESS_KEY_ID", "a"),
             ("AWS_SECRET_ACCESS_KEY", "b"),
             ("AWS_REGION", "c"),
             ("AWS_ENDPOINT", "http://127.0.0.1:2"),
         ];
-        assert_eq!(values(&own), ["a", "b", "c", "http://127.0.0.1:2"]);
+        assert_eq!(values(&overrides), ["a", "b", "c", "http://127.0.0.1:2"]);
     }
 
     #[test]

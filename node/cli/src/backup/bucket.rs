@@ -35,7 +35,7 @@ pub struct Bucket {
     name: String,
     prefix: String,
     /// The names of all files. They are listed once, to avoid an existence request per chunk.
-    known: Mutex<Option<HashSet<String>>>,
+    cached_names: Mutex<Option<HashSet<String>>>,
     /// A separate runtime for requests, so that callers can block on them as on disk I/O.
     runtime: Option<Runtime>,
 }
@@ -120,7 +120,7 @@ impl Bucket {
             store: Arc::new(store),
             name: bucket.to_owned(),
             prefix: prefix.trim_matches('/').to_owned(),
-            known: Mutex::new(None),
+            cached_names: Mutex::new(None),
             runtime: Some(runtime),
         })
     }
@@ -146,15 +146,15 @@ impl Bucket {
         F: Future<Output = Result<T, Error>> + Send + 'static,
     {
         let failed =
-            |why: String| CliError::file(action, self.show(name))(std::io::Error::other(why));
+            |reason: String| CliError::file(action, self.show(name))(std::io::Error::other(reason));
         let runtime = self.runtime.as_ref();
         let runtime = runtime.ok_or_else(|| failed("the command is ending".into()))?;
         let mut attempt = 1;
         loop {
-            let (to, from) = mpsc::sync_channel(1);
+            let (sender, receiver) = mpsc::sync_channel(1);
             let response = request(Arc::clone(&self.store), self.path(name));
-            runtime.spawn(async move { to.send(response.await).is_ok() });
-            match from.recv().map_err(|error| failed(error.to_string()))? {
+            runtime.spawn(async move { sender.send(response.await).is_ok() });
+            match receiver.recv().map_err(|error| failed(error.to_string()))? {
                 Err(error) if attempt < STALL_ATTEMPTS && is_stall(&error) => attempt += 1,
                 result => return result.map_err(|error| failed(summarize(&error))),
             }
@@ -174,12 +174,12 @@ impl Bucket {
 
     /// Whether a file exists.
     pub fn has(&self, name: &str) -> Result<bool, CliError> {
-        let mut known = self.known.lock();
-        let names = match known.take() {
+        let mut cached_names = self.cached_names.lock();
+        let names = match cached_names.take() {
             Some(names) => names,
             None => self.list("")?.into_iter().map(|(name, _)| name).collect(),
         };
-        Ok(known.insert(names).contains(name))
+        Ok(cached_names.insert(names).contains(name))
     }
 
     /// Writes a file.
@@ -189,8 +189,8 @@ impl Bucket {
             let payload = payload.clone();
             async move { store.put(&path, payload).await }
         })?;
-        if let Some(known) = &mut *self.known.lock() {
-            known.insert(name.to_owned());
+        if let Some(cached_names) = &mut *self.cached_names.lock() {
+            cached_names.insert(name.to_owned());
         }
         Ok(())
     }
@@ -200,8 +200,8 @@ impl Bucket {
         self.block_on("cannot delete", name, |store, path| async move {
             store.delete(&path).await
         })?;
-        if let Some(known) = &mut *self.known.lock() {
-            known.remove(name);
+        if let Some(cached_names) = &mut *self.cached_names.lock() {
+            cached_names.remove(name);
         }
         Ok(())
     }

@@ -120,7 +120,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     fn put(&mut self) -> Result<(), CliError> {
-        let (id, new) = match &self.expected_ids {
+        let (id, new_bytes) = match &self.expected_ids {
             None => self.store.put_data(&self.chunk)?,
             Some(names) => {
                 let id = names.get(self.ids.len()).copied().ok_or_else(|| {
@@ -130,7 +130,7 @@ impl<'a> ChunkWriter<'a> {
             }
         };
         self.ids.push(id);
-        self.written += new;
+        self.written += new_bytes;
         self.chunk.clear();
         Ok(())
     }

@@ -19,16 +19,16 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
             "name the namespace to remove with --namespace".into(),
         ));
     };
-    let unchanged = |error: CliError| {
+    let nothing_removed = |error: CliError| {
         error.and("nothing was removed; `orama backup verify` lists all damaged files")
     };
     let (mut changed, mut deleted, mut retained) = (Vec::new(), Vec::new(), Vec::new());
-    let known = store.backups()?;
-    for name in known.clone() {
-        let mut manifest = store.manifest(&name).map_err(unchanged)?;
+    let initial_backups = store.backups()?;
+    for name in initial_backups.clone() {
+        let mut manifest = store.manifest(&name).map_err(nothing_removed)?;
         if contains(&manifest, &namespace) {
             let namespaces = &mut manifest.namespaces;
-            namespaces.retain(|(known, _)| known.as_str() != namespace);
+            namespaces.retain(|(other, _)| other.as_str() != namespace);
             // Keep a full backup even without namespaces: it still holds the cluster's keys, usage and audit log.
             if namespaces.is_empty() && manifest.cluster_keys.is_none() {
                 deleted.push(name);
@@ -38,7 +38,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         }
         retained.push((name, manifest));
     }
-    let needed = needed_chunks(store, &retained).map_err(unchanged)?;
+    let needed = needed_chunks(store, &retained).map_err(nothing_removed)?;
     let count = changed.len() + deleted.len();
     let question = match count {
         0 => format!(
@@ -51,7 +51,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
     prompt::confirm(app, force, &question).await?;
     // Check for a concurrent prune, since a bucket has no lock. Rewriting the manifest of a pruned backup would bring
     // it back without its chunks.
-    if store.backups()? != known {
+    if store.backups()? != initial_backups {
         return Err(CliError::Failed(
             "the backups have changed meanwhile, so nothing was removed; run the command again"
                 .into(),
@@ -64,7 +64,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
     for name in &deleted {
         store.delete_backup(name)?;
     }
-    let (chunks, bytes) = store.sweep(&needed, &known)?;
+    let (chunks, bytes) = store.sweep(&needed, &initial_backups)?;
     if count == 0 && chunks == 0 {
         return Err(CliError::NotFound(format!(
             "no backup here has a namespace {namespace:?}"
@@ -80,10 +80,10 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         "not removed: the audit and usage records of {namespace}, data that other namespaces have too, and copies \
          elsewhere, such as earlier object versions in a bucket or snapshots of a disk"
     ));
-    let done = serde_json::json!({ "changed": changed, "deleted": deleted, "bytes_freed": bytes });
+    let json = serde_json::json!({ "changed": changed, "deleted": deleted, "bytes_freed": bytes });
     let text = format!(
         "Removed {namespace} from {count} backup(s), and deleted {chunks} piece(s), {}.",
         format_size(bytes)
     );
-    app.out.value_or_line(&done, text)
+    app.out.value_or_line(&json, text)
 }

@@ -16,7 +16,7 @@ use crate::table::Table;
 /// Runs `orama backup list`.
 pub fn list(app: &mut App, store: &Store) -> Result<(), CliError> {
     let mut table = Table::new(&["BACKUP", "BEGUN", "NAMESPACES", "RELEASE"]);
-    let mut all = Vec::new();
+    let mut json_rows = Vec::new();
     for name in store.backups()? {
         let manifest = store.manifest(&name)?;
         if app
@@ -32,20 +32,20 @@ pub fn list(app: &mut App, store: &Store) -> Result<(), CliError> {
             .iter()
             .map(|(name, _)| name.as_str())
             .collect();
-        let shown = match manifest.cluster_keys {
+        let namespaces_cell = match manifest.cluster_keys {
             Some(_) => format!("all {}", namespaces.len()),
             None => namespaces.join(", "),
         };
-        let begun = short_time(manifest.begun_at);
-        all.push(serde_json::json!({
+        let start_time = short_time(manifest.begun_at);
+        json_rows.push(serde_json::json!({
             "backup": &name, "begun_at": manifest.begun_at, "ended_at": manifest.ended_at,
             "release": &manifest.release, "namespaces": &namespaces,
             "whole_cluster": manifest.cluster_keys.is_some(),
         }));
-        table.row([name, begun, shown, manifest.release]);
+        table.row([name, start_time, namespaces_cell, manifest.release]);
     }
     match app.out.json() {
-        true => app.out.value(&serde_json::json!({ "backups": all })),
+        true => app.out.value(&serde_json::json!({ "backups": json_rows })),
         false => app.out.table(&table, "No complete backups."),
     }
 }
@@ -77,14 +77,14 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
             }
         }
         count += 1;
-        visit_chunks(store, &manifest, &mut |found| {
-            let read = match found {
+        visit_chunks(store, &manifest, &mut |entry| {
+            let size = match entry {
                 Ok((id, _)) if !seen.insert(id) => return,
                 Ok((id, owner)) => store.get(id, owner).map(|chunk| chunk.len() as u64),
                 Err(error) => Err(error),
             };
-            match read {
-                Ok(chunk) => bytes += chunk,
+            match size {
+                Ok(size) => bytes += size,
                 Err(error) => drop(problems.insert(error.to_string())),
             }
         });
@@ -105,12 +105,12 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
         )));
     }
     let chunks = seen.len();
-    let found = serde_json::json!({ "backups": count, "pieces": chunks, "bytes": bytes });
+    let json = serde_json::json!({ "backups": count, "pieces": chunks, "bytes": bytes });
     let text = format!(
         "{count} backup(s) are intact: {chunks} pieces, {}.",
         format_size(bytes)
     );
-    app.out.value_or_line(&found, text)
+    app.out.value_or_line(&json, text)
 }
 
 /// Runs `orama backup prune`.
@@ -123,11 +123,11 @@ pub fn prune(
     keep: usize,
     all_clusters: bool,
 ) -> Result<(), CliError> {
-    let (mut all, mut origins) = (Vec::new(), Vec::new());
-    let known = store.backups()?;
-    for name in &known {
+    let (mut backups, mut origins) = (Vec::new(), Vec::new());
+    let initial_backups = store.backups()?;
+    for name in &initial_backups {
         let manifest = store.manifest(name)?;
-        let first = manifest
+        let first_namespace = manifest
             .namespaces
             .first()
             .map(|(name, _)| name.to_string());
@@ -140,9 +140,9 @@ pub fn prune(
             namespace: manifest
                 .cluster_keys
                 .is_none()
-                .then(|| first.unwrap_or_default()),
+                .then(|| first_namespace.unwrap_or_default()),
         });
-        all.push((name.clone(), manifest));
+        backups.push((name.clone(), manifest));
     }
     let only = app.global.namespace.clone();
     if let Some(name) = &only
@@ -152,13 +152,13 @@ pub fn prune(
             "no backup here was taken with --namespace {name}; without the flag, prune deletes full-cluster backups"
         )));
     }
-    let (mut old, mut retained) = (Vec::new(), Vec::new());
-    for ((name, manifest), expired) in all
+    let (mut expired_names, mut retained) = (Vec::new(), Vec::new());
+    for ((name, manifest), expired) in backups
         .into_iter()
         .zip(expired(&origins, keep, only.as_deref()))
     {
         match expired {
-            true => old.push(name),
+            true => expired_names.push(name),
             false => retained.push((name, manifest)),
         }
     }
@@ -172,19 +172,19 @@ pub fn prune(
     }
     let needed =
         needed_chunks(store, &retained).map_err(|error| error.and("nothing was deleted"))?;
-    for name in &old {
+    for name in &expired_names {
         store.delete_backup(name)?;
     }
-    let (chunks, bytes) = store.sweep(&needed, &known)?;
-    let kept: Vec<&str> = retained.iter().map(|(name, _)| name.as_str()).collect();
-    let done = serde_json::json!({ "deleted": old, "kept": kept, "bytes_freed": bytes });
+    let (chunks, bytes) = store.sweep(&needed, &initial_backups)?;
+    let retained_names: Vec<&str> = retained.iter().map(|(name, _)| name.as_str()).collect();
+    let json = serde_json::json!({ "deleted": expired_names, "kept": retained_names, "bytes_freed": bytes });
     let text = format!(
         "Deleted {} backup(s) and {chunks} piece(s), {}; {} backup(s) kept.",
-        old.len(),
+        expired_names.len(),
         format_size(bytes),
         retained.len()
     );
-    app.out.value_or_line(&done, text)
+    app.out.value_or_line(&json, text)
 }
 
 /// All chunks of these backups.
@@ -197,7 +197,7 @@ pub(super) fn needed_chunks(
 ) -> Result<BTreeSet<ChunkId>, CliError> {
     let (mut needed, mut result) = (BTreeSet::new(), Ok(()));
     for (_, manifest) in backups {
-        visit_chunks(store, manifest, &mut |found| match found {
+        visit_chunks(store, manifest, &mut |entry| match entry {
             Ok((id, _)) => drop(needed.insert(id)),
             Err(error) => result = Err(error),
         });

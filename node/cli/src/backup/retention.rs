@@ -22,14 +22,14 @@ pub fn expired(backups: &[Origin], keep: usize, only: Option<&str>) -> Vec<bool>
             .iter()
             .filter(same_cluster)
             .any(|other| other.namespace.is_none());
-        let counted = match only {
+        let counted_namespace = match only {
             Some(_) if backup.namespace.as_deref() != only => return false,
             None if has_full => None,
             _ => backup.namespace.as_deref(),
         };
         let newer = backups.iter().skip(index + 1).filter(same_cluster);
         newer
-            .filter(|other| other.namespace.as_deref() == counted)
+            .filter(|other| other.namespace.as_deref() == counted_namespace)
             .count()
             >= keep
     };

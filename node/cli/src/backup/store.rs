@@ -25,7 +25,7 @@ pub const CHUNK_BYTES: usize = 4 << 20;
 const KEY_CHECK_FILE: &str = "orama-backup";
 const KEY_CHECK_TEXT: &[u8] = b"a backup of Orama";
 const CHUNKS_DIR: &str = "pieces";
-const BACKUPS: &str = "backups";
+const BACKUPS_DIR: &str = "backups";
 /// Files that may be in a directory before its first backup.
 const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
 
@@ -136,9 +136,9 @@ impl Store {
         let bytes = record::encode(BACKUP_VERSION, value).map_err(unwritable)?;
         let (mut ids, mut written) = (Vec::new(), 0);
         for part in bytes.chunks(CHUNK_BYTES) {
-            let (id, new) = self.put_data(part)?;
+            let (id, new_bytes) = self.put_data(part)?;
             ids.push(id);
-            written += new;
+            written += new_bytes;
         }
         Ok((ids, written))
     }
@@ -160,8 +160,8 @@ impl Store {
     pub fn publish(&self, manifest: &Manifest) -> Result<String, CliError> {
         let time = short_time(manifest.begun_at).replace(':', "-");
         let existing = self.backups()?;
-        let further = (2..).map(|n| format!("{time}-{n}"));
-        let mut names = std::iter::once(time.clone()).chain(further);
+        let numbered_names = (2..).map(|n| format!("{time}-{n}"));
+        let mut names = std::iter::once(time.clone()).chain(numbered_names);
         // The name must sort after the other backups of this second, even if the first of them was pruned.
         let last = existing.iter().rfind(|name| name.starts_with(&time));
         let name = names.find(|name| Some(name) > last).unwrap_or(time);
@@ -171,7 +171,7 @@ impl Store {
 
     /// Writes or atomically replaces the manifest of a backup.
     pub fn write_manifest(&self, name: &str, manifest: &Manifest) -> Result<(), CliError> {
-        let file = format!("{BACKUPS}/{name}");
+        let file = format!("{BACKUPS_DIR}/{name}");
         let bytes = manifest.encode().map_err(unwritable)?;
         let sealed = self.key.seal(&file, &bytes)?;
         self.backend.write(&file, sealed)
@@ -179,9 +179,9 @@ impl Store {
 
     /// The names of all complete backups, oldest first.
     pub fn backups(&self) -> Result<Vec<String>, CliError> {
-        let files = self.backend.list(BACKUPS)?.into_iter();
+        let files = self.backend.list(BACKUPS_DIR)?.into_iter();
         let names = files
-            .filter_map(|(file, _)| Some(file.strip_prefix(BACKUPS)?.trim_matches('/').to_owned()));
+            .filter_map(|(file, _)| Some(file.strip_prefix(BACKUPS_DIR)?.trim_matches('/').to_owned()));
         let mut names: Vec<String> = names.filter(|name| !name.ends_with(".part")).collect();
         names.sort_unstable();
         Ok(names)
@@ -192,7 +192,7 @@ impl Store {
     /// # Errors
     /// When the backup does not exist, or its manifest is damaged.
     pub fn manifest(&self, name: &str) -> Result<Manifest, CliError> {
-        let file = format!("{BACKUPS}/{name}");
+        let file = format!("{BACKUPS_DIR}/{name}");
         let Some(sealed) = self.backend.read(&file)? else {
             return Err(CliError::NotFound(format!(
                 "there is no backup {name:?} here; `orama backup list` shows them"
@@ -224,7 +224,7 @@ impl Store {
 
     /// Deletes the manifest of a backup.
     pub fn delete_backup(&self, name: &str) -> Result<(), CliError> {
-        self.backend.delete(&format!("{BACKUPS}/{name}"))
+        self.backend.delete(&format!("{BACKUPS_DIR}/{name}"))
     }
 
     /// Deletes unfinished files and all chunks that are not `needed`. Returns their count and total size.
@@ -237,7 +237,7 @@ impl Store {
         known: &[String],
     ) -> Result<(u64, u64), CliError> {
         // Sync first, so that a power failure cannot bring back a manifest whose chunks are deleted.
-        self.backend.sync(BACKUPS)?;
+        self.backend.sync(BACKUPS_DIR)?;
         let needed: BTreeSet<String> = needed.iter().map(|id| chunk_path(*id)).collect();
         let mut unused = self.backend.list(CHUNKS_DIR)?;
         unused.retain(|(name, _)| !needed.contains(name));

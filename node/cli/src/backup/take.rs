@@ -46,8 +46,8 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
     let mut run = BackupRun {
         client: &client,
         store,
-        read: 0,
-        written: 0,
+        bytes_read: 0,
+        bytes_written: 0,
     };
     let cluster_keys = match target.named_namespace() {
         None => Some(run.record(&["admin", "backup", "keys"]).await?),
@@ -129,15 +129,15 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             "the backup is complete, but could not be recorded in the cluster's metrics: {error}"
         ));
     }
-    let (count, read, written) = (manifest.namespaces.len(), run.read, run.written);
+    let (count, bytes_read, bytes_written) = (manifest.namespaces.len(), run.bytes_read, run.bytes_written);
     let json = serde_json::json!({
-        "backup": name, "namespaces": count, "failed": failed, "bytes_read": read, "bytes_written": written,
+        "backup": name, "namespaces": count, "failed": failed, "bytes_read": bytes_read, "bytes_written": bytes_written,
     });
     let text = format!(
         "Backup {name} of {count} namespace(s) is in {}: {} read, {} new.",
         dir.display(),
-        format_size(read),
-        format_size(written)
+        format_size(bytes_read),
+        format_size(bytes_written)
     );
     app.out.value_or_line(&json, text)?;
     if let Some(error) = platform_error {
@@ -217,9 +217,9 @@ struct BackupRun<'a> {
     client: &'a Client,
     store: &'a Store,
     /// Bytes that the node sent.
-    read: u64,
+    bytes_read: u64,
     /// Bytes that were new in the directory or bucket.
-    written: u64,
+    bytes_written: u64,
 }
 
 fn is_not_found(error: &CliError) -> bool {
@@ -270,8 +270,8 @@ impl BackupRun<'_> {
                 .await
             {
                 Ok(_) => {
-                    let (chunks, new) = chunks.end()?;
-                    self.written += new;
+                    let (chunks, new_bytes) = chunks.end()?;
+                    self.bytes_written += new_bytes;
                     return Ok(chunks);
                 }
                 Err(error) if is_not_found(&error) => return Ok(Vec::new()),
@@ -288,8 +288,8 @@ impl BackupRun<'_> {
         let mut database = ChunkWriter::new(self.store);
         let path = [&base_path[..], &["database"]].concat();
         let database_bytes = self.download(&path, &mut database).await?;
-        let (database, new) = database.end()?;
-        self.written += new;
+        let (database, new_bytes) = database.end()?;
+        self.bytes_written += new_bytes;
         let backup = NamespaceBackup {
             record: self.record::<NamespaceRecord>(&base_path).await?,
             database,
@@ -304,10 +304,10 @@ impl BackupRun<'_> {
         }
         let (files, count) = self.files(&base_path).await?;
         let functions = backup.record.functions.len();
-        let (chunks, new) = self
+        let (chunks, new_bytes) = self
             .store
             .put_record(&NamespaceBackup { files, ..backup })?;
-        self.written += new;
+        self.bytes_written += new_bytes;
         let summary = format!(
             "{functions} function(s), a database of {}, {count} file(s)",
             format_size(database_bytes)
@@ -326,7 +326,7 @@ impl BackupRun<'_> {
                 return Ok((lists, count));
             };
             after.clone_from(&last.cid);
-            let more = list.files.len() >= FILES_LISTED;
+            let has_more = list.files.len() >= FILES_LISTED;
             let mut stored = Vec::new();
             for file in list.files {
                 let file = StoredFile {
@@ -345,10 +345,10 @@ impl BackupRun<'_> {
                 }
             }
             count += stored.len();
-            let (chunks, new) = self.store.put_record(&stored)?;
-            self.written += new;
+            let (chunks, new_bytes) = self.store.put_record(&stored)?;
+            self.bytes_written += new_bytes;
             lists.extend(chunks);
-            if !more {
+            if !has_more {
                 return Ok((lists, count));
             }
         }
@@ -360,7 +360,7 @@ impl BackupRun<'_> {
         }
         let mut chunks = ChunkWriter::for_content(self.store, content);
         self.download(path, &mut chunks).await?;
-        self.written += chunks.end()?.1;
+        self.bytes_written += chunks.end()?.1;
         Ok(())
     }
 
@@ -370,7 +370,7 @@ impl BackupRun<'_> {
             .client
             .download(path, to, name, TRANSFER_TIMEOUT)
             .await?;
-        self.read += bytes;
+        self.bytes_read += bytes;
         Ok(bytes)
     }
 
@@ -379,7 +379,7 @@ impl BackupRun<'_> {
         let request = self.client.build_request(Method::GET, path, &[])?;
         let request = request.header(KEY_HEADER, self.store.key().header()?);
         let response = self.client.send(request).await?;
-        self.read += response.body.len() as u64;
+        self.bytes_read += response.body.len() as u64;
         record::decode(BACKUP_VERSION, &response.body).map_err(|error| CliError::BadResponse {
             url: self.client.url(),
             reason: error.to_string(),

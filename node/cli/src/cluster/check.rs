@@ -20,7 +20,7 @@ use crate::socket::Socket;
 use crate::target::Token;
 
 /// The placeholder for each member's name in a URL.
-const EACH_MEMBER: &str = "{name}";
+const NAME_PLACEHOLDER: &str = "{name}";
 /// The name of the function, and of the topic.
 const NAME: &str = "check";
 /// The output of the test function.
@@ -77,17 +77,17 @@ async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>, CliEr
     let (_, status) = super::read_status(operator).await?;
     let texts = through
         .iter()
-        .flat_map(|text| match text.contains(EACH_MEMBER) {
+        .flat_map(|text| match text.contains(NAME_PLACEHOLDER) {
             true => {
                 let names = status.nodes.iter().map(|node| &node.name);
-                names.map(|name| text.replace(EACH_MEMBER, name)).collect()
+                names.map(|name| text.replace(NAME_PLACEHOLDER, name)).collect()
             }
             false => vec![text.clone()],
         });
     let parse = |text: String| match Url::parse(&text) {
         Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(url),
         _ => Err(CliError::Usage(format!(
-            "--through needs a URL such as http://{EACH_MEMBER}:6001 (got {text:?})"
+            "--through needs a URL such as http://{NAME_PLACEHOLDER}:6001 (got {text:?})"
         ))),
     };
     texts.map(parse).collect()
@@ -127,9 +127,9 @@ async fn step(
             "no response within {CALL_TIMEOUT:?}"
         )))
     };
-    let done = tokio::time::timeout(CALL_TIMEOUT, work).await;
+    let result = tokio::time::timeout(CALL_TIMEOUT, work).await;
     let at = format!("{description} through {}", node.url());
-    done.unwrap_or_else(timed_out).map_err(|error| error.at(at))
+    result.unwrap_or_else(timed_out).map_err(|error| error.at(at))
 }
 
 async fn prepare(node: &Client) -> Result<(), CliError> {
@@ -173,7 +173,7 @@ async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
 
 async fn socket(node: &Client) -> Result<(), CliError> {
     let mut socket = node.socket(&["functions", NAME, "ws"], &[]).await?;
-    socket.send(Message::text("{}")).await.map_err(broken)?;
+    socket.send(Message::text("{}")).await.map_err(socket_error)?;
     expect(
         &next_frame(&mut socket).await?["output"],
         &EXPECTED_OUTPUT.into(),
@@ -182,14 +182,14 @@ async fn socket(node: &Client) -> Result<(), CliError> {
 
 async fn next_frame(socket: &mut Socket) -> Result<Value, CliError> {
     while let Some(frame) = socket.next().await {
-        if let Message::Text(text) = frame.map_err(broken)? {
-            return serde_json::from_str(&text).map_err(broken);
+        if let Message::Text(text) = frame.map_err(socket_error)? {
+            return serde_json::from_str(&text).map_err(socket_error);
         }
     }
-    Err(broken("it was closed"))
+    Err(socket_error("it was closed"))
 }
 
-fn broken(reason: impl std::fmt::Display) -> CliError {
+fn socket_error(reason: impl std::fmt::Display) -> CliError {
     CliError::Failed(format!("the WebSocket failed: {reason}"))
 }
 

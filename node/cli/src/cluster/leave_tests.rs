@@ -67,7 +67,7 @@ async fn run_leave(
 }
 
 /// Enough responses that the server does not stop during a test.
-const ALWAYS: usize = 10_000;
+const MANY_RESPONSES: usize = 10_000;
 
 fn json(status: &ClusterStatus) -> (u16, String) {
     (200, serde_json::to_string(status).unwrap())
@@ -99,31 +99,31 @@ async fn leave_ignores_another_node_with_a_similar_id() {
     // n2 has left by the first poll, and "b1c2" is also an id prefix of a remaining node.
     let others = status("n1", &[("b1c2ffffffffffff", "n1")]);
     let leave_response = (202, response("b1c2000000000000", "b1c2ffffffffffff"));
-    run_leave("b1c2", leave_response, vec![json(&others); ALWAYS])
+    run_leave("b1c2", leave_response, vec![json(&others); MANY_RESPONSES])
         .await
         .unwrap();
     // Likewise a node that took over the name.
     let renamed = status("n1", &[("cccc000000000000", "n2")]);
     let leave_response = (202, response("bbbb000000000000", "aaaa000000000000"));
-    run_leave("n2", leave_response, vec![json(&renamed); ALWAYS])
+    run_leave("n2", leave_response, vec![json(&renamed); MANY_RESPONSES])
         .await
         .unwrap();
 }
 
 #[tokio::test]
 async fn leave_succeeds_if_the_leaving_gateway_stops() {
-    let itself = response("bbbb000000000000", "bbbb000000000000");
-    run_leave("n2", (202, itself), vec![]).await.unwrap();
+    let from_leaving_node = response("bbbb000000000000", "bbbb000000000000");
+    run_leave("n2", (202, from_leaving_node), vec![]).await.unwrap();
     // If the response has no id, the cluster status identifies the node.
-    let seen = status("n2", &[("bbbb000000000000", "n2")]);
-    let old = (202, r#"{"message":"is leaving"}"#.to_owned());
-    run_leave("n2", old, vec![json(&seen)]).await.unwrap();
+    let leaving_status = status("n2", &[("bbbb000000000000", "n2")]);
+    let without_id = (202, r#"{"message":"is leaving"}"#.to_owned());
+    run_leave("n2", without_id, vec![json(&leaving_status)]).await.unwrap();
 }
 
 #[tokio::test]
 async fn leave_fails_if_another_gateway_stops() {
-    let by_another = response("bbbb000000000000", "aaaa000000000000");
-    let error = run_leave("n2", (202, by_another), vec![])
+    let from_other_node = response("bbbb000000000000", "aaaa000000000000");
+    let error = run_leave("n2", (202, from_other_node), vec![])
         .await
         .unwrap_err();
     assert!(

@@ -15,7 +15,7 @@ use super::args::ClusterCommand;
 use super::client::{Client, Response};
 use super::error::CliError;
 
-const STATUS: [&str; 2] = ["admin", "cluster"];
+const STATUS_PATH: [&str; 2] = ["admin", "cluster"];
 
 pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError> {
     if let ClusterCommand::Status {
@@ -87,8 +87,8 @@ fn check_safe_to_stop(
         .iter()
         .find(|n| n.name == name_or_id || n.id == name_or_id);
     let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {name_or_id:?}")))?;
-    let stopped = groups_losing_quorum_without(status, node);
-    if stopped.is_empty() {
+    let groups_without_quorum = groups_losing_quorum_without(status, node);
+    if groups_without_quorum.is_empty() {
         return print_confirmation(
             app,
             response,
@@ -101,13 +101,13 @@ fn check_safe_to_stop(
     Err(CliError::Unhealthy(format!(
         "{} may not be stopped now: {} would have no write quorum until it is back",
         node.name,
-        stopped.join(", ")
+        groups_without_quorum.join(", ")
     )))
 }
 
 /// Reads the cluster's status.
 async fn read_status(client: &Client) -> Result<(Response, ClusterStatus), CliError> {
-    let response = client.get(&STATUS, &[]).await?;
+    let response = client.get(&STATUS_PATH, &[]).await?;
     let status = response.parse()?;
     Ok((response, status))
 }

@@ -51,9 +51,9 @@ pub(super) fn nodes(status: &ClusterStatus) -> Table {
 /// The table of zones and machines; `None` if no member has either configured.
 pub(super) fn locations(status: &ClusterStatus) -> Option<Table> {
     let mut table = Table::new(&["NAME", "ZONE", "MACHINE"]);
-    let shown = |name: &Option<String>| or_dash(name.clone().unwrap_or_default());
+    let cell = |name: &Option<String>| or_dash(name.clone().unwrap_or_default());
     for node in &status.nodes {
-        table.row([node.name.clone(), shown(&node.zone), shown(&node.machine)]);
+        table.row([node.name.clone(), cell(&node.zone), cell(&node.machine)]);
     }
     let is_located = |node: &ClusterNode| node.zone.is_some() || node.machine.is_some();
     status.nodes.iter().any(is_located).then_some(table)
@@ -70,7 +70,7 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
         "LEARNERS",
     ]);
     let names = |ids: &[String]| -> String {
-        let mut names: Vec<String> = ids.iter().map(|id| marked(status, id)).collect();
+        let mut names: Vec<String> = ids.iter().map(|id| marked_name(status, id)).collect();
         names.sort_unstable();
         or_dash(names.join(" "))
     };
@@ -83,7 +83,7 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
         table.row([
             group.name.clone(),
             match &group.leader {
-                Some(id) => marked(status, id),
+                Some(id) => marked_name(status, id),
                 None => "NONE".into(),
             },
             group.term.to_string(),
@@ -96,7 +96,7 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
 }
 
 /// A node's name, marked when the node does not respond.
-fn marked(status: &ClusterStatus, id: &str) -> String {
+fn marked_name(status: &ClusterStatus, id: &str) -> String {
     let node = status.nodes.iter().find(|n| n.id == id);
     let mark = if node.is_some_and(|n| is_unreachable(status, n)) {
         "(!)"

@@ -22,25 +22,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 pub(super) async fn until_healthy(
     app: &mut App,
     client: &Client,
-    limit: Duration,
+    timeout: Duration,
 ) -> Result<(Response, ClusterStatus), CliError> {
-    let end = Instant::now() + limit;
+    let deadline = Instant::now() + timeout;
     let mut last_reason = String::new();
     loop {
-        let result = tokio::time::timeout_at(end, super::read_status(client)).await;
-        let is_last_attempt = Instant::now() + POLL_INTERVAL >= end;
+        let result = tokio::time::timeout_at(deadline, super::read_status(client)).await;
+        let is_last_attempt = Instant::now() + POLL_INTERVAL >= deadline;
         let reason = match result {
             Ok(Ok((response, status))) => match Verdict::new(&status).into_problem() {
                 Some(problem) if !is_last_attempt => problem,
                 _ => return Ok((response, status)),
             },
             Ok(Err(error)) if error.exit() != Some(Exit::Unavailable) => return Err(error),
-            Ok(Err(error)) if is_last_attempt => return Err(error.at(waited(limit))),
+            Ok(Err(error)) if is_last_attempt => return Err(error.at(waited(timeout))),
             Ok(Err(error)) => error.to_string(),
             Err(_) => {
                 return Err(CliError::Unreachable {
                     url: client.url(),
-                    reason: format!("no response ({})", waited(limit)),
+                    reason: format!("no response ({})", waited(timeout)),
                 });
             }
         };
@@ -56,17 +56,17 @@ pub(super) async fn until_healthy(
 ///
 /// # Errors
 /// The last error when the timeout expires.
-pub(super) async fn until_gateway_ready(app: &mut App, limit: Duration) -> Result<(), CliError> {
+pub(super) async fn until_gateway_ready(app: &mut App, timeout: Duration) -> Result<(), CliError> {
     let client = Client::new(app.target()?.url, None)?;
-    let end = Instant::now() + limit;
+    let deadline = Instant::now() + timeout;
     let mut last_reason = String::new();
     loop {
         match client.get(&["health"], &[]).await {
             Ok(response) if app.out.json() => return app.out.raw(&response.body),
             Ok(_) => return app.out.line("The gateway is ready."),
             Err(error) if error.exit() != Some(Exit::Unavailable) => return Err(error),
-            Err(error) if Instant::now() + POLL_INTERVAL >= end => {
-                return Err(error.at(waited(limit)));
+            Err(error) if Instant::now() + POLL_INTERVAL >= deadline => {
+                return Err(error.at(waited(timeout)));
             }
             Err(error) => {
                 let reason = error.to_string();
@@ -80,6 +80,6 @@ pub(super) async fn until_gateway_ready(app: &mut App, limit: Duration) -> Resul
     }
 }
 
-fn waited(limit: Duration) -> String {
-    format!("waited {limit:?}")
+fn waited(timeout: Duration) -> String {
+    format!("waited {timeout:?}")
 }

@@ -27,10 +27,10 @@ struct Database {
 impl Database {
     /// Resolves `ENVIRONMENT` or `ENVIRONMENT/NAMESPACE` with its stored credential. Environment variables are ignored,
     /// because their credential may belong to the other gateway.
-    fn resolve(app: &App, given: &str) -> Result<Self, CliError> {
-        let (environment, namespace) = match given.split_once('/') {
+    fn resolve(app: &App, argument: &str) -> Result<Self, CliError> {
+        let (environment, namespace) = match argument.split_once('/') {
             Some((environment, namespace)) => (environment, Some(namespace.to_owned())),
-            None => (given, None),
+            None => (argument, None),
         };
         let global = GlobalArgs {
             environment: Some(environment.to_owned()),

@@ -49,8 +49,8 @@ impl CsvWriter {
         }
         let mut lines = String::new();
         if !std::mem::replace(&mut self.has_header, true) {
-            let head: Vec<String> = columns.iter().map(|name| self.text(out, name)).collect();
-            lines = format!("{}\r\n", head.join(","));
+            let header: Vec<String> = columns.iter().map(|name| self.text(out, name)).collect();
+            lines = format!("{}\r\n", header.join(","));
         }
         for row in &rows.items {
             let line = &mut lines;
@@ -78,8 +78,8 @@ impl CsvWriter {
 
 /// Whether a field needs quotes. Spreadsheets also split at semicolons or tabs, depending on the locale.
 pub(super) fn needs_quotes(text: &str) -> bool {
-    let edges = text.starts_with(' ') || text.ends_with(' ');
-    text.is_empty() || edges || text.contains(['"', ',', ';', '\t', '\r', '\n'])
+    let has_outer_space = text.starts_with(' ') || text.ends_with(' ');
+    text.is_empty() || has_outer_space || text.contains(['"', ',', ';', '\t', '\r', '\n'])
 }
 
 fn field(text: &str) -> String {
@@ -98,10 +98,10 @@ mod tests {
         written(json, |out| out)
     }
 
-    fn written(json: &str, on: impl FnOnce(Output) -> Output) -> String {
+    fn written(json: &str, configure: impl FnOnce(Output) -> Output) -> String {
         let (out, err) = (SharedBuffer::default(), SharedBuffer::default());
         let rows: Items<'_> = serde_json::from_str(json).unwrap();
-        let mut output = on(Output::to(false, out.clone(), err));
+        let mut output = configure(Output::to(false, out.clone(), err));
         CsvWriter::new(true).write(&mut output, &rows).unwrap();
         out.text()
     }

@@ -30,7 +30,7 @@ use crate::prompt::file_bytes;
 const FILE_MAX_BYTES: usize = 1 << 30;
 /// The row limit of an atomic import into an existing table. More rows take too long for one transaction.
 const ATOMIC_ROWS_MAX: usize = 500_000;
-const NOTHING: &str = "nothing was imported";
+const NOT_IMPORTED: &str = "nothing was imported";
 
 /// # Errors
 /// After an error nothing was imported, unless the import ran in chunks.
@@ -42,7 +42,7 @@ pub(super) async fn run(
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
     let invalid =
-        |invalid| CliError::Failed(format!("{}: {invalid}; {NOTHING}", args.file.display()));
+        |invalid| CliError::Failed(format!("{}: {invalid}; {NOT_IMPORTED}", args.file.display()));
     let file = args.file.clone();
     let options = CsvOptions {
         encoding: args.encoding,
@@ -57,25 +57,25 @@ pub(super) async fn run(
     });
     let csv_file = tokio::select! {
         parsed = parsed => parsed??.map_err(invalid)?,
-        () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into()).and(NOTHING)),
+        () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into()).and(NOT_IMPORTED)),
     };
-    let known: Vec<TableColumn> = query_rows(
+    let table_columns: Vec<TableColumn> = query_rows(
         client,
         "SELECT name, type, \"notnull\" FROM pragma_table_info(?)",
         &[table],
     )
     .await?;
-    let exists = !known.is_empty();
-    if exists && !args.types.is_empty() {
+    let table_exists = !table_columns.is_empty();
+    if table_exists && !args.types.is_empty() {
         return Err(CliError::Usage(format!(
             "--types applies only to a new table, and the table {table:?} already exists"
         )));
     }
-    let columns = match exists {
-        true => csv_file.match_columns(&known).map_err(invalid)?,
+    let columns = match table_exists {
+        true => csv_file.match_columns(&table_columns).map_err(invalid)?,
         false => csv_file.infer_columns(&args.types).map_err(invalid)?,
     };
-    if !exists {
+    if !table_exists {
         warn_about_types(app, &csv_file, &columns);
     }
     if csv_file.empty_rows > 0 {
@@ -91,9 +91,9 @@ pub(super) async fn run(
         ));
     }
     if !args.dry_run {
-        let transfer = Transfer::new(client, &csv_file, table, exists, &columns);
+        let transfer = Transfer::new(client, &csv_file, table, table_exists, &columns);
         let is_chunked = args.chunked || args.from > 1 || csv_file.rows > ATOMIC_ROWS_MAX;
-        if (exists && is_chunked) || !import_atomically(app, &transfer, interrupt).await? {
+        if (table_exists && is_chunked) || !import_atomically(app, &transfer, interrupt).await? {
             transfer.in_chunks(app, interrupt).await?;
         }
     }
@@ -101,7 +101,7 @@ pub(super) async fn run(
         app,
         &csv_file,
         table,
-        (!exists).then_some(&columns),
+        (!table_exists).then_some(&columns),
         args.dry_run,
     )
 }
@@ -113,11 +113,11 @@ async fn import_atomically(
     interrupt: &mut Interrupt,
 ) -> Result<bool, CliError> {
     transfer.begin().await?;
-    let done = tokio::select! {
-        done = transfer.run(app) => done,
+    let result = tokio::select! {
+        result = transfer.run(app) => result,
         () = interrupt.next() => Err(CliError::Interrupted("interrupted".into())),
     };
-    let Err(error) = done else { return Ok(true) };
+    let Err(error) = result else { return Ok(true) };
     match transfer.abort().await {
         AbortOutcome::Committed => Ok(true),
         AbortOutcome::Aborted if transfer.is_too_large(&error) => {
@@ -126,9 +126,9 @@ async fn import_atomically(
             );
             Ok(false)
         }
-        AbortOutcome::Aborted => Err(error.and(NOTHING)),
-        AbortOutcome::Unknown(why) => Err(error.and(format_args!(
-            "cannot remove the staged rows ({why}): if table {} still exists, {NOTHING}, and you can drop it",
+        AbortOutcome::Aborted => Err(error.and(NOT_IMPORTED)),
+        AbortOutcome::Unknown(cause) => Err(error.and(format_args!(
+            "cannot remove the staged rows ({cause}): if table {} still exists, {NOT_IMPORTED}, and you can drop it",
             transfer.stage()
         ))),
     }
@@ -189,7 +189,7 @@ fn report(
         ))?;
     }
     match dry_run {
-        true => app.out.line(format!("{rows} row(s) fit; {NOTHING}.")),
+        true => app.out.line(format!("{rows} row(s) fit; {NOT_IMPORTED}.")),
         false => app.out.line(format!("Imported {rows} row(s).")),
     }
 }

@@ -75,7 +75,7 @@ fn spaces_are_padding_if_the_header_has_one_after_every_separator() {
 
 #[test]
 fn malformed_csv_error_names_the_line() {
-    for (text, words) in [
+    for (text, expected) in [
         ("", "has no header"),
         (",,\n1,2,3", "has no header"),
         ("a,A\n1,2", "line 1: two columns are called \"A\""),
@@ -87,33 +87,33 @@ fn malformed_csv_error_names_the_line() {
         ("a,b\n1,\"2\n3,4\n", "line 2: a quoted cell"),
         ("PK\u{3}\u{4} and so on", "workbook"),
     ] {
-        let invalid = csv(text).unwrap_err().to_string();
-        assert!(invalid.contains(words), "{text:?}: {invalid}");
+        let error = csv(text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{text:?}: {error}");
     }
-    let old = b"a\ncaf\xe9\n".to_vec();
-    let invalid = CsvFile::parse(old.clone(), CsvOptions::default())
+    let legacy_bytes = b"a\ncaf\xe9\n".to_vec();
+    let error = CsvFile::parse(legacy_bytes.clone(), CsvOptions::default())
         .unwrap_err()
         .to_string();
     assert!(
-        invalid.contains("line 2") && invalid.contains("--encoding"),
-        "{invalid}"
+        error.contains("line 2") && error.contains("--encoding"),
+        "{error}"
     );
     let windows = CsvOptions {
         encoding: Some(WINDOWS_1252),
         ..CsvOptions::default()
     };
-    assert_eq!(CsvFile::parse(old, windows).unwrap().rows, 1);
+    assert_eq!(CsvFile::parse(legacy_bytes, windows).unwrap().rows, 1);
 }
 
 #[test]
 fn types_flag_overrides_inferred_types() {
     let text = "id,zip,amount\n1,1010,NA\n2,2020,1.5\n";
-    let types = |of: &[(&str, &str)]| -> Vec<ColumnType> {
-        let chosen = |(name, declared): &(&str, &str)| ColumnType {
+    let types = |pairs: &[(&str, &str)]| -> Vec<ColumnType> {
+        let column_type = |(name, declared): &(&str, &str)| ColumnType {
             name: (*name).to_owned(),
             declared: (*declared).to_owned(),
         };
-        of.iter().map(chosen).collect()
+        pairs.iter().map(column_type).collect()
     };
     let options = CsvOptions {
         null: Some("NA".into()),
@@ -123,7 +123,7 @@ fn types_flag_overrides_inferred_types() {
     let columns = csv.infer_columns(&types(&[("ZIP", "TEXT")])).unwrap();
     let declared: Vec<&str> = columns.iter().map(|c| c.declared.as_str()).collect();
     assert_eq!(declared, ["INTEGER", "TEXT", "REAL"]);
-    for (invalid, words) in [
+    for (invalid, expected) in [
         (
             ("amount", "INTEGER"),
             "line 3: \"1.5\" is not a whole number",
@@ -134,7 +134,7 @@ fn types_flag_overrides_inferred_types() {
             .infer_columns(&types(&[invalid]))
             .unwrap_err()
             .to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
@@ -147,7 +147,7 @@ fn csv_header_is_matched_to_existing_columns() {
     let names: Vec<&str> = columns.iter().map(|c| c.name.as_str()).collect();
     assert_eq!(names, ["Age", "name"]);
     assert_eq!(people.empty_rows, 1);
-    for (text, words) in [
+    for (text, expected) in [
         (
             "nick,age\na,1\n",
             "line 1: the table has no column \"nick\"; it has name, Age, born",
@@ -157,8 +157,8 @@ fn csv_header_is_matched_to_existing_columns() {
             "line 3: \"n/a\" is not a whole number",
         ),
     ] {
-        let invalid = parse(text).match_columns(&table).unwrap_err().to_string();
-        assert!(invalid.contains(words), "{invalid}");
+        let error = parse(text).match_columns(&table).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }
 
@@ -196,19 +196,19 @@ fn decimals_that_may_be_thousands_are_reported_in_files_with_semicolons() {
 
 #[tokio::test]
 async fn new_table_is_staged_and_then_renamed() {
-    let done = import(vec![NO_TABLE, OK, OK, OK]).await;
-    done.result.unwrap();
+    let outcome = import(vec![NO_TABLE, OK, OK, OK]).await;
+    outcome.result.unwrap();
     assert_eq!(
-        done.out,
+        outcome.out,
         "Created table \"t\"(\"a\" INTEGER, \"b\" TEXT). --types COLUMN=TYPE chooses another type.\nImported 2 row(s).\n"
     );
-    let last = done.requests.last().unwrap();
+    let last = outcome.requests.last().unwrap();
     let rename = r#"{"sql":"ALTER TABLE \"orama_import_t\" RENAME TO \"t\""}"#;
     assert!(last.ends_with(rename), "{last}");
     assert!(
-        done.requests[2].contains(r#""args":["1","x","2","y"]"#),
+        outcome.requests[2].contains(r#""args":["1","x","2","y"]"#),
         "{}",
-        done.requests[2]
+        outcome.requests[2]
     );
 }
 

@@ -59,23 +59,23 @@ async fn write(
     at: Option<Timestamp>,
     target: &Target,
 ) -> Result<u64, CliError> {
-    let (copy, mut to) = PartialFile::create(target, "part")?;
-    let received = history::download(client, at, &mut to, &copy.0).await?;
+    let (copy, mut writer) = PartialFile::create(target, "part")?;
+    let received = history::download(client, at, &mut writer, &copy.0).await?;
     match kind {
         Kind::Database => {
-            sync_file(to, &copy.0)?;
+            sync_file(writer, &copy.0)?;
             copy.publish(target)?;
             Ok(received)
         }
         Kind::Sql => {
-            drop(to);
-            let (text, out) = PartialFile::create(target, "sql.part")?;
-            let (from, into) = (copy.0.clone(), text.0.clone());
-            let written = tokio::task::spawn_blocking(move || as_sql(&from, out, &into));
-            let bytes = written
+            drop(writer);
+            let (dump, out) = PartialFile::create(target, "sql.part")?;
+            let (database_path, dump_path) = (copy.0.clone(), dump.0.clone());
+            let dump_task = tokio::task::spawn_blocking(move || as_sql(&database_path, out, &dump_path));
+            let bytes = dump_task
                 .await
                 .map_err(|e| CliError::Failed(format!("writing the SQL dump failed: {e}")))??;
-            text.publish(target)?;
+            dump.publish(target)?;
             Ok(bytes)
         }
     }
@@ -101,10 +101,10 @@ impl From<io::Error> for WriteError {
 
 /// Writes an SQLite file as an SQL dump. Like `sqlite3 .dump`, it uses one transaction with foreign keys off, so that
 /// the dump loads quickly and table order does not matter.
-fn as_sql(from: &Path, to: File, name: &Path) -> Result<u64, CliError> {
-    let mut out = BufWriter::new(to);
+fn as_sql(database_path: &Path, dump_file: File, dump_path: &Path) -> Result<u64, CliError> {
+    let mut out = BufWriter::new(dump_file);
     let write = |out: &mut BufWriter<File>| -> Result<(), WriteError> {
-        let dump = Dump::open(from)?;
+        let dump = Dump::open(database_path)?;
         out.write_all(b"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n")?;
         dump.each::<WriteError>(|statement| {
             out.write_all(statement.to_sql().as_bytes())?;
@@ -121,13 +121,13 @@ fn as_sql(from: &Path, to: File, name: &Path) -> Result<u64, CliError> {
                 "the database cannot be written as SQL: {error}"
             )));
         }
-        Err(WriteError::Write(error)) => return Err(CliError::file("cannot write", name)(error)),
+        Err(WriteError::Write(error)) => return Err(CliError::file("cannot write", dump_path)(error)),
     }
     let file = out
         .into_inner()
-        .map_err(|e| CliError::file("cannot write", name)(e.into_error()))?;
+        .map_err(|e| CliError::file("cannot write", dump_path)(e.into_error()))?;
     let bytes = file.metadata().map(|meta| meta.len()).unwrap_or(0);
-    sync_file(file, name)?;
+    sync_file(file, dump_path)?;
     Ok(bytes)
 }
 

@@ -12,10 +12,10 @@ async fn export_is_written_atomically() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.db");
     let path = file.display().to_string();
-    let done = run_mocked(&["db", "export", &path], vec![(200, "the file")]).await;
-    done.result.unwrap();
+    let outcome = run_mocked(&["db", "export", &path], vec![(200, "the file")]).await;
+    outcome.result.unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "the file");
-    assert!(done.out.contains("(8 bytes)"), "{}", done.out);
+    assert!(outcome.out.contains("(8 bytes)"), "{}", outcome.out);
     // The file is not replaced without --force, or by a failed export.
     let again = run_mocked(&["db", "export", &path], Vec::new()).await;
     assert_eq!(again.result.unwrap_err().exit(), Some(Exit::Usage));
@@ -38,19 +38,19 @@ async fn interrupted_export_keeps_the_existing_file() {
     let server = ScriptedGateway::start(vec![(200, "the file".to_owned())]).await;
     let client = Client::new(reqwest::Url::parse(&server.url).unwrap(), None).unwrap();
     let (mut app, _, _) = harness::app(Home::at(home.path()), GlobalArgs::default());
-    let (interrupt, given) = tokio::sync::mpsc::channel(1);
-    interrupt.send(()).await.unwrap();
-    let mut given = Interrupt::Scripted(given);
-    let ended = run(&mut app, &client, &file, true, None, &mut given).await;
-    let error = ended.unwrap_err().to_string();
+    let (sender, interrupt) = tokio::sync::mpsc::channel(1);
+    sender.send(()).await.unwrap();
+    let mut interrupt = Interrupt::Scripted(interrupt);
+    let result = run(&mut app, &client, &file, true, None, &mut interrupt).await;
+    let error = result.unwrap_err().to_string();
     assert!(error.starts_with("interrupted; "), "{error}");
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "yesterday's");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     // Without an interrupt it is replaced.
     let server = ScriptedGateway::start(vec![(200, "the file".to_owned())]).await;
     let client = Client::new(reqwest::Url::parse(&server.url).unwrap(), None).unwrap();
-    let mut never = Interrupt::Scripted(tokio::sync::mpsc::channel(1).1);
-    run(&mut app, &client, &file, true, None, &mut never)
+    let mut no_interrupt = Interrupt::Scripted(tokio::sync::mpsc::channel(1).1);
+    run(&mut app, &client, &file, true, None, &mut no_interrupt)
         .await
         .unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "the file");

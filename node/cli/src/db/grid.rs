@@ -51,22 +51,22 @@ fn cell(value: &RawValue) -> (String, bool) {
 
 /// Puts a text on one line, removes control characters, and shortens it.
 fn single_line(text: &str) -> String {
-    let mut shown = String::new();
-    let mut used = 0;
+    let mut line = String::new();
+    let mut width = 0;
     for c in text.chars() {
         // Combining marks have no width, but must count towards the limit.
-        used += c.width().unwrap_or(0).max(1);
-        if used > CELL_MAX {
-            shown.push(ELLIPSIS);
+        width += c.width().unwrap_or(0).max(1);
+        if width > CELL_MAX {
+            line.push(ELLIPSIS);
             break;
         }
         if is_misleading(c) {
-            shown.extend(c.escape_default());
+            line.extend(c.escape_default());
         } else {
-            shown.push(c);
+            line.push(c);
         }
     }
-    shown
+    line
 }
 
 /// The width of the terminal; `None` when stdout is not one.
@@ -124,34 +124,34 @@ mod tests {
             "日本".repeat(40),
             "x".repeat(12)
         );
-        let shown = lines(&json, Some(40));
-        for line in &shown {
+        let rendered = lines(&json, Some(40));
+        for line in &rendered {
             assert!(line.width() <= 40, "{line}");
         }
         // Only the long column is truncated.
-        assert!(shown[2].ends_with(&"x".repeat(12)), "{shown:?}");
-        assert!(shown[2].contains('…'), "{shown:?}");
+        assert!(rendered[2].ends_with(&"x".repeat(12)), "{rendered:?}");
+        assert!(rendered[2].contains('…'), "{rendered:?}");
         assert!(!lines(&json, None)[2].contains('…'));
         // Columns keep a minimum width, even if the table then overflows.
         let many: Vec<String> = (0..20)
             .map(|n| format!("\"c{n}\":\"{}\"", "y".repeat(30)))
             .collect();
-        let shown = lines(
+        let rendered = lines(
             &format!(r#"{{"items":[{{{}}}]}}"#, many.join(",")),
             Some(40),
         );
-        assert!(shown[2].starts_with("yyyyyyy…  yyyyyyy…"), "{}", shown[2]);
+        assert!(rendered[2].starts_with("yyyyyyy…  yyyyyyy…"), "{}", rendered[2]);
     }
 
     #[test]
     fn control_characters_are_escaped() {
-        let shown = lines(r#"{"items":[{"a\u202eb":"\u001b[2J"}]}"#, None);
-        assert_eq!(shown[0], "a\\u{202e}b");
-        assert_eq!(shown[2], "\\u{1b}[2J");
+        let rendered = lines(r#"{"items":[{"a\u202eb":"\u001b[2J"}]}"#, None);
+        assert_eq!(rendered[0], "a\\u{202e}b");
+        assert_eq!(rendered[2], "\\u{1b}[2J");
         // A newline in a value does not start a new line.
-        let shown = lines(r#"{"items":[{"a":"x\n1  root\t\u2028y"}]}"#, None);
-        assert_eq!(shown.len(), 3);
-        assert_eq!(shown[2], "x\\n1  root\\t\\u{2028}y");
+        let rendered = lines(r#"{"items":[{"a":"x\n1  root\t\u2028y"}]}"#, None);
+        assert_eq!(rendered.len(), 3);
+        assert_eq!(rendered[2], "x\\n1  root\\t\\u{2028}y");
     }
 
     #[test]

@@ -87,8 +87,8 @@ pub(super) async fn restore(
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
 
     let (path, orama) = (["rqlite", "history", "restore"], app.orama());
-    let sent = client.json_within(Method::POST, &path, &body, REPLAY_TIMEOUT);
-    let response = sent.await.map_err(|error| match &error {
+    let request = client.json_within(Method::POST, &path, &body, REPLAY_TIMEOUT);
+    let response = request.await.map_err(|error| match &error {
         CliError::Api(failure) if failure.changed_nothing() => error,
         _ => error.and(format_args!(
             "`{orama} db history` lists the restore if it took place"
@@ -100,10 +100,10 @@ pub(super) async fn restore(
         for table in &restored.tables {
             undo.push_str(&table_flag(table));
         }
-        let mut kept = restored.tables.clone();
-        kept.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
-        if !kept.is_empty() || restored.tables.is_empty() {
-            out.line(format!("Restored {} to {at}.", describe_tables(&kept)))?;
+        let mut restored_tables = restored.tables.clone();
+        restored_tables.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
+        if !restored_tables.is_empty() || restored.tables.is_empty() {
+            out.line(format!("Restored {} to {at}.", describe_tables(&restored_tables)))?;
         }
         if !dropped.is_empty() {
             let dropped = describe_tables(&dropped);
@@ -186,16 +186,16 @@ pub(super) async fn query(
 pub(super) async fn download(
     client: &Client,
     at: Option<Timestamp>,
-    to: &mut File,
+    writer: &mut File,
     name: &Path,
 ) -> Result<u64, CliError> {
     let Some(at) = at.map(exact_time) else {
         let path = ["rqlite", "export"];
-        return client.download(&path, to, name, EXPORT_TIMEOUT).await;
+        return client.download(&path, writer, name, EXPORT_TIMEOUT).await;
     };
     let (path, query) = (["rqlite", "history", "export"], [("at", at.as_str())]);
     client
-        .download_with_query(&path, &query, to, name, EXPORT_TIMEOUT)
+        .download_with_query(&path, &query, writer, name, EXPORT_TIMEOUT)
         .await
 }
 

@@ -52,12 +52,12 @@ async fn a_statement_is_one_line_without_control_characters() {
     let statement = "DELETE FROM\n  \"a\u{1b}[2J\u{202e}\"";
     let change = json!({"at": AT, "kind": "rows", "rows_affected": 7, "statement": statement});
     let body = json!({"since": AT, "bytes": 1, "changes": [change, change]}).to_string();
-    let shown = run_mocked(&["db", "history", "--limit=1"], vec![(200, &body)]).await;
-    shown.result.unwrap();
-    let lines: Vec<&str> = shown.out.lines().collect();
+    let outcome = run_mocked(&["db", "history", "--limit=1"], vec![(200, &body)]).await;
+    outcome.result.unwrap();
+    let lines: Vec<&str> = outcome.out.lines().collect();
     let expected = format!(r#"{AT}  rows    7     DELETE FROM "a\u{{1b}}[2J\u{{202e}}""#);
     assert_eq!(lines[1], expected);
-    assert!(lines[2].starts_with("(1 more"), "{}", shown.out);
+    assert!(lines[2].starts_with("(1 more"), "{}", outcome.out);
 }
 
 #[tokio::test]
@@ -67,11 +67,11 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
     let words = ["db", "restore", "--at", AT, "--table=a", &flag, "--yes"];
     let body = json!({"at": AT, "tables": ["a", name], "undo_at": AT}).to_string();
     let preview = (200, r#"{"dropped":[],"cascaded":[],"missing":[]}"#);
-    let done = run_mocked(&words, vec![preview, (200, &body)]).await;
-    done.result.unwrap();
+    let outcome = run_mocked(&words, vec![preview, (200, &body)]).await;
+    outcome.result.unwrap();
     let undo = format!(" db restore --at {AT} --table a --table='-it'\\''s $HOME'\n");
-    assert!(done.out.ends_with(&undo), "{}", done.out);
-    assert!(done.out.contains(": orama --api-url http"), "{}", done.out);
+    assert!(outcome.out.ends_with(&undo), "{}", outcome.out);
+    assert!(outcome.out.contains(": orama --api-url http"), "{}", outcome.out);
 
     for retryable in [true, false] {
         let body = json!({"error": {"message": "no", "retryable": retryable}}).to_string();

@@ -31,7 +31,7 @@ const READ_AHEAD: usize = 2;
 
 /// Part of SQLite's message for a foreign key violation.
 pub(super) const FOREIGN_KEY_FAILED: &str = "FOREIGN KEY";
-const KEYS_ADVICE: &str = "if rows refer to later rows, begin the file with `PRAGMA foreign_keys=OFF;`, as \
+const FOREIGN_KEYS_ADVICE: &str = "if rows refer to later rows, begin the file with `PRAGMA foreign_keys=OFF;`, as \
     sqlite3's .dump does";
 const EXISTS_ADVICE: &str = "to import one table of an SQLite file, add --table NAME; with --replace, it replaces the \
     existing table";
@@ -109,7 +109,7 @@ pub(super) async fn run(
     let mut import = Import::new(client, &TRANSACTION, summary);
     import.from = args.from;
     import.send_all(app, &args.file, source, interrupt).await?;
-    if import.unchecked {
+    if import.skipped_foreign_keys {
         check_foreign_keys(app, client).await;
     }
     report(app, summary, import.statements, import.transactions, false)
@@ -133,7 +133,7 @@ pub(crate) async fn import_through(
 /// Reads a file of SQL as one transaction. Blocks.
 pub(super) fn read_transaction(file: &Path) -> Result<Batch, CliError> {
     let source = Source::open(file, None, None)?;
-    let rejected = |stop| CliError::Failed(format!("{}: {stop}", file.display()));
+    let rejected = |error| CliError::Failed(format!("{}: {error}", file.display()));
     source.read_whole().map_err(rejected)
 }
 
@@ -148,15 +148,15 @@ fn open_and_check(
     encoding: Option<&'static Encoding>,
     table: Option<OneTable>,
 ) -> Result<(Source, FileSummary), CliError> {
-    let nothing =
-        |why: &dyn std::fmt::Display| CliError::Failed(format!("{why}; nothing was imported"));
+    let nothing_imported =
+        |reason: &dyn std::fmt::Display| CliError::Failed(format!("{reason}; nothing was imported"));
     let source = Source::open(file, encoding, table).map_err(|error| match error {
-        CliError::Failed(why) => nothing(&why),
+        CliError::Failed(reason) => nothing_imported(&reason),
         other => other,
     })?;
     let summary = source
         .check()
-        .map_err(|stop| nothing(&format_args!("{}: {stop}", file.display())))?;
+        .map_err(|error| nothing_imported(&format_args!("{}: {error}", file.display())))?;
     Ok((source, summary))
 }
 
@@ -226,9 +226,9 @@ struct Import<'a> {
     /// The position of the last statement that was committed.
     last: Option<StatementPosition>,
     /// Whether foreign keys were off in any transaction.
-    unchecked: bool,
+    skipped_foreign_keys: bool,
     /// Whether to stop after the current transaction.
-    stop: bool,
+    is_interrupted: bool,
 }
 
 impl<'a> Import<'a> {
@@ -241,8 +241,8 @@ impl<'a> Import<'a> {
             statements: 0,
             transactions: 0,
             last: None,
-            unchecked: false,
-            stop: false,
+            skipped_foreign_keys: false,
+            is_interrupted: false,
         }
     }
 
@@ -256,12 +256,12 @@ impl<'a> Import<'a> {
         let (sender, mut batches) = mpsc::channel(READ_AHEAD);
         let from = self.from;
         let mut progress = Progress::begin(app, "statements", self.total);
-        let reading = tokio::task::spawn_blocking(move || source.read(from, &sender));
+        let reader_task = tokio::task::spawn_blocking(move || source.read(from, &sender));
         loop {
             let batch = tokio::select! {
-                batch = batches.recv(), if !self.stop => batch,
-                () = interrupt.next(), if !self.stop => {
-                    self.stop = true;
+                batch = batches.recv(), if !self.is_interrupted => batch,
+                () = interrupt.next(), if !self.is_interrupted => {
+                    self.is_interrupted = true;
                     continue;
                 }
                 else => {
@@ -273,7 +273,7 @@ impl<'a> Import<'a> {
             let reached = self.last.map_or(0, |last| last.number);
             progress.reached(app, reached);
         }
-        match reading.await {
+        match reader_task.await {
             Ok(Ok(()) | Err(ReadError::Closed)) => Ok(()),
             Ok(Err(error)) => Err(CliError::Failed(format!(
                 "{}: {error}{}",
@@ -301,27 +301,27 @@ impl<'a> Import<'a> {
             .client
             .bytes(self.endpoint, &[], body, STATEMENT_TIMEOUT);
         tokio::pin!(request);
-        let sent = loop {
+        let result = loop {
             tokio::select! {
-                sent = &mut request => break sent,
+                result = &mut request => break result,
                 () = interrupt.next() => {
-                    if self.stop {
+                    if self.is_interrupted {
                         break Err(CliError::Interrupted("interrupted twice".into()));
                     }
-                    self.stop = true;
+                    self.is_interrupted = true;
                     app.out.progress("Waiting for the current transaction; interrupt again to stop waiting.");
                 }
             }
         };
-        if let Err(error) = sent {
+        if let Err(error) = result {
             return Err(self.explain_failure(error, leading_pragmas, keys, &positions));
         }
         self.statements += statements;
         self.transactions += 1;
         self.last = Some(*last);
-        self.unchecked |= keys.off;
+        self.skipped_foreign_keys |= keys.off;
         // An interrupt during the last transaction has no effect.
-        self.stop &= last.number < self.total;
+        self.is_interrupted &= last.number < self.total;
         Ok(())
     }
 
@@ -336,9 +336,9 @@ impl<'a> Import<'a> {
         let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
             return error;
         };
-        let known = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
+        let is_rolled_back = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
         let resume_advice = self.resume_advice();
-        let outcome = if known {
+        let outcome = if is_rolled_back {
             format!("nothing from {first} to {last} was committed{resume_advice}")
         } else {
             format!(
@@ -360,7 +360,7 @@ impl<'a> Import<'a> {
                 };
                 failure.advice = match &failure.message {
                     text if !keys.off && text.contains(FOREIGN_KEY_FAILED) => {
-                        Some(KEYS_ADVICE.to_owned())
+                        Some(FOREIGN_KEYS_ADVICE.to_owned())
                     }
                     text if text.contains("table") && text.contains("already exists") => {
                         Some(EXISTS_ADVICE.to_owned())

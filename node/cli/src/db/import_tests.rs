@@ -31,8 +31,8 @@ async fn import_is_batched_and_skips_begin_and_commit() {
     std::fs::write(&file, text).unwrap();
     let ok = r#"{"status":"ok"}"#;
     let path = file.display().to_string();
-    let lost = r#"{"items":[{"n":2}],"columns":["n"]}"#;
-    let responses = vec![(200, ok), (200, ok), (200, lost)];
+    let two_violations = r#"{"items":[{"n":2}],"columns":["n"]}"#;
+    let responses = vec![(200, ok), (200, ok), (200, two_violations)];
     let outcome = run_mocked(&["db", "import", &path], responses).await;
     outcome.result.unwrap();
     assert_eq!(
@@ -66,12 +66,12 @@ async fn import_honors_foreign_keys_pragmas() {
          PRAGMA foreign_keys = ON;\nINSERT INTO t VALUES(2);\n";
     std::fs::write(&file, text).unwrap();
     let ok = r#"{"status":"ok"}"#;
-    let none = r#"{"items":[{"n":0}]}"#;
-    let responses = vec![(200, ok), (200, ok), (200, none)];
-    let done = run_mocked(&["db", "import", &path], responses).await;
-    done.result.unwrap();
-    assert_eq!(done.requests.len(), 3);
-    assert!(!done.requests[0].contains("PRAGMA"), "{}", done.requests[0]);
+    let no_violations = r#"{"items":[{"n":0}]}"#;
+    let responses = vec![(200, ok), (200, ok), (200, no_violations)];
+    let outcome = run_mocked(&["db", "import", &path], responses).await;
+    outcome.result.unwrap();
+    assert_eq!(outcome.requests.len(), 3);
+    assert!(!outcome.requests[0].contains("PRAGMA"), "{}", outcome.requests[0]);
     // Statements after `foreign_keys = ON` stay in the same transaction and are checked again.
     let sent = [
         "foreign_keys=OFF",
@@ -79,10 +79,10 @@ async fn import_honors_foreign_keys_pragmas() {
         "foreign_keys=ON",
         "VALUES(2)",
     ];
-    let positions = sent.map(|part| done.requests[1].find(part).unwrap());
-    assert!(positions.is_sorted(), "{}", done.requests[1]);
-    assert!(done.out.contains("3 statement(s) in 2 transaction(s)"));
-    assert!(!done.err.contains("violate"), "{}", done.err);
+    let positions = sent.map(|part| outcome.requests[1].find(part).unwrap());
+    assert!(positions.is_sorted(), "{}", outcome.requests[1]);
+    assert!(outcome.out.contains("3 statement(s) in 2 transaction(s)"));
+    assert!(!outcome.err.contains("violate"), "{}", outcome.err);
     // The failed index counts the leading pragma, which is not a statement of the file.
     let rollback = r#"{"status":"rollback","failed_index":1,"error":"no such table: t","code":"VALIDATION_FAILED"}"#;
     let failed = run_mocked(&["db", "import", &path], vec![(200, ok), (400, rollback)]).await;
@@ -97,9 +97,9 @@ async fn long_values_are_sent_as_arguments() {
     let path = file.display().to_string();
     let long = "it''s ".repeat(SQL_STATEMENT_MAX_BYTES / 4);
     std::fs::write(&file, format!("INSERT INTO t VALUES(1,'{long}');")).unwrap();
-    let done = run_mocked(&["db", "import", &path], vec![(200, r#"{"status":"ok"}"#)]).await;
-    done.result.unwrap();
-    let request = &done.requests[0];
+    let outcome = run_mocked(&["db", "import", &path], vec![(200, r#"{"status":"ok"}"#)]).await;
+    outcome.result.unwrap();
+    let request = &outcome.requests[0];
     assert!(
         request.contains(r#""sql":"INSERT INTO t VALUES(1,?)","args":["it's it's "#),
         "{}",
@@ -110,7 +110,7 @@ async fn long_values_are_sent_as_arguments() {
 #[tokio::test]
 async fn content_that_does_not_match_the_extension_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    for (name, bytes, why) in [
+    for (name, bytes, expected) in [
         ("a.db", &b""[..], "it is empty"),
         ("b.db", b"SELECT 1;", "it is not an SQLite database"),
         (
@@ -125,7 +125,7 @@ async fn content_that_does_not_match_the_extension_is_rejected() {
         let rejected = run_mocked(&["db", "import", &path], Vec::new()).await;
         let error = rejected.result.unwrap_err().to_string();
         assert!(
-            error.contains(why) && error.ends_with("nothing was imported"),
+            error.contains(expected) && error.ends_with("nothing was imported"),
             "{error}"
         );
     }

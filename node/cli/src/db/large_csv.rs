@@ -33,12 +33,12 @@ pub(super) async fn write(
 ) -> Result<(), CliError> {
     app.out
         .progress("The result is too large for one response; downloading a copy of the database.");
-    let (copy, mut to) = temporary("db")?;
+    let (copy, mut copy_file) = temporary("db")?;
     tokio::select! {
-        fetched = history::download(client, at, &mut to, &copy.0) => drop(fetched?),
+        fetched = history::download(client, at, &mut copy_file, &copy.0) => drop(fetched?),
         () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into())),
     }
-    drop(to);
+    drop(copy_file);
     let args = match &statement.args {
         Some(args) => values::parsed(args)?,
         None => Vec::new(),
@@ -48,15 +48,15 @@ pub(super) async fn write(
         args,
         own: false,
     };
-    let (parts, mut received) = mpsc::channel::<Rows>(READ_AHEAD);
+    let (sender, mut receiver) = mpsc::channel::<Rows>(READ_AHEAD);
     let file = copy.0.clone();
     let reading = blocking(move || {
         query_file(&file, &query, |rows| {
-            parts.blocking_send(rows.clone()).is_ok()
+            sender.blocking_send(rows.clone()).is_ok()
         })
     });
     let writing = async {
-        while let Some(rows) = received.recv().await {
+        while let Some(rows) = receiver.recv().await {
             let items = serde_json::from_slice(&rows.json)
                 .map_err(|e| CliError::Failed(format!("a row cannot be read: {e}")))?;
             let columns = rows.columns.clone();

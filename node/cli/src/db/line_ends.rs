@@ -2,7 +2,7 @@
 //! first comment would hide everything after it.
 
 /// The start of a dump with LF line ends. Such a dump is not converted, because any CR in it is content.
-const DUMP: &str = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n";
+const DUMP_PREFIX: &str = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n";
 
 /// Tracks strings and comments across the lines of a script.
 #[derive(Default)]
@@ -69,7 +69,7 @@ pub(super) struct UnclosedComment;
 
 /// Converts a whole script.
 pub(super) fn script(text: String) -> Result<String, UnclosedComment> {
-    if text.starts_with(DUMP) || !(text.contains('\r') || text.contains("/*")) {
+    if text.starts_with(DUMP_PREFIX) || !(text.contains('\r') || text.contains("/*")) {
         return Ok(text);
     }
     let mut line_ends = LineEnds::default();
@@ -95,7 +95,7 @@ mod tests {
             converted("-- it's\rSELECT 'a\r--', [\r]\r/*/ \"\r*/;\r\n/* end").unwrap(),
             "-- it's\nSELECT 'a\r--', [\r]\n/*/ \"\n*/;\r\n/* end"
         );
-        let dump = format!("{DUMP}CREATE TABLE t(a -- one\rtwo\n);\n");
+        let dump = format!("{DUMP_PREFIX}CREATE TABLE t(a -- one\rtwo\n);\n");
         assert_eq!(converted(&dump).unwrap(), dump);
         assert_eq!(converted("/* a\nSELECT 1;"), Err(UnclosedComment));
     }

@@ -26,9 +26,9 @@ const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS orama_migrations(name TEX
 const LIST_APPLIED: &str = "SELECT name, digest FROM orama_migrations";
 const NO_TABLE: &str = "no such table: orama_migrations";
 /// The suffix of down migrations, which are ignored.
-const DOWN: &str = ".down.sql";
+const DOWN_SUFFIX: &str = ".down.sql";
 /// The file name that tools with one directory per migration use.
-const IN_DIRECTORY: &str = "migration.sql";
+const NESTED_FILE_NAME: &str = "migration.sql";
 
 /// The tables in which Wrangler, Drizzle and Prisma record migrations, and the queries for their names or hashes.
 const OTHER_TOOLS: [(&str, &str); 3] = [
@@ -60,7 +60,7 @@ impl Migration {
         // Try both LF and CRLF, because git may have converted the line ends since the hash was recorded.
         let lf = text.replace("\r\n", "\n");
         let hashes = [&text[..], &lf, &lf.replace('\n', "\r\n")].map(sha256);
-        let names = [self.name.clone(), format!("{}/{IN_DIRECTORY}", self.name)];
+        let names = [self.name.clone(), format!("{}/{NESTED_FILE_NAME}", self.name)];
         Ok(names.iter().chain(&hashes).any(|it| records.contains(it)))
     }
 }
@@ -77,8 +77,8 @@ pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Re
     let dry_run = args.dry_run;
     let MigrationReport { names, before } = migrate(app, client, args).await?;
     if app.out.json() {
-        let done = if dry_run { "pending" } else { "applied" };
-        return app.out.value(&json!({ done: names, "before": before }));
+        let key = if dry_run { "pending" } else { "applied" };
+        return app.out.value(&json!({ key: names, "before": before }));
     }
     match (names.is_empty(), dry_run) {
         (true, _) => app.out.line(format!(
@@ -96,22 +96,22 @@ pub(crate) async fn migrate(
     args: MigrateArgs,
 ) -> Result<MigrationReport, CliError> {
     let dir = args.dir;
-    let all = blocking(move || find(&dir)).await??;
-    let known = known(client).await?;
-    let has_unknown = all.iter().any(|it| !known.contains_key(&it.name));
-    let imported = match has_unknown {
+    let migrations = blocking(move || find(&dir)).await??;
+    let applied = applied_digests(client).await?;
+    let has_unapplied = migrations.iter().any(|it| !applied.contains_key(&it.name));
+    let other_tool_records = match has_unapplied {
         true => applied_by_other_tools(client).await?,
         false => BTreeSet::new(),
     };
-    let (mut pending, mut before) = (Vec::new(), known.len());
-    for migration in all {
+    let (mut pending, mut before) = (Vec::new(), applied.len());
+    for migration in migrations {
         let path = migration.path.clone();
-        if !known.contains_key(&migration.name) && migration.is_recorded_in(&imported)? {
+        if !applied.contains_key(&migration.name) && migration.is_recorded_in(&other_tool_records)? {
             before += 1;
             continue;
         }
         // Read all files first, so that an invalid file is reported before any migration is applied.
-        let Some(recorded) = known.get(&migration.name).cloned() else {
+        let Some(recorded) = applied.get(&migration.name).cloned() else {
             let batch = blocking(move || read_transaction(&path)).await??;
             let digest = digest_of(&batch);
             pending.push((migration, batch, digest));
@@ -197,11 +197,11 @@ async fn apply(
     }
     if let Err(error) = batch.send(client).await {
         // Check whether the migration was applied anyway, by a concurrent run or by this request with a lost response.
-        let done = known(client).await;
-        if done
+        let digests = applied_digests(client).await;
+        if digests
             .as_ref()
             .ok()
-            .and_then(|known| known.get(&migration.name))
+            .and_then(|applied| applied.get(&migration.name))
             != Some(&digest.to_owned())
         {
             return Err(explain_failure(
@@ -209,7 +209,7 @@ async fn apply(
                 migration,
                 &positions,
                 pragmas,
-                done.is_ok(),
+                digests.is_ok(),
             ));
         }
     }
@@ -234,7 +234,7 @@ fn explain_failure(
     migration: &Migration,
     positions: &[StatementPosition],
     pragmas: usize,
-    is_known: bool,
+    is_rolled_back: bool,
 ) -> CliError {
     let name = &migration.name;
     let failed = match &error {
@@ -246,7 +246,7 @@ fn explain_failure(
         Some(position) => format!("{name}, {position}"),
         None => name.clone(),
     };
-    error.at(at).and(match is_known {
+    error.at(at).and(match is_rolled_back {
         true => format!("{name} was rolled back; earlier migrations stay applied"),
         false => format!(
             "it is unknown whether {name} was applied; run the command again, which never applies a migration twice"
@@ -285,7 +285,7 @@ async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, Cli
 }
 
 /// The applied migrations with their digests.
-async fn known(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
+async fn applied_digests(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
     match query(
         client,
         &Statement::plain(LIST_APPLIED),
@@ -304,23 +304,23 @@ async fn known(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
 
 /// The migrations of a directory, in the order of their names: `NAME.sql`, or `NAME/migration.sql`. Blocks.
 fn find(dir: &Path) -> Result<Vec<Migration>, CliError> {
-    let cannot = || CliError::file("cannot read", dir);
+    let read_error = || CliError::file("cannot read", dir);
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir).map_err(cannot())? {
-        let path = entry.map_err(cannot())?.path();
+    for entry in std::fs::read_dir(dir).map_err(read_error())? {
+        let path = entry.map_err(read_error())?.path();
         let Some(name) = path.file_name().and_then(|name| name.to_str()) else {
             continue;
         };
-        let within = path.join(IN_DIRECTORY);
-        if name.to_ascii_lowercase().ends_with(".sql") && !name.ends_with(DOWN) {
+        let nested_file = path.join(NESTED_FILE_NAME);
+        if name.to_ascii_lowercase().ends_with(".sql") && !name.ends_with(DOWN_SUFFIX) {
             found.push(Migration {
                 name: name.to_owned(),
                 path,
             });
-        } else if within.is_file() {
+        } else if nested_file.is_file() {
             found.push(Migration {
                 name: name.to_owned(),
-                path: within,
+                path: nested_file,
             });
         }
     }
@@ -372,19 +372,19 @@ mod tests {
         let prisma = "PRAGMA defer_foreign_keys=ON;\nPRAGMA foreign_keys=OFF;\nDROP TABLE t;\nPRAGMA foreign_keys=ON;\n";
         std::fs::write(dir.path().join("003_prisma/migration.sql"), prisma).unwrap();
         let path = dir.path().to_str().unwrap();
-        let done = run_mocked(
+        let outcome = run_mocked(
             &["db", "migrate", path],
             vec![NONE_YET, NO_ROWS, OK, OK, OK],
         )
         .await;
-        done.result.unwrap();
+        outcome.result.unwrap();
         assert_eq!(
-            done.out,
+            outcome.out,
             "Applied 001_t.sql\nApplied 002_rows.sql\nApplied 003_prisma\n"
         );
-        assert_eq!(done.requests[3].matches("INSERT INTO t ").count(), 150);
-        assert!(done.requests[3].contains(r#""args":["002_rows.sql""#));
-        let body = done.requests[4].split("\r\n\r\n").nth(1).unwrap();
+        assert_eq!(outcome.requests[3].matches("INSERT INTO t ").count(), 150);
+        assert!(outcome.requests[3].contains(r#""args":["002_rows.sql""#));
+        let body = outcome.requests[4].split("\r\n\r\n").nth(1).unwrap();
         let keys = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"#;
         assert!(body.starts_with(keys), "{body}");
     }
@@ -395,9 +395,9 @@ mod tests {
         let path = dir.path().to_str().unwrap();
         let deferred = "PRAGMA defer_foreign_keys=ON;\nINSERT INTO child VALUES(1);\nINSERT INTO parent VALUES(1);\n";
         std::fs::write(dir.path().join("1.sql"), deferred).unwrap();
-        let done = run_mocked(&["db", "migrate", path], vec![NONE_YET, NO_ROWS, OK]).await;
-        done.result.unwrap();
-        let body = done.requests[2].split("\r\n\r\n").nth(1).unwrap();
+        let outcome = run_mocked(&["db", "migrate", path], vec![NONE_YET, NO_ROWS, OK]).await;
+        outcome.result.unwrap();
+        let body = outcome.requests[2].split("\r\n\r\n").nth(1).unwrap();
         let first = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"INSERT"#;
         assert!(body.starts_with(first), "{body}");
         // The pragma that re-enables foreign keys must not be dropped when the batch is full.
@@ -430,14 +430,14 @@ mod tests {
             ("/* t\nCREATE TABLE t(\nn);\n", empty, true),
         ] {
             std::fs::write(dir.path().join("1.sql"), text).unwrap();
-            let known = format!(r#"{{"items":[{{"name":"1.sql","digest":"{digest}"}}]}}"#);
-            let done = run_mocked(&["db", "migrate", path], vec![(200, &known)]).await;
+            let applied = format!(r#"{{"items":[{{"name":"1.sql","digest":"{digest}"}}]}}"#);
+            let outcome = run_mocked(&["db", "migrate", path], vec![(200, &applied)]).await;
             assert!(
-                done.out.contains("Nothing to do"),
+                outcome.out.contains("Nothing to do"),
                 "{text:?}: {:?}",
-                done.result
+                outcome.result
             );
-            assert_eq!(done.err.contains("a comment hid"), warns, "{text:?}");
+            assert_eq!(outcome.err.contains("a comment hid"), warns, "{text:?}");
         }
     }
 

@@ -40,9 +40,9 @@ use crate::text;
 /// Longer than the gateway's statement timeout, so that the gateway times out first.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(SQL_INDEX_MAX_SECS + 30);
 /// The gateway's path for statements that write.
-const EXEC: &str = "/v1/rqlite/exec";
+const EXEC_PATH: &str = "/v1/rqlite/exec";
 /// A part of the gateway's error for a query that writes.
-const CHANGES: &str = "this changes the database";
+const WRITE_REJECTED: &str = "this changes the database";
 
 pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
     let command = match command {
@@ -120,19 +120,19 @@ impl Statement {
     }
 
     /// Reads a statement from the command line.
-    fn from_args(given: StatementArgs) -> Result<Self, CliError> {
-        let sql = if given.sql == "-" {
+    fn from_args(arguments: StatementArgs) -> Result<Self, CliError> {
+        let sql = if arguments.sql == "-" {
             let bytes = stdin_bytes(SQL_STATEMENT_MAX_BYTES)?;
             let text = text::into_text(bytes, encoding_rs::UTF_8)
                 .map_err(|e| CliError::Usage(format!("the statement from stdin: {e}")))?;
             line_ends::LineEnds::default().convert(&text)
         } else {
-            given.sql
+            arguments.sql
         };
-        let args = match given.args {
+        let args = match arguments.args {
             Some(text) => Some(values::array(&text)?),
-            None if given.values.is_empty() => None,
-            None => Some(values::from_words(&given.values)?),
+            None if arguments.values.is_empty() => None,
+            None => Some(values::from_words(&arguments.values)?),
         };
         Ok(Self { sql, args })
     }
@@ -222,15 +222,15 @@ async fn exec_without_foreign_keys(
     let mut response = client
         .json_within(Method::POST, &path, &body, STATEMENT_TIMEOUT)
         .await?;
-    let [_, done] = response.parse::<TransactionResponse>()?.results;
-    response.body = done.get().as_bytes().to_vec().into();
+    let [_, effect] = response.parse::<TransactionResponse>()?.results;
+    response.body = effect.get().as_bytes().to_vec().into();
     Ok(response)
 }
 
 /// Whether the gateway rejected a query because it writes.
 fn writes(error: &CliError) -> bool {
     matches!(error, CliError::Api(failure) if failure.status == 400
-        && (failure.message.contains(EXEC) || failure.message.starts_with(CHANGES)))
+        && (failure.message.contains(EXEC_PATH) || failure.message.starts_with(WRITE_REJECTED)))
 }
 
 /// Suggests `orama db exec` if a query was rejected because it writes.
@@ -246,7 +246,7 @@ fn with_exec_hint(mut error: CliError) -> CliError {
 fn show_rows(
     out: &mut Output,
     response: &Response,
-    took: Option<Duration>,
+    elapsed: Option<Duration>,
 ) -> Result<(), CliError> {
     let rows: response::Items<'_> = response.parse_borrowed()?;
     print_table(out, &rows)?;
@@ -254,27 +254,27 @@ fn show_rows(
         1 => "1 row".to_owned(),
         n => format!("{n} rows"),
     };
-    out.line(with_time(count, took))
+    out.line(with_time(count, elapsed))
 }
 
 fn show_effect(
     out: &mut Output,
     response: &Response,
-    took: Option<Duration>,
+    elapsed: Option<Duration>,
 ) -> Result<(), CliError> {
-    let done: response::Effect<'_> = response.parse_borrowed()?;
-    if let Some(items) = done.rows {
+    let effect: response::Effect<'_> = response.parse_borrowed()?;
+    if let Some(items) = effect.rows {
         let columns = Vec::new();
         print_table(out, &response::Items { items, columns })?;
     }
-    let mut text = match done.rows_affected {
+    let mut text = match effect.rows_affected {
         1 => "1 row affected".to_owned(),
         n => format!("{n} rows affected"),
     };
-    if done.last_insert_id != 0 {
-        text.push_str(&format!(", last insert id {}", done.last_insert_id));
+    if effect.last_insert_id != 0 {
+        text.push_str(&format!(", last insert id {}", effect.last_insert_id));
     }
-    out.line(with_time(text, took))
+    out.line(with_time(text, elapsed))
 }
 
 fn print_table(out: &mut Output, rows: &response::Items<'_>) -> Result<(), CliError> {
@@ -283,9 +283,9 @@ fn print_table(out: &mut Output, rows: &response::Items<'_>) -> Result<(), CliEr
         .try_for_each(|line| out.line(line))
 }
 
-fn with_time(text: String, took: Option<Duration>) -> String {
-    match took {
-        Some(took) => format!("({text}, {})", seconds(took)),
+fn with_time(text: String, elapsed: Option<Duration>) -> String {
+    match elapsed {
+        Some(elapsed) => format!("({text}, {})", seconds(elapsed)),
         None => format!("({text})"),
     }
 }

@@ -24,13 +24,13 @@ pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<(),
     );
     prompt::confirm_unless(app, yes, "--yes", &question).await?;
     let body = serde_json::json!({});
-    let sent = client.json_within(Method::POST, &["rqlite", "scrub"], &body, TIMEOUT);
-    let response = sent.await?;
-    app.out.response(&response, |out, done: DatabaseScrubbed| {
+    let request = client.json_within(Method::POST, &["rqlite", "scrub"], &body, TIMEOUT);
+    let response = request.await?;
+    app.out.response(&response, |out, report: DatabaseScrubbed| {
         out.line(format!(
             "Scrubbed the database. The nodes erase its deleted rows from their files by {}.\nBackups and exports \
              still have them.",
-            done.erased_by
+            report.erased_by
         ))
     })
 }

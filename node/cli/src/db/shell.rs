@@ -39,15 +39,15 @@ const SCHEMA: &str = "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL \
 /// When the input cannot be read. A script also fails with its first error and that error's line. An interactive shell
 /// only prints such errors.
 pub(super) async fn run(app: &mut App, client: &Client, read: ReadArgs) -> Result<(), CliError> {
-    let terminal = std::io::stdin().is_terminal();
-    let mut shell = Shell::new(read, terminal);
-    if terminal {
+    let is_interactive = std::io::stdin().is_terminal();
+    let mut shell = Shell::new(read, is_interactive);
+    if is_interactive {
         app.out.progress(format_args!(
             "Connected to {}. Enter `.help` for help.",
             client.url()
         ));
     }
-    shell.run(app, client, Input::stdin(terminal)?).await
+    shell.run(app, client, Input::stdin(is_interactive)?).await
 }
 
 /// Whether the shell continues.
@@ -60,7 +60,7 @@ enum ShellState {
 struct Shell {
     read: ReadArgs,
     /// Whether stdin is a terminal.
-    terminal: bool,
+    is_interactive: bool,
     timer: bool,
     /// Whether foreign keys are checked. As in `sqlite3`, `PRAGMA foreign_keys` sets this for the statements
     /// after it. The shell tracks the setting itself, because the gateway keeps no state between requests.
@@ -69,11 +69,11 @@ struct Shell {
 }
 
 impl Shell {
-    fn new(read: ReadArgs, terminal: bool) -> Self {
+    fn new(read: ReadArgs, is_interactive: bool) -> Self {
         Self {
             read,
-            terminal,
-            timer: terminal,
+            is_interactive,
+            timer: is_interactive,
             foreign_keys: true,
             lines: SqlLines::new(SQL_STATEMENT_MAX_BYTES),
         }
@@ -87,9 +87,9 @@ impl Shell {
     ) -> Result<(), CliError> {
         let mut line_ends = super::line_ends::LineEnds::default();
         loop {
-            if self.terminal {
-                let open = !self.lines.is_blank();
-                app.out.prompt(if open { "   ...> " } else { "orama> " });
+            if self.is_interactive {
+                let is_mid_statement = !self.lines.is_blank();
+                app.out.prompt(if is_mid_statement { "   ...> " } else { "orama> " });
             }
             match input.next().await {
                 Ok(Event::Line(line)) => {
@@ -110,7 +110,7 @@ impl Shell {
                 Err(error) => return Err(error.at(line_label(self.lines.line_count() + 1))),
             }
         }
-        if self.terminal {
+        if self.is_interactive {
             app.out.progress("");
             if self.lines.clear() {
                 app.out.warn("the unfinished statement was not run");
@@ -148,20 +148,20 @@ impl Shell {
                 Err(error) => self.handle_error(app, error, at).map(|()| ShellState::Line),
             };
         }
-        for found in self.lines.push(line) {
-            match found {
-                Ok(found) => {
-                    let statement = Statement::plain(&found.sql);
-                    self.attempt(app, client, input, &statement, found.line)
+        for parsed in self.lines.push(line) {
+            match parsed {
+                Ok(parsed) => {
+                    let statement = Statement::plain(&parsed.sql);
+                    self.attempt(app, client, input, &statement, parsed.line)
                         .await?;
                 }
                 Err(SqlTooLong { line }) => {
-                    let then = match self.terminal {
+                    let advice = match self.is_interactive {
                         true => "it is skipped up to its semicolon",
                         false => "`orama db import` sends long values as parameters",
                     };
                     let error = CliError::Failed(format!(
-                        "the statement is longer than the limit of {SQL_STATEMENT_MAX_BYTES} bytes; {then}"
+                        "the statement is longer than the limit of {SQL_STATEMENT_MAX_BYTES} bytes; {advice}"
                     ));
                     self.handle_error(app, error, line)?;
                 }
@@ -180,9 +180,9 @@ impl Shell {
     ) -> Result<ShellState, CliError> {
         let mut words = line.trim_end_matches(';').split_whitespace();
         let command = words.next().unwrap_or_default().to_ascii_lowercase();
-        let given = words.next();
+        let argument = words.next();
         // Keyword arguments are case-insensitive.
-        let word = given.map(str::to_ascii_lowercase);
+        let word = argument.map(str::to_ascii_lowercase);
         let unknown_command = || {
             Err(CliError::Usage(format!(
                 "{line:?} is not a shell command; `.help` lists the commands"
@@ -198,7 +198,7 @@ impl Shell {
                 self.execute_interruptibly(app, client, input, &Statement::plain(TABLES))
                     .await?;
             }
-            (".schema", _) => self.schema(app, client, given).await?,
+            (".schema", _) => self.schema(app, client, argument).await?,
             (".timer", Some("on")) => self.timer = true,
             (".timer", Some("off")) => self.timer = false,
             (".level", Some(level @ ("none" | "weak" | "strong" | "linearizable"))) => {
@@ -262,7 +262,7 @@ impl Shell {
         if let Some(KeyPragma::Enforce(on)) = KeyPragma::parse(&statement.sql) {
             self.foreign_keys = on;
             if !on {
-                if self.terminal {
+                if self.is_interactive {
                     app.out
                         .progress("Foreign keys are not enforced until PRAGMA foreign_keys=ON.");
                 }
@@ -289,8 +289,8 @@ impl Shell {
         tokio::select! {
             result = self.execute(app, client, statement) => result,
             () = input.interrupted() => {
-                let unknown = if statement.reads() { "" } else { "; it is unknown whether it was committed" };
-                Err(CliError::Failed(format!("stopped waiting for the statement{unknown}")))
+                let caveat = if statement.reads() { "" } else { "; it is unknown whether it was committed" };
+                Err(CliError::Failed(format!("stopped waiting for the statement{caveat}")))
             }
         }
     }
@@ -308,10 +308,10 @@ impl Shell {
                 Err(error) if writes(&error) => {}
                 response => {
                     let response = response?;
-                    let took = self.timer.then(|| began.elapsed());
+                    let elapsed = self.timer.then(|| began.elapsed());
                     return app
                         .out
-                        .json_or(&response.body, |out| show_rows(out, &response, took));
+                        .json_or(&response.body, |out| show_rows(out, &response, elapsed));
                 }
             }
         }
@@ -319,9 +319,9 @@ impl Shell {
             true => exec(client, statement).await?,
             false => exec_without_foreign_keys(client, statement).await?,
         };
-        let took = self.timer.then(|| began.elapsed());
+        let elapsed = self.timer.then(|| began.elapsed());
         app.out
-            .json_or(&response.body, |out| show_effect(out, &response, took))
+            .json_or(&response.body, |out| show_effect(out, &response, elapsed))
     }
 
     /// Shows an error on a terminal, or ends a script with it.
@@ -330,7 +330,7 @@ impl Shell {
         if matches!(error, CliError::StdoutClosed) {
             return Err(error);
         }
-        if !self.terminal {
+        if !self.is_interactive {
             return Err(error.at(line_label(line)));
         }
         app.out.failure(&error);

@@ -47,7 +47,7 @@ async fn run_shell(
 
 #[tokio::test]
 async fn reads_use_query_and_writes_use_exec() {
-    let done = r#"{"rows_affected":1,"last_insert_id":5,"execution_state":"ok"}"#;
+    let exec_response = r#"{"rows_affected":1,"last_insert_id":5,"execution_state":"ok"}"#;
     let rejected = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"the statement writes; use /v1/rqlite/exec","retryable":false}}"#;
     let outcome = run_script(
         &[
@@ -60,9 +60,9 @@ async fn reads_use_query_and_writes_use_exec() {
         ],
         vec![
             (200, r#"{"items":[{"a":1}],"count":1,"columns":["a"]}"#),
-            (200, done),
+            (200, exec_response),
             (400, rejected),
-            (200, done),
+            (200, exec_response),
             (200, r#"{"items":[],"count":0,"columns":["column1"]}"#),
         ],
     )
@@ -89,8 +89,8 @@ const NO_TABLE: &str = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","messa
 #[tokio::test]
 async fn script_stops_at_first_error() {
     let script = ["-- first", "SELECT 1; SELECT *", "FROM t;", "SELECT 2;"];
-    let one = r#"{"items":[{"1":1}]}"#;
-    let failed = run_script(&script, vec![(200, one), (400, NO_TABLE)]).await;
+    let one_row = r#"{"items":[{"1":1}]}"#;
+    let failed = run_script(&script, vec![(200, one_row), (400, NO_TABLE)]).await;
     let error = failed.result.unwrap_err();
     assert_eq!(error.exit(), Some(Exit::Error));
     let error = error.to_string();
@@ -121,17 +121,17 @@ async fn foreign_keys_pragma_applies_to_later_statements() {
         "DROP TABLE u;",
     ];
     let writes = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"this changes the database","retryable":false}}"#;
-    let done = r#"{"rows_affected":0,"last_insert_id":0,"execution_state":"ok"}"#;
-    let both = r#"{"status":"ok","results":[{"rows_affected":0,"last_insert_id":0},{"rows_affected":3,"last_insert_id":0}]}"#;
-    let one = r#"{"items":[{"1":1}]}"#;
+    let exec_response = r#"{"rows_affected":0,"last_insert_id":0,"execution_state":"ok"}"#;
+    let transaction_response = r#"{"status":"ok","results":[{"rows_affected":0,"last_insert_id":0},{"rows_affected":3,"last_insert_id":0}]}"#;
+    let one_row = r#"{"items":[{"1":1}]}"#;
     let responses = vec![
         (400, writes),
-        (200, done),
-        (200, both),
-        (200, one),
+        (200, exec_response),
+        (200, transaction_response),
+        (200, one_row),
         (400, writes),
-        (200, done),
-        (200, done),
+        (200, exec_response),
+        (200, exec_response),
     ];
     let outcome = run_script(&script, responses).await;
     outcome.result.unwrap();
@@ -161,12 +161,12 @@ async fn interactive_shell_continues_after_an_error() {
     ];
     let typed = typed.map(|line| Event::Line(line.to_owned())).into();
     let responses = vec![(400, NO_TABLE), (200, r#"{"items":[{"1":1}]}"#)];
-    let shown = run_shell(true, typed, responses).await;
-    shown.result.unwrap();
-    assert_eq!(shown.requests.len(), 2);
-    assert!(shown.err.contains("no such table: t"), "{}", shown.err);
-    assert!(shown.err.contains(".nonsense"), "{}", shown.err);
-    assert!(shown.out.contains("(1 row)"), "{}", shown.out);
+    let outcome = run_shell(true, typed, responses).await;
+    outcome.result.unwrap();
+    assert_eq!(outcome.requests.len(), 2);
+    assert!(outcome.err.contains("no such table: t"), "{}", outcome.err);
+    assert!(outcome.err.contains(".nonsense"), "{}", outcome.err);
+    assert!(outcome.out.contains("(1 row)"), "{}", outcome.out);
 }
 
 #[tokio::test]
@@ -180,14 +180,14 @@ async fn interrupt_abandons_the_current_statement() {
         Event::Interrupt,
         line("DROP TABLE t"),
     ];
-    let shown = run_shell(true, events, Vec::new()).await;
-    shown.result.unwrap();
-    assert_eq!(shown.out, "linearizable\n");
+    let outcome = run_shell(true, events, Vec::new()).await;
+    outcome.result.unwrap();
+    assert_eq!(outcome.out, "linearizable\n");
     for expected in [
         "unknown whether it was committed",
         "unfinished statement was not run",
     ] {
-        assert!(shown.err.contains(expected), "{}", shown.err);
+        assert!(outcome.err.contains(expected), "{}", outcome.err);
     }
 }
 

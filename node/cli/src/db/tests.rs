@@ -40,7 +40,7 @@ fn command_lines_parse() {
 #[tokio::test]
 async fn query_prints_a_table_or_raw_json() {
     let body = r#"{"items":[{"id":1,"t":"x"},{"id":2,"t":null}],"count":2,"columns":["id","t"]}"#;
-    let shown = run_mocked(
+    let outcome = run_mocked(
         &[
             "db",
             "query",
@@ -56,17 +56,17 @@ async fn query_prints_a_table_or_raw_json() {
         vec![(200, body)],
     )
     .await;
-    shown.result.unwrap();
-    let lines: Vec<&str> = shown.out.lines().collect();
+    outcome.result.unwrap();
+    let lines: Vec<&str> = outcome.out.lines().collect();
     assert_eq!(lines[..4], ["id  t", "--  ----", " 1  x", " 2  NULL"]);
     assert!(lines[4].starts_with("(2 rows, "), "{}", lines[4]);
-    assert!(shown.requests[0].starts_with("POST /v1/rqlite/query "));
+    assert!(outcome.requests[0].starts_with("POST /v1/rqlite/query "));
     assert!(
-        shown.requests[0].ends_with(
+        outcome.requests[0].ends_with(
             r#"{"sql":"SELECT ?, ?, ?","level":"none","freshness":"2s","args":[7,-1.5,null]}"#
         ),
         "{}",
-        shown.requests[0]
+        outcome.requests[0]
     );
     let raw = run_mocked(&["db", "query", "SELECT 1", "--json"], vec![(200, body)]).await;
     assert_eq!(raw.out, format!("{body}\n"));
@@ -74,21 +74,21 @@ async fn query_prints_a_table_or_raw_json() {
 
 #[tokio::test]
 async fn exec_prints_returned_rows_and_affected_count() {
-    let done = r#"{"rows_affected":2,"last_insert_id":9,"execution_state":"ok","rows":[{"id":8},{"id":9}]}"#;
-    let shown = run_mocked(
+    let body = r#"{"rows_affected":2,"last_insert_id":9,"execution_state":"ok","rows":[{"id":8},{"id":9}]}"#;
+    let outcome = run_mocked(
         &["db", "exec", "INSERT …", "--args", "[9223372036854775807]"],
-        vec![(200, done)],
+        vec![(200, body)],
     )
     .await;
-    shown.result.unwrap();
+    outcome.result.unwrap();
     assert!(
-        shown
+        outcome
             .out
             .starts_with("id\n--\n 8\n 9\n(2 rows affected, last insert id 9, "),
         "{}",
-        shown.out
+        outcome.out
     );
-    assert!(shown.requests[0].ends_with(r#""args":[9223372036854775807]}"#));
+    assert!(outcome.requests[0].ends_with(r#""args":[9223372036854775807]}"#));
 }
 
 #[tokio::test]

@@ -24,8 +24,8 @@ pub(super) fn array(text: &str) -> Result<Box<RawValue>, CliError> {
 pub(super) fn from_words(words: &[String]) -> Result<Box<RawValue>, CliError> {
     let mut values = Vec::with_capacity(words.len());
     for (index, word) in words.iter().enumerate() {
-        values.push(value(word).map_err(|why| {
-            CliError::Usage(format!("argument {} is {why}: {word:?}", index + 1))
+        values.push(value(word).map_err(|problem| {
+            CliError::Usage(format!("argument {} is {problem}: {word:?}", index + 1))
         })?);
     }
     RawValue::from_string(format!("[{}]", values.join(",")))
@@ -80,10 +80,10 @@ fn value(word: &str) -> Result<String, &'static str> {
         return Ok(word.to_owned());
     }
     // `inf` and `NaN` also round-trip, but are not valid JSON.
-    let real = word
+    let is_real = word
         .parse::<f64>()
         .is_ok_and(|n| n.is_finite() && format!("{n:?}") == word);
-    Ok(if real { word.to_owned() } else { json(word) })
+    Ok(if is_real { word.to_owned() } else { json(word) })
 }
 
 fn json(text: &str) -> String {

@@ -47,7 +47,7 @@ pub struct BuildOutput {
     pub path: PathBuf,
     pub bytes: usize,
     tool: &'static str,
-    took: Duration,
+    duration: Duration,
     /// Whether the module was already up to date.
     fresh: bool,
 }
@@ -72,7 +72,7 @@ pub async fn run(app: &mut App, dir: &Path, interrupt: &mut Interrupt) -> Result
             "path": built.path,
             "bytes": built.bytes,
             "tool": built.tool,
-            "duration_ms": u64::try_from(built.took.as_millis()).unwrap_or(u64::MAX),
+            "duration_ms": u64::try_from(built.duration.as_millis()).unwrap_or(u64::MAX),
         }));
     }
     app.out.line(&built)
@@ -102,14 +102,14 @@ pub async fn build(
     home: &Path,
     out: &mut Output,
 ) -> Result<BuildOutput, CliError> {
-    let begun = Instant::now();
+    let timer = Instant::now();
     // The module gets the build's start time, so that a source saved during the build is newer than the module.
     let started_at = SystemTime::now();
     let built = |bytes, fresh| BuildOutput {
         path: project.wasm(),
         bytes,
         tool: tool.name(),
-        took: begun.elapsed(),
+        duration: timer.elapsed(),
         fresh,
     };
     warn_of_unused_socket_handlers(project, out);
@@ -124,8 +124,8 @@ pub async fn build(
         return Ok(built(bytes, true));
     }
     // An absolute path is more informative than `.`.
-    let shown = fs::canonicalize(&project.dir).unwrap_or_else(|_| project.dir.clone());
-    out.progress(format_args!("Building {}...", shown.display()));
+    let absolute_dir = fs::canonicalize(&project.dir).unwrap_or_else(|_| project.dir.clone());
+    out.progress(format_args!("Building {}...", absolute_dir.display()));
     // The file is next to the target, so that the rename is atomic. TinyGo requires the extension.
     let part_name = format!(".function-{}.part.wasm", std::process::id());
     let PartialFile(part) = &PartialFile(project.dir.join(&part_name));
@@ -173,7 +173,7 @@ pub async fn build(
     out.progress(format_args!(
         "  {} took {}",
         tool.name(),
-        seconds(built.took)
+        seconds(built.duration)
     ));
     if built.bytes > WASM_MAX_BYTES {
         out.warn(format_args!(

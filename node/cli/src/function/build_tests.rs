@@ -144,10 +144,10 @@ fn module_that_exports_handle_is_built_as_a_reactor() {
         "plain",
         r#"(export "_start" (func $f)) (export "malloc" (func $f))"#,
     );
-    let module_of = |without: &str| {
+    let module_of = |non_reactor: &str| {
         let from = tools.path().display();
         let script = format!(
-            "case \"$args\" in *c-shared*) cp {from}/reactor $out ;; *) cp {from}/{without} $out ;; esac"
+            "case \"$args\" in *c-shared*) cp {from}/reactor $out ;; *) cp {from}/{non_reactor} $out ;; esac"
         );
         let tool = Tool::TinyGo(compiler(tools.path(), &script));
         built(&project(dir.path(), ""), &tool).unwrap();
@@ -175,7 +175,7 @@ fn build_command_must_produce_a_new_module() {
 
 #[test]
 fn unused_socket_handlers_cause_a_warning() {
-    let warned = |yaml: &str, code: &str| {
+    let warnings = |yaml: &str, code: &str| {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("function.go"), code).unwrap();
         let output = tempfile::NamedTempFile::new().unwrap();
@@ -184,13 +184,13 @@ fn unused_socket_handlers_cause_a_warning() {
         fs::read_to_string(output.path()).unwrap()
     };
     let code = "func init() {\n\tfn.OnFrame(answer)\n}\n";
-    let output = warned("", code);
+    let output = warnings("", code);
     assert!(
         output.contains("function.go") && output.contains("ws_persistent: true"),
         "{output}"
     );
-    assert_eq!(warned("ws_persistent: true", code), "");
-    assert_eq!(warned("", "// as with fn.OnFrame(answer)"), "");
+    assert_eq!(warnings("ws_persistent: true", code), "");
+    assert_eq!(warnings("", "// as with fn.OnFrame(answer)"), "");
 }
 
 #[tokio::test]
@@ -211,14 +211,14 @@ async fn cancelled_build_stops_child_processes() {
     };
     let id = tokio::select! {
         id = started => id,
-        _ = build(&project, &tool, &home, &mut quiet) => panic!("it ended by itself"),
+        _ = build(&project, &tool, &home, &mut quiet) => panic!("the build ended before it was cancelled"),
     };
     // An orphaned process may remain a zombie until it is reaped.
-    let runs = || {
+    let is_running = || {
         let state = fs::read_to_string(format!("/proc/{id}/stat"));
         state.is_ok_and(|state| !state.contains(") Z"))
     };
-    while runs() {
+    while is_running() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

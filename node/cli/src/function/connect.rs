@@ -66,7 +66,7 @@ async fn relay(
     app.out.progress(format!(
         "Connected to {function}. Each line is a frame; press Ctrl-C to stop."
     ));
-    let broken = |error| CliError::Failed(format!("the connection broke: {error}"));
+    let connection_error = |error| CliError::Failed(format!("the connection broke: {error}"));
     let (mut sent, mut received, mut deadline) = (0, 0, None);
     let idle_timeout = |sent: u64, received: u64| match received < sent {
         true => RESPONSE_TIMEOUT,
@@ -77,16 +77,16 @@ async fn relay(
             line = lines.recv(), if deadline.is_none() => match line {
                 Some(line) => {
                     sent += 1;
-                    socket.send(line).await.map_err(broken)?;
+                    socket.send(line).await.map_err(connection_error)?;
                 }
                 None => deadline = Some(Instant::now() + idle_timeout(sent, received)),
             },
             () = async { sleep_until(deadline.unwrap_or_else(Instant::now)).await }, if deadline.is_some() => {
-                return socket.close(None).await.map_err(broken);
+                return socket.close(None).await.map_err(connection_error);
             }
-            () = interrupt.next() => return socket.close(None).await.map_err(broken),
+            () = interrupt.next() => return socket.close(None).await.map_err(connection_error),
             frame = socket.next() => {
-                match frame.transpose().map_err(broken)? {
+                match frame.transpose().map_err(connection_error)? {
                     Some(Message::Text(text)) => app.out.line(printable(&text))?,
                     Some(Message::Binary(bytes)) => app.out.raw(&bytes)?,
                     Some(Message::Close(reason)) => {
@@ -106,18 +106,18 @@ async fn relay(
 /// The function or its node has closed the connection.
 fn closed(app: &mut App, reason: Option<(u16, String)>) -> Result<(), CliError> {
     match reason {
-        Some((1000, why)) => {
-            let why = match why.is_empty() {
+        Some((1000, detail)) => {
+            let detail = match detail.is_empty() {
                 true => String::new(),
-                false => format!(": {}", printable(&why)),
+                false => format!(": {}", printable(&detail)),
             };
             app.out
-                .progress(format!("The function closed the connection{why}."));
+                .progress(format!("The function closed the connection{detail}."));
             Ok(())
         }
-        Some((code, why)) => Err(CliError::Failed(format!(
+        Some((code, detail)) => Err(CliError::Failed(format!(
             "the connection was closed: {} ({code})",
-            if why.is_empty() { "no reason" } else { &why }
+            if detail.is_empty() { "no reason" } else { &detail }
         ))),
         None => Err(CliError::Failed("the connection broke".into())),
     }
@@ -150,7 +150,7 @@ mod tests {
         };
         let (mut app, out, _) = harness::app(home, global);
         let (send, lines) = mpsc::channel(4);
-        let (_interrupt, given) = mpsc::channel(1);
+        let (_interrupt, interrupts) = mpsc::channel(1);
         let gateway = async {
             let (stream, _) = listener.accept().await.unwrap();
             let mut socket = accept_async(stream).await.unwrap();
@@ -160,7 +160,7 @@ mod tests {
             socket.send(Message::text("two")).await.unwrap();
             socket.close(None).await.unwrap();
         };
-        let result = relay(&mut app, "room", lines, Interrupt::Scripted(given));
+        let result = relay(&mut app, "room", lines, Interrupt::Scripted(interrupts));
         let (result, ()) = tokio::join!(result, gateway);
         assert!(result.unwrap_err().to_string().contains("broke"));
         assert_eq!(out.text(), "two\n");

@@ -188,8 +188,8 @@ fn show(
             first_line(&letter.error),
         ]);
     }
-    let none = format!("No dead letters for function \"{function}\".");
-    app.out.table(&table, &none)
+    let empty_message = format!("No dead letters for function \"{function}\".");
+    app.out.table(&table, &empty_message)
 }
 
 fn print_moved(app: &mut App, response: &Response) -> Result<(), CliError> {

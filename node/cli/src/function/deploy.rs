@@ -79,7 +79,7 @@ pub async fn run(
     if interrupted {
         let FunctionInfo { name, version, .. } = deployed.function;
         let undo = match deployed.replaces {
-            Some(before) => format!("rollback {name}` goes back to version {before}"),
+            Some(previous) => format!("rollback {name}` goes back to version {previous}"),
             None => format!("delete {name}` removes it"),
         };
         return Err(CliError::Interrupted(format!(
@@ -180,15 +180,15 @@ async fn upload_with_retries(
         // Read after the build, which may have generated them.
         assets: static_assets::archive(project, &mut app.out)?,
     };
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
-        tries += 1;
+        attempts += 1;
         let uploaded = upload(app, client, project, files.clone(), replaces, interrupt).await;
         let failure = match uploaded {
             Err(CliError::Api(failure)) => failure,
             result => return result,
         };
-        let pause = retry_delay(app, failure, tries)?;
+        let pause = retry_delay(app, failure, attempts)?;
         tokio::select! {
             () = interrupt.next() => return Err(interrupted_before_publish()),
             () = tokio::time::sleep(pause) => {}
@@ -203,13 +203,13 @@ async fn upload_with_retries(
 pub(super) fn retry_delay(
     app: &mut App,
     mut failure: ApiFailure,
-    tries: usize,
+    attempts: usize,
 ) -> Result<Duration, CliError> {
     failure.of_deploy = true;
     let pause = failure
         .retry_after
         .filter(|pause| *pause <= RETRY_AFTER_MAX_SECS);
-    let Some(pause) = pause.filter(|_| failure.changed_nothing() && tries < ATTEMPTS_MAX) else {
+    let Some(pause) = pause.filter(|_| failure.changed_nothing() && attempts < ATTEMPTS_MAX) else {
         return Err(CliError::Api(failure));
     };
     app.out.progress(format_args!(
@@ -235,9 +235,9 @@ async fn upload(
         client.url(),
         files.wasm.len() + files.assets.as_ref().map_or(0, Bytes::len)
     ));
-    let begun = Instant::now();
-    let sent = Arc::new(AtomicBool::new(false));
-    let form = form(&project.manifest, files, sent.clone())?;
+    let started_at = Instant::now();
+    let is_fully_sent = Arc::new(AtomicBool::new(false));
+    let form = form(&project.manifest, files, is_fully_sent.clone())?;
     let replaces = replaces.map(|version| version.to_string());
     let query: Vec<_> = replaces
         .iter()
@@ -258,7 +258,7 @@ async fn upload(
                 response => response?,
             },
             () = interrupt.next() => {
-                if !sent.load(Ordering::Relaxed) {
+                if !is_fully_sent.load(Ordering::Relaxed) {
                     return Err(interrupted_before_publish());
                 }
                 if interrupted {
@@ -275,7 +275,7 @@ async fn upload(
     };
     app.out.progress(format_args!(
         "  uploaded, compiled and stored in {}",
-        seconds(begun.elapsed())
+        seconds(started_at.elapsed())
     ));
     Ok((response, interrupted))
 }
@@ -351,11 +351,11 @@ async fn is_newer_and_made_by_hand(
     {
         return Ok(false);
     }
-    let elsewhere = match tool {
+    let external_paths = match tool {
         Some(tool) => external_sources(project, tool).await,
         None => Vec::new(),
     };
-    Ok(project.freshness_against(&elsewhere)? == Freshness::Fresh)
+    Ok(project.freshness_against(&external_paths)? == Freshness::Fresh)
 }
 
 /// Accepts a module that was built on another machine when there is no compiler on this one.
@@ -387,9 +387,9 @@ fn accept_prebuilt(
     Ok(())
 }
 
-/// Builds the multipart form: settings, `metadata`, static assets, then the module. `sent` is set when the module's
-/// last chunk is read.
-fn form(manifest: &Manifest, files: Files, sent: Arc<AtomicBool>) -> Result<Form, CliError> {
+/// Builds the multipart form: settings, `metadata`, static assets, then the module. `is_fully_sent` is set when the
+/// module's last chunk is read.
+fn form(manifest: &Manifest, files: Files, is_fully_sent: Arc<AtomicBool>) -> Result<Form, CliError> {
     let spec = &manifest.spec;
     let failed =
         |e: &dyn std::fmt::Display| CliError::Failed(format!("cannot build the deploy form: {e}"));
@@ -421,7 +421,7 @@ fn form(manifest: &Manifest, files: Files, sent: Arc<AtomicBool>) -> Result<Form
     let bytes = wasm.len() as u64;
     let chunks = stream::unfold(wasm, move |mut remaining| {
         let chunk = remaining.split_to(remaining.len().min(CHUNK_BYTES));
-        sent.fetch_or(remaining.is_empty(), Ordering::Relaxed);
+        is_fully_sent.fetch_or(remaining.is_empty(), Ordering::Relaxed);
         ready((!chunk.is_empty()).then_some((Ok::<_, Infallible>(chunk), remaining)))
     });
     let part = Part::stream_with_length(Body::wrap_stream(chunks), bytes)

@@ -78,8 +78,8 @@ pub async fn run(
     for NewVersion { function, replaces } in &deployment.published {
         let FunctionInfo { name, version, .. } = function;
         app.out.line(match replaces {
-            Some(before) => {
-                format!("Deployed {name} version {version} in place of version {before}")
+            Some(previous) => {
+                format!("Deployed {name} version {version} in place of version {previous}")
             }
             None => format!("Deployed {name} version {version}"),
         })?;
@@ -98,13 +98,13 @@ pub async fn run(
 
 /// Warns that per-project migrations are ignored. A namespace has one database, so its migrations must be in one
 /// directory to have a defined order.
-fn warn_of_other_migrations(app: &mut App, projects: &[Project], used: &Path) {
+fn warn_of_other_migrations(app: &mut App, projects: &[Project], applied_dir: &Path) {
     for project in projects {
-        let own = project.dir.join(MIGRATIONS);
-        if own.is_dir() && own.canonicalize().ok() != used.canonicalize().ok() {
-            let (own, used) = (own.display(), used.display());
+        let ignored_dir = project.dir.join(MIGRATIONS);
+        if ignored_dir.is_dir() && ignored_dir.canonicalize().ok() != applied_dir.canonicalize().ok() {
+            let (ignored_dir, applied_dir) = (ignored_dir.display(), applied_dir.display());
             app.out.warn(format_args!(
-                "the migrations in {own} are not applied: move them to {used}"
+                "the migrations in {ignored_dir} are not applied: move them to {applied_dir}"
             ));
         }
     }
@@ -120,7 +120,7 @@ async fn build_and_upload(
     client.check_credential().await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
     let list: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
-    let present: BTreeMap<_, _> = list
+    let deployed: BTreeMap<_, _> = list
         .functions
         .iter()
         .map(|f| (f.name.as_str(), f))
@@ -136,7 +136,7 @@ async fn build_and_upload(
         };
         let wasm = prepare_module(app, client, project, &args).await?;
         let wasm_cid = ContentId::of(&wasm).to_string();
-        let newest = present.get(name);
+        let newest = deployed.get(name);
         let proof = match newest.is_some_and(|newest| newest.wasm_cid == wasm_cid) {
             true => None,
             false => {
@@ -185,9 +185,9 @@ async fn store<T: DeserializeOwned>(
         content.len(),
         client.url()
     ));
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
-        tries += 1;
+        attempts += 1;
         let request = client
             .build_request(Method::POST, &[path], &[])?
             .header(CONTENT_TYPE, kind)
@@ -195,7 +195,7 @@ async fn store<T: DeserializeOwned>(
             .body(content.clone());
         match client.send(request).await {
             Err(CliError::Api(failure)) => {
-                let pause = retry_delay(app, failure, tries)?;
+                let pause = retry_delay(app, failure, attempts)?;
                 tokio::time::sleep(pause).await;
             }
             response => return response?.parse(),

@@ -113,12 +113,12 @@ fn manifest(function: &FunctionInfo) -> String {
     if topics.or(schedules).is_some() {
         let triggers = topics.into_iter().flatten().map(|topic| ("topic", topic));
         let schedules = schedules.into_iter().flatten().map(|cron| ("cron", cron));
-        let all: Vec<_> = triggers.chain(schedules).collect();
-        let _ = match all.is_empty() {
+        let sources: Vec<_> = triggers.chain(schedules).collect();
+        let _ = match sources.is_empty() {
             true => writeln!(text, "triggers: []"),
             false => writeln!(text, "triggers:"),
         };
-        for (kind, source) in all {
+        for (kind, source) in sources {
             let _ = writeln!(text, "  - {kind}: {}", json!(source));
         }
     }
@@ -163,18 +163,18 @@ mod tests {
             pubsub_topics: Some(vec!["orders:*".into()]),
             cron_expressions: Some(vec!["*/5 * * * *".into()]),
         });
-        let read = Manifest::parse(&manifest(&function)).unwrap();
-        let FunctionSpec { env_vars, .. } = &read.spec;
+        let parsed = Manifest::parse(&manifest(&function)).unwrap();
+        let FunctionSpec { env_vars, .. } = &parsed.spec;
         assert_eq!(*env_vars, variables);
         let spec = (
-            read.spec.memory_limit_mb,
-            read.spec.timeout_seconds,
-            read.spec.retry_count,
-            read.spec.retry_delay_seconds,
-            read.spec.is_public,
+            parsed.spec.memory_limit_mb,
+            parsed.spec.timeout_seconds,
+            parsed.spec.retry_count,
+            parsed.spec.retry_delay_seconds,
+            parsed.spec.is_public,
         );
         assert_eq!(spec, (128, 7, 2, 9, true));
-        let options = &read.spec.options;
+        let options = &parsed.spec.options;
         assert_eq!(options.dlq_topic.as_deref(), Some("failed"));
         assert_eq!(options.concurrency, Some(3));
         assert_eq!(options.snapshot, Some(false));
@@ -188,6 +188,6 @@ mod tests {
             TriggerSource::Topic("orders:*".into()),
             TriggerSource::Schedule("*/5 * * * *".into()),
         ];
-        assert_eq!(read.triggers.as_deref(), Some(&triggers[..]));
+        assert_eq!(parsed.triggers.as_deref(), Some(&triggers[..]));
     }
 }

@@ -45,7 +45,7 @@ struct Template {
     /// The SDK, of which each project has a copy.
     sdk: &'static [File],
     /// The files that the command lists, with their descriptions.
-    shown: &'static [(&'static str, &'static str)],
+    descriptions: &'static [(&'static str, &'static str)],
 }
 
 /// Includes the files of an SDK in `sdk/`, which go into `fn/`.
@@ -82,7 +82,7 @@ macro_rules! accounts {
                 ("migrations/001_accounts.sql", include_str!("scaffold/accounts/001_accounts.sql")),
                 $($other),*
             ],
-            shown: &[
+            descriptions: &[
                 $((concat!($file, ".", $extension), $about),)*
                 ("migrations/", "the database schema"),
                 (YAML.0, "settings, including the mail service"),
@@ -123,7 +123,7 @@ const GO: Template = Template {
         "invoke.go" "json.go" "memory.go" "memory_go.go" "memory_tinygo.go"
         "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
         "sockets_wasm.go" "storage.go" "values.go" "web/web.go" "workflow.go"),
-    shown: &[
+    descriptions: &[
         ("function.go", "the handler"),
         (YAML.0, "its settings"),
         ("go.mod", "the Go module, with no other dependencies"),
@@ -143,7 +143,7 @@ const RUST: Template = Template {
         "src/error.rs" "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs" "src/messages.rs"
         "src/node.rs" "src/request.rs" "src/sockets.rs" "src/storage.rs" "src/streaming.rs" "src/typed.rs"
         "src/workflow.rs"),
-    shown: &[
+    descriptions: &[
         ("src/main.rs", "the handler"),
         (YAML.0, "its settings"),
         ("Cargo.toml", "the Rust package, with no other dependencies"),
@@ -165,7 +165,7 @@ const SCRIPT_IGNORED: File = (
     ".gitignore",
     "*.wasm\n/function.bundle.js*\n/node_modules/\n",
 );
-const DECLARATIONS_SHOWN: (&str, &str) = (DECLARATIONS.0, "type declarations of the SDK");
+const DECLARATIONS_DESCRIPTION: (&str, &str) = (DECLARATIONS.0, "type declarations of the SDK");
 
 const JAVASCRIPT: Template = Template {
     project: &[
@@ -175,10 +175,10 @@ const JAVASCRIPT: Template = Template {
         SCRIPT_IGNORED,
     ],
     sdk: &[DECLARATIONS],
-    shown: &[
+    descriptions: &[
         ("function.js", "the handler"),
         (YAML.0, "its settings"),
-        DECLARATIONS_SHOWN,
+        DECLARATIONS_DESCRIPTION,
     ],
 };
 
@@ -190,10 +190,10 @@ const TYPESCRIPT: Template = Template {
         SCRIPT_IGNORED,
     ],
     sdk: &[DECLARATIONS],
-    shown: &[
+    descriptions: &[
         ("function.ts", "the handler"),
         (YAML.0, "its settings"),
-        DECLARATIONS_SHOWN,
+        DECLARATIONS_DESCRIPTION,
     ],
 };
 
@@ -202,7 +202,7 @@ const RUST_PACKAGE: &str = "[package]\nname = \"orama-fn\"\n";
 
 /// The manifest header of one project's copy of the SDK. Packages in a workspace need distinct names, but the library
 /// is still imported as `orama_fn`.
-fn own_package(project: &str) -> String {
+fn sdk_package_header(project: &str) -> String {
     format!("[lib]\nname = \"orama_fn\"\n\n[package]\nname = \"{project}-fn\"\n")
 }
 
@@ -235,7 +235,7 @@ pub fn run(
         return app.out.value(&json!({"directory": name, "files": files}));
     }
     app.out.line(format!("Created function project: {name}/"))?;
-    for (file, description) in template.shown {
+    for (file, description) in template.descriptions {
         app.out.line(format!("  {name}/{file:<14} {description}"))?;
     }
     app.out.line("")?;
@@ -289,7 +289,7 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
         write(file, &text.replace("{{name}}", name))?;
     }
     for (file, text) in template.sdk {
-        write(file, &text.replace(RUST_PACKAGE, &own_package(&package)))?;
+        write(file, &text.replace(RUST_PACKAGE, &sdk_package_header(&package)))?;
     }
     let files = template.project.iter().chain(template.sdk);
     Ok(files.map(|(file, _)| *file).collect())
@@ -323,7 +323,7 @@ mod tests {
             }
             assert_eq!(manifest.spec, spec);
             assert!(read(handler).contains("logs my-function"));
-            for (file, _) in template.shown {
+            for (file, _) in template.descriptions {
                 assert!(files.iter().any(|written| written.starts_with(file)));
             }
 
@@ -333,11 +333,11 @@ mod tests {
     }
 
     /// The files below a directory of `sdk/`, without tests.
-    fn files_of(package: &Path, below: &str) -> Vec<String> {
+    fn files_of(package: &Path, subdir: &str) -> Vec<String> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(package.join(below)).unwrap() {
+        for entry in fs::read_dir(package.join(subdir)).unwrap() {
             let entry = entry.unwrap();
-            let name = format!("{below}{}", entry.file_name().to_str().unwrap());
+            let name = format!("{subdir}{}", entry.file_name().to_str().unwrap());
             if entry.file_type().unwrap().is_dir() {
                 files.extend(files_of(package, &format!("{name}/")));
             } else if !name.ends_with("_test.go") {
@@ -352,9 +352,9 @@ mod tests {
     fn templates_include_every_sdk_file() {
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk");
         for (template, package) in [(GO, "go/fn"), (RUST, "rust/orama-fn")] {
-            let given = template.sdk.iter().map(|(file, _)| &file["fn/".len()..]);
-            let given: Vec<&str> = given.collect();
-            assert_eq!(given, files_of(&sdk.join(package), ""));
+            let included = template.sdk.iter().map(|(file, _)| &file["fn/".len()..]);
+            let included: Vec<&str> = included.collect();
+            assert_eq!(included, files_of(&sdk.join(package), ""));
         }
     }
 }

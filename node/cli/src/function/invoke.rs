@@ -37,8 +37,8 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
     // Without a credential a public function can still be called.
     let token = target.credential();
     let namespace = target.named_namespace().map(str::to_owned);
-    let local = Url::clone(&target.url);
-    let client = Client::new(local, token)?;
+    let url = Url::clone(&target.url);
+    let client = Client::new(url, token)?;
     app.out
         .progress(format_args!("Invoking function \"{name}\"..."));
     let path: Vec<&str> = match &namespace {
@@ -104,14 +104,14 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
         tokio::time::sleep(pause).await;
     };
     app.out.json_or(&response.body, |out| {
-        let took = state
+        let duration = state
             .duration_ms
             .map_or(String::new(), |ms| format!(" in {ms} ms"));
         let due = state
             .run_at
             .map_or(String::new(), |at| format!(" for {}", short_time(at)));
         out.progress(format_args!(
-            "{}: {}{due}{took}",
+            "{}: {}{due}{duration}",
             state.function, state.status
         ));
         if state.status == "cancelled" {

@@ -42,11 +42,11 @@ pub async fn run(app: &mut App, args: LogsArgs) -> Result<(), CliError> {
                 .out
                 .line(format!("No logs found for function \"{name}\"."));
         }
-        let shown = &lines[lines.len().saturating_sub(limit)..];
-        for line in shown {
+        let newest_lines = &lines[lines.len().saturating_sub(limit)..];
+        for line in newest_lines {
             app.out.line(log_line(line))?;
         }
-        return app.out.line(format!("\nShowing {} log(s)", shown.len()));
+        return app.out.line(format!("\nShowing {} log(s)", newest_lines.len()));
     }
     if records.is_empty() {
         return app
@@ -129,13 +129,13 @@ async fn follow(
 
 /// Shows one record of `--follow`; as JSON it is one line.
 fn show(out: &mut Output, record: &InvocationRecord, wasm_only: bool) -> Result<(), CliError> {
-    let encode = |e: serde_json::Error| CliError::Failed(e.to_string());
+    let json_error = |e: serde_json::Error| CliError::Failed(e.to_string());
     match (out.json(), wasm_only) {
-        (true, false) => out.value(&serde_json::to_value(record).map_err(encode)?),
+        (true, false) => out.value(&serde_json::to_value(record).map_err(json_error)?),
         (json, true) => {
             for line in &record.wasm_logs {
                 if json {
-                    out.value(&serde_json::to_value(line).map_err(encode)?)?;
+                    out.value(&serde_json::to_value(line).map_err(json_error)?)?;
                 } else {
                     out.line(log_line(line))?;
                 }

@@ -74,13 +74,13 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError>
         ))?;
     }
     for FunctionInfo { name, engine, .. } in &list.functions {
-        let own = env!("CARGO_PKG_VERSION");
+        let cli_version = env!("CARGO_PKG_VERSION");
         if let Some(engine) = engine
             .as_ref()
-            .filter(|e| Release::from_version(e) < Release::from_version(own))
+            .filter(|e| Release::from_version(e) < Release::from_version(cli_version))
         {
             out.line(format!(
-                "{name} runs on the JavaScript engine of release {}; redeploy it to use the engine of {own}",
+                "{name} runs on the JavaScript engine of release {}; redeploy it to use the engine of {cli_version}",
                 printable(engine)
             ))?;
         }
@@ -104,13 +104,13 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
         ));
     }
     let client = app.client()?;
-    let next = match name.split_once('@') {
+    let effect = match name.split_once('@') {
         Some((function, version)) => effect_of_deleting(&client, function, version).await?,
         None => None,
     };
-    let question = match (&next, name.contains('@')) {
-        (Some(next), _) => {
-            format!("{name} is the live version. Delete it, so that {next}?")
+    let question = match (&effect, name.contains('@')) {
+        (Some(effect), _) => {
+            format!("{name} is the live version. Delete it, so that {effect}?")
         }
         (None, true) => format!("Delete {name}?"),
         (None, false) if logs => format!("Delete function {name} with all its versions and logs?"),
@@ -127,8 +127,8 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     } else {
         let message: Message = response.parse()?;
         app.out.line(message.message)?;
-        if let Some(next) = next {
-            app.out.line(format!("Now {next}."))?;
+        if let Some(effect) = effect {
+            app.out.line(format!("Now {effect}."))?;
         }
     }
     match logs {
@@ -140,7 +140,7 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
 /// Warns about unfinished workflow runs that the deletion would fail. Does nothing if the runs cannot be listed.
 async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
     let (function, version) = name.split_once('@').unwrap_or((name, ""));
-    let uses = |run: &&WorkflowRun| version.is_empty() || run.version.to_string() == version;
+    let is_affected = |run: &&WorkflowRun| version.is_empty() || run.version.to_string() == version;
     let (mut count, mut has_more) = (0, false);
     for status in ["running", "sleeping"] {
         let query = [
@@ -152,18 +152,18 @@ async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
         let Ok(RunList { runs, next }) = response.and_then(|response| response.parse()) else {
             return;
         };
-        count += runs.iter().filter(uses).count();
+        count += runs.iter().filter(is_affected).count();
         has_more |= next.is_some();
     }
     if count > 0 || has_more {
         let orama = app.orama();
-        let fails = match (count, has_more) {
+        let effect = match (count, has_more) {
             (0, _) => "may fail".to_owned(),
             (_, true) => format!("fails {count} or more"),
             (_, false) => format!("fails {count}"),
         };
         app.out.warn(format_args!(
-            "deleting {name} {fails} unfinished workflow run(s); \
+            "deleting {name} {effect} unfinished workflow run(s); \
              `{orama} workflow retry ID --version N` continues one on another version"
         ));
     }

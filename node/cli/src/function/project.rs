@@ -39,10 +39,10 @@ const SOURCE_FILES: &[&str] = &[
 
 /// The enclosing project, if the working directory is a subdirectory of a project.
 fn enclosing_project() -> Option<PathBuf> {
-    let here = std::env::current_dir().ok()?;
+    let working_dir = std::env::current_dir().ok()?;
     let has_manifest = |dir: &&Path| dir.join(FILE_NAME).exists();
-    let found = here.ancestors().find(has_manifest)?;
-    (found != here).then(|| found.to_owned())
+    let found = working_dir.ancestors().find(has_manifest)?;
+    (found != working_dir).then(|| found.to_owned())
 }
 
 /// A directory with a valid function.yaml.
@@ -129,14 +129,14 @@ impl Project {
         let Ok(meta) = fs::metadata(&wasm) else {
             return Ok(Freshness::Missing);
         };
-        let built = meta
+        let built_at = meta
             .modified()
             .map_err(CliError::file("cannot read", &wasm))?;
         let mut remaining = ENTRIES_MAX;
         for path in sources {
             let found = if path.is_dir() {
-                newer_source(path, built, DEPTH_MAX, &mut remaining)?
-            } else if is_newer(path, built) {
+                newer_source(path, built_at, DEPTH_MAX, &mut remaining)?
+            } else if is_newer(path, built_at) {
                 Freshness::Older(path.clone())
             } else {
                 Freshness::Fresh
@@ -164,7 +164,7 @@ pub enum Freshness {
 
 fn newer_source(
     dir: &Path,
-    built: SystemTime,
+    built_at: SystemTime,
     depth: usize,
     remaining: &mut usize,
 ) -> Result<Freshness, CliError> {
@@ -188,21 +188,21 @@ fn newer_source(
             // Static assets are deployed as they are.
             let is_assets = depth == DEPTH_MAX && name == super::static_assets::PUBLIC;
             if !SKIPPED.contains(&name) && !is_assets {
-                match newer_source(&path, built, depth - 1, remaining)? {
+                match newer_source(&path, built_at, depth - 1, remaining)? {
                     Freshness::Fresh => {}
                     found => return Ok(found),
                 }
             }
-        } else if is_source(&path, name) && is_newer(&path, built) {
+        } else if is_source(&path, name) && is_newer(&path, built_at) {
             return Ok(Freshness::Older(path));
         }
     }
     Ok(Freshness::Fresh)
 }
 
-fn is_newer(file: &Path, built: SystemTime) -> bool {
-    let changed = fs::metadata(file).and_then(|m| m.modified());
-    changed.is_ok_and(|changed| changed > built)
+fn is_newer(file: &Path, built_at: SystemTime) -> bool {
+    let modified_at = fs::metadata(file).and_then(|m| m.modified());
+    modified_at.is_ok_and(|modified_at| modified_at > built_at)
 }
 
 fn is_source(path: &Path, name: &str) -> bool {

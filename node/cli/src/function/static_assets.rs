@@ -36,18 +36,18 @@ pub const NOT_FOUND_MODULE: &[u8] = b"\0asm\x01\0\0\0\
 
 /// Whether the project has static assets and no source code.
 pub fn is_static_only(project: &Project) -> bool {
-    let is_no_code = |name: &str| {
+    let is_non_code = |name: &str| {
         [PUBLIC, FILE_NAME, "migrations"].contains(&name)
             || name.starts_with('.')
             || name.ends_with(".md")
     };
-    let only = |mut entries: fs::ReadDir| {
+    let has_no_code = |mut entries: fs::ReadDir| {
         entries
-            .all(|entry| entry.is_ok_and(|entry| is_no_code(&entry.file_name().to_string_lossy())))
+            .all(|entry| entry.is_ok_and(|entry| is_non_code(&entry.file_name().to_string_lossy())))
     };
     project.manifest.build.command.is_none()
         && project.dir.join(PUBLIC).is_dir()
-        && fs::read_dir(&project.dir).is_ok_and(only)
+        && fs::read_dir(&project.dir).is_ok_and(has_no_code)
 }
 
 /// The archive of the project's static assets, if it has any.
@@ -131,13 +131,13 @@ fn collect(
         if name.starts_with('.') && name != WELL_KNOWN {
             continue;
         }
-        let found = entry
+        let metadata = entry
             .metadata()
             .map_err(CliError::file("cannot read", &path))?;
-        if ignored.matched(&path, found.is_dir()).is_ignore() {
+        if ignored.matched(&path, metadata.is_dir()).is_ignore() {
             continue;
         }
-        if found.is_dir() {
+        if metadata.is_dir() {
             collect(
                 &path,
                 &format!("{prefix}{name}/"),
@@ -145,8 +145,8 @@ fn collect(
                 files,
                 remaining,
             )?;
-        } else if found.is_file() {
-            let rest = remaining.checked_sub(found.len());
+        } else if metadata.is_file() {
+            let rest = remaining.checked_sub(metadata.len());
             *remaining = rest.ok_or_else(|| archive_error(&path, &AssetArchiveError::TooLarge))?;
             files.insert(
                 format!("{prefix}{name}"),

@@ -272,7 +272,7 @@ mod tests {
             Tool::Command("make".into())
         );
         finder.go = Some(tools.path().join("gone"));
-        assert!(finder.choose(&forced).is_err(), "ORAMA_GO is binding");
+        assert!(finder.choose(&forced).is_err(), "an invalid ORAMA_GO has no fallback");
 
         let rust = tempfile::tempdir().unwrap();
         program(&bin.join("cargo"));

@@ -53,8 +53,8 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
             let path = ["functions", function.as_str(), "triggers"];
             let response = app.client()?.get(&path, &[]).await?;
             app.out.response(&response, |out, list: TriggerList| {
-                let none = format!("No triggers for function \"{function}\".");
-                out.table(&table(&list.triggers), &none)
+                let empty_message = format!("No triggers for function \"{function}\".");
+                out.table(&table(&list.triggers), &empty_message)
             })
         }
         TriggersCommand::Delete { function, id } => {
@@ -125,14 +125,14 @@ fn source(topic: Option<&str>, cron: Option<&str>) -> String {
 
 /// The first line of an error, for lists. The log has all of it.
 pub(crate) fn first_line(error: &str) -> String {
-    const SHOWN: usize = 80;
+    const MAX_CHARS: usize = 80;
     let line = error.lines().next().unwrap_or_default();
     // Drop the prefix that names the function, which is redundant in a list.
     let line = match line.split_once("): ") {
         Some((prefix, cause)) if prefix.starts_with("execution error for function") => cause,
         _ => line,
     };
-    match line.char_indices().nth(SHOWN) {
+    match line.char_indices().nth(MAX_CHARS) {
         Some((at, _)) => format!("{}…", &line[..at]),
         None => line.to_owned(),
     }

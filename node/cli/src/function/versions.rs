@@ -67,15 +67,15 @@ fn changes(before: &FunctionInfo, after: &FunctionInfo, values: bool) -> Vec<Str
     }
     let (old, new) = (settings(before), settings(after));
     for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
-        let (was, is) = (old.get(name), new.get(name));
+        let (old_value, new_value) = (old.get(name), new.get(name));
         // The values of environment variables may be sensitive.
-        let hidden = name.starts_with("env ") && !values;
-        changes.extend(match (was, is) {
-            (was, is) if was == is => None,
-            _ if hidden => Some(name.clone()),
-            (was, is) => {
-                let shown = |value: Option<&String>| value.map_or("-", String::as_str).to_owned();
-                Some(format!("{name} {} → {}", shown(was), shown(is)))
+        let hides_value = name.starts_with("env ") && !values;
+        changes.extend(match (old_value, new_value) {
+            (old_value, new_value) if old_value == new_value => None,
+            _ if hides_value => Some(name.clone()),
+            (old_value, new_value) => {
+                let or_dash = |value: Option<&String>| value.map_or("-", String::as_str).to_owned();
+                Some(format!("{name} {} → {}", or_dash(old_value), or_dash(new_value)))
             }
         });
     }
@@ -83,9 +83,9 @@ fn changes(before: &FunctionInfo, after: &FunctionInfo, values: bool) -> Vec<Str
 }
 
 fn settings(function: &FunctionInfo) -> BTreeMap<String, String> {
-    let more = function.settings.clone().unwrap_or_default();
+    let details = function.settings.clone().unwrap_or_default();
     let options = KnownOptions {
-        snapshot: Some(more.snapshot != Some(false)),
+        snapshot: Some(details.snapshot != Some(false)),
         ..function.options.clone()
     };
     let options = options.entries().into_iter();
@@ -95,20 +95,20 @@ fn settings(function: &FunctionInfo) -> BTreeMap<String, String> {
         _ if is_default => (key, Value::Null),
         _ => (key, value),
     });
-    let all = [
+    let entries = [
         ("public", json!(function.is_public)),
         ("internal", json!(function.is_internal)),
         ("memory", json!(function.memory_limit_mb)),
         ("timeout", json!(function.timeout_seconds)),
         ("retry.count", json!(function.retry_count)),
         ("retry.delay", json!(function.retry_delay_seconds)),
-        ("topics", json!(more.pubsub_topics)),
-        ("schedules", json!(more.cron_expressions)),
+        ("topics", json!(details.pubsub_topics)),
+        ("schedules", json!(details.cron_expressions)),
     ];
-    let all = all.into_iter().chain(options);
-    let all = all.filter_map(|(name, value)| Some((name.to_owned(), plain_text(value)?)));
-    let variables = more.env_vars.into_iter();
-    all.chain(variables.map(|(name, value)| (format!("env {name}"), value)))
+    let entries = entries.into_iter().chain(options);
+    let entries = entries.filter_map(|(name, value)| Some((name.to_owned(), plain_text(value)?)));
+    let variables = details.env_vars.into_iter();
+    entries.chain(variables.map(|(name, value)| (format!("env {name}"), value)))
         .collect()
 }
 

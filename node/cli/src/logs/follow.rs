@@ -10,13 +10,13 @@ use orama_proto::invocation::InvocationRecord;
 /// How far back the next request reaches, in milliseconds.
 const OVERLAP_MS: u64 = 5_000;
 /// How many ids are remembered. Older ids are dropped and not requested again.
-const REMEMBERED: usize = 20_000;
+const PRINTED_IDS_MAX: usize = 20_000;
 
 /// The position in a function's records.
 #[derive(Debug, Default)]
 pub struct Cursor {
     /// Printed ids that the next response may repeat.
-    shown: BTreeSet<String>,
+    printed_ids: BTreeSet<String>,
     /// Records up to this id are no longer requested.
     after: Option<String>,
 }
@@ -38,17 +38,17 @@ impl Cursor {
 
     /// Adds a response to a request with `limit`, in any order.
     pub fn take(&mut self, mut response: Vec<InvocationRecord>, limit: usize) -> NewRecords {
-        let first = self.shown.is_empty() && self.after.is_none();
-        let full = response.len() >= limit;
-        let before = response.len();
+        let is_first_response = self.printed_ids.is_empty() && self.after.is_none();
+        let is_full = response.len() >= limit;
+        let unfiltered_len = response.len();
         response.retain(|r| {
-            !self.shown.contains(&r.id) && self.after.as_ref().is_none_or(|after| r.id > *after)
+            !self.printed_ids.contains(&r.id) && self.after.as_ref().is_none_or(|after| r.id > *after)
         });
         // If a full response has only new records, there may be others between them and the last shown one.
-        let gap = !first && full && response.len() == before;
+        let gap = !is_first_response && is_full && response.len() == unfiltered_len;
         response.sort_by(|a, b| a.id.cmp(&b.id));
         response.dedup_by(|a, b| a.id == b.id);
-        self.shown.extend(response.iter().map(|r| r.id.clone()));
+        self.printed_ids.extend(response.iter().map(|r| r.id.clone()));
         self.advance();
         NewRecords {
             records: response,
@@ -57,20 +57,20 @@ impl Cursor {
     }
 
     fn advance(&mut self) {
-        let Some(newest) = self.shown.last().cloned() else {
+        let Some(newest) = self.printed_ids.last().cloned() else {
             return;
         };
         let horizon = time_of(&newest).map(|at| at.saturating_sub(OVERLAP_MS));
-        while let Some(oldest) = self.shown.first() {
-            let done = match (time_of(oldest), horizon) {
+        while let Some(oldest) = self.printed_ids.first() {
+            let is_outside_overlap = match (time_of(oldest), horizon) {
                 (Some(at), Some(horizon)) => at < horizon,
                 // An id without a time: no overlap can be measured.
                 _ => true,
             };
-            if !done && self.shown.len() <= REMEMBERED {
+            if !is_outside_overlap && self.printed_ids.len() <= PRINTED_IDS_MAX {
                 break;
             }
-            self.after = self.shown.pop_first();
+            self.after = self.printed_ids.pop_first();
         }
     }
 }
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn memory_is_bounded_and_ids_without_time_advance() {
         let mut cursor = Cursor::default();
-        let many: Vec<_> = (0..REMEMBERED as u64 + 10)
+        let many: Vec<_> = (0..PRINTED_IDS_MAX as u64 + 10)
             .map(|n| {
                 let random = (n.to_be_bytes())
                     .iter()
@@ -181,7 +181,7 @@ mod tests {
             .map(record)
             .collect();
         cursor.take(many, usize::MAX);
-        assert!(cursor.shown.len() <= REMEMBERED && cursor.after().is_some());
+        assert!(cursor.printed_ids.len() <= PRINTED_IDS_MAX && cursor.after().is_some());
 
         let mut cursor = Cursor::default();
         cursor.take(vec![record("b".into()), record("a".into())], 500);

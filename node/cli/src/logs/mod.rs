@@ -22,11 +22,11 @@ use super::output::short_time;
 use super::prompt;
 
 /// How long a search runs before it stops and prints a cursor to continue from.
-const SEARCH_TIME: Duration = Duration::from_secs(30);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two requests of `--follow`.
 const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1_000 });
 /// The most pages that `--follow` reads per poll. If there are more, it warns about the gap.
-const FOLLOWED_PAGES: usize = 20;
+const PAGES_PER_POLL_MAX: usize = 20;
 
 /// `orama logs`
 #[derive(Debug, Args)]
@@ -102,14 +102,14 @@ impl RangeArgs {
             ("since", &self.since),
             ("before", &self.before),
         ];
-        given(&range)
+        query_parameters(&range)
     }
 }
 
 impl SearchArgs {
     fn parameters(&self) -> Parameters {
         let mut all = self.range.parameters();
-        all.extend(given(&[
+        all.extend(query_parameters(&[
             ("text", &self.text),
             ("status", &self.status),
             ("request_id", &self.request_id),
@@ -119,9 +119,9 @@ impl SearchArgs {
     }
 }
 
-fn given(all: &[(&'static str, &Option<String>)]) -> Parameters {
-    let given = |(name, value): &(&'static str, &Option<String>)| Some((*name, (*value).clone()?));
-    all.iter().filter_map(given).collect()
+fn query_parameters(filters: &[(&'static str, &Option<String>)]) -> Parameters {
+    let if_set = |(name, value): &(&'static str, &Option<String>)| Some((*name, (*value).clone()?));
+    filters.iter().filter_map(if_set).collect()
 }
 
 fn borrowed(parameters: &Parameters) -> Vec<(&str, &str)> {
@@ -140,32 +140,32 @@ pub async fn run(app: &mut App, command: LogsCommand) -> Result<(), CliError> {
 async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     let client = app.client()?;
     let parameters = command.search.parameters();
-    let found = collect(&client, parameters, command.limit as usize).await?;
+    let page = collect(&client, parameters, command.limit as usize).await?;
     if app.out.json() {
-        let found = serde_json::to_value(&found).map_err(|e| CliError::Failed(e.to_string()))?;
-        return app.out.value(&found);
+        let page = serde_json::to_value(&page).map_err(|e| CliError::Failed(e.to_string()))?;
+        return app.out.value(&page);
     }
-    if let Some(text) = silent_nodes_warning(&found.silent) {
+    if let Some(text) = silent_nodes_warning(&page.silent) {
         app.out.warn(text);
     }
-    for record in found.invocations.iter().rev() {
+    for record in page.invocations.iter().rev() {
         print(&mut app.out, record, true)?;
     }
-    let since = match found.since {
+    let since = match page.since {
         Some(since) => format!("there are logs since {}", short_time(since)),
         None => "there are no logs".to_owned(),
     };
     app.out
-        .line(format!("\nShowing {} invocation(s); {since}", found.count))?;
-    if let Some(text) = incomplete_search_warning(&found) {
+        .line(format!("\nShowing {} invocation(s); {since}", page.count))?;
+    if let Some(text) = incomplete_search_warning(&page) {
         app.out.line(text)?;
     }
     Ok(())
 }
 
 /// Says how to continue a search that stopped before the oldest log.
-fn incomplete_search_warning(found: &LogsPage) -> Option<String> {
-    let next = found.next.as_ref()?;
+fn incomplete_search_warning(page: &LogsPage) -> Option<String> {
+    let next = page.next.as_ref()?;
     let at = follow::time_of(next).map(|millis| short_time(Timestamp(millis * 1_000)));
     let at = at.unwrap_or_default();
     Some(format!(
@@ -173,32 +173,32 @@ fn incomplete_search_warning(found: &LogsPage) -> Option<String> {
     ))
 }
 
-/// Reads pages until it has `wanted` invocations, reaches the oldest log, or times out.
+/// Reads pages until it has `limit` invocations, reaches the oldest log, or times out.
 async fn collect(
     client: &Client,
     mut parameters: Parameters,
-    wanted: usize,
+    limit: usize,
 ) -> Result<LogsPage, CliError> {
     let began = Instant::now();
-    let mut all = LogsPage::default();
+    let mut merged = LogsPage::default();
     loop {
-        let remaining = wanted - all.invocations.len();
+        let remaining = limit - merged.invocations.len();
         let page = fetch_page(client, &parameters, remaining.min(LOGS_MAX)).await?;
-        all.invocations.extend(page.invocations);
-        all.silent.extend(page.silent);
-        all.since = page.since.or(all.since);
-        all.next = page.next;
-        let Some(next) = &all.next else { break };
-        if all.invocations.len() >= wanted || began.elapsed() > SEARCH_TIME {
+        merged.invocations.extend(page.invocations);
+        merged.silent.extend(page.silent);
+        merged.since = page.since.or(merged.since);
+        merged.next = page.next;
+        let Some(next) = &merged.next else { break };
+        if merged.invocations.len() >= limit || began.elapsed() > SEARCH_TIMEOUT {
             break;
         }
         parameters.retain(|(name, _)| *name != "before");
         parameters.push(("before", next.clone()));
     }
-    all.silent.sort();
-    all.silent.dedup();
-    all.count = all.invocations.len();
-    Ok(all)
+    merged.silent.sort();
+    merged.silent.dedup();
+    merged.count = merged.invocations.len();
+    Ok(merged)
 }
 
 async fn fetch_page(
@@ -262,9 +262,9 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
 }
 
 /// Warns about unresponsive nodes whenever that set changes.
-fn warn_if_silent_changed(app: &mut App, now: Vec<String>, reported: &mut Vec<String>) {
-    if now != *reported {
-        *reported = now;
+fn warn_if_silent_changed(app: &mut App, silent_nodes: Vec<String>, reported: &mut Vec<String>) {
+    if silent_nodes != *reported {
+        *reported = silent_nodes;
         if let Some(text) = silent_nodes_warning(reported) {
             app.out.warn(text);
         }
@@ -279,18 +279,18 @@ async fn fetch_newer(
 ) -> Result<(LogsPage, bool), CliError> {
     let mut parameters = parameters.clone();
     parameters.extend(cursor.after().map(|after| ("after", after.to_owned())));
-    let mut all = LogsPage::default();
-    for _ in 0..FOLLOWED_PAGES {
+    let mut merged = LogsPage::default();
+    for _ in 0..PAGES_PER_POLL_MAX {
         let page = fetch_page(client, &parameters, LOGS_MAX).await?;
-        all.silent = page.silent;
-        all.invocations.extend(page.invocations);
+        merged.silent = page.silent;
+        merged.invocations.extend(page.invocations);
         let Some(next) = page.next else {
-            return Ok((all, false));
+            return Ok((merged, false));
         };
         parameters.retain(|(name, _)| *name != "before");
         parameters.push(("before", next));
     }
-    Ok((all, true))
+    Ok((merged, true))
 }
 
 async fn delete(app: &mut App, range: &RangeArgs, all: bool, force: bool) -> Result<(), CliError> {

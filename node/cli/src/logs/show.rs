@@ -58,12 +58,12 @@ pub fn lines(record: &InvocationRecord) -> Vec<String> {
         .filter(|line| !line.is_empty());
     let logged = record.wasm_logs.iter().rev();
     let repeated = logged.zip(quoted).take_while(|(line, quoted)| {
-        let before = quoted.strip_suffix(&line.message);
+        let prefix = quoted.strip_suffix(&line.message);
         line.level == LogLevel::Error
-            && before.is_some_and(|before| before.is_empty() || before.ends_with(": "))
+            && prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with(": "))
     });
-    let others = &record.wasm_logs[..record.wasm_logs.len() - repeated.count()];
-    lines.extend(others.iter().map(log_line));
+    let unquoted_lines = &record.wasm_logs[..record.wasm_logs.len() - repeated.count()];
+    lines.extend(unquoted_lines.iter().map(log_line));
     if record.dropped_log_lines > 0 {
         lines.push(format!(
             "({} further line(s) were over the limit and not kept)",

@@ -16,7 +16,7 @@ use crate::error::CliError;
 use crate::output::printable;
 
 /// The limit on the invocations printed per trace.
-const TRACE_MAX: usize = 5_000;
+const INVOCATIONS_PER_TRACE_MAX: usize = 5_000;
 /// The limit on the traces printed per search.
 const TRACES_MAX: usize = 10;
 
@@ -38,25 +38,25 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
         None => newest(app, &client, args.search.parameters()).await?,
     };
     for id in &ids {
-        let found = collect(&client, vec![("trace", id.clone())], TRACE_MAX).await?;
+        let page = collect(&client, vec![("trace", id.clone())], INVOCATIONS_PER_TRACE_MAX).await?;
         if app.out.json() {
-            let found = serde_json::to_value(&found);
+            let page = serde_json::to_value(&page);
             app.out
-                .value(&found.map_err(|e| CliError::Failed(e.to_string()))?)?;
+                .value(&page.map_err(|e| CliError::Failed(e.to_string()))?)?;
             continue;
         }
-        if let Some(text) = silent_nodes_warning(&found.silent) {
+        if let Some(text) = silent_nodes_warning(&page.silent) {
             app.out.warn(text);
         }
-        if let Some(text) = incomplete_search_warning(&found) {
+        if let Some(text) = incomplete_search_warning(&page) {
             app.out.warn(text);
         }
-        if found.invocations.is_empty() {
+        if page.invocations.is_empty() {
             let id = printable(id);
             app.out.line(format!("No invocations found for {id:?}."))?;
             continue;
         }
-        let tree = Tree::new(found.invocations);
+        let tree = Tree::new(page.invocations);
         if let Some(first) = tree.records.first() {
             app.out.line(printable(first.request_id.as_str()))?;
         }
@@ -73,9 +73,9 @@ async fn newest(
     client: &Client,
     parameters: Parameters,
 ) -> Result<Vec<String>, CliError> {
-    let found = collect(client, parameters, 500).await?;
+    let page = collect(client, parameters, 500).await?;
     let mut ids: Vec<&RequestId> = Vec::new();
-    for record in &found.invocations {
+    for record in &page.invocations {
         if !ids.iter().any(|id| id.trace() == record.request_id.trace()) {
             ids.push(&record.request_id);
         }
@@ -87,7 +87,7 @@ async fn newest(
         ));
         ids.truncate(TRACES_MAX);
     }
-    if let Some(text) = incomplete_search_warning(&found) {
+    if let Some(text) = incomplete_search_warning(&page) {
         app.out.warn(text);
     }
     if ids.is_empty() && !app.out.json() {
@@ -147,35 +147,35 @@ impl Tree {
     }
 
     fn draw(&self) -> Vec<String> {
-        let mut drawn = Vec::new();
-        self.draw_below(&self.roots, "", &mut drawn);
-        drawn
+        let mut output = Vec::new();
+        self.draw_below(&self.roots, "", &mut output);
+        output
     }
 
-    fn draw_below(&self, below: &[usize], indent: &str, drawn: &mut Vec<String>) {
-        for (nth, index) in below.iter().enumerate() {
+    fn draw_below(&self, siblings: &[usize], indent: &str, output: &mut Vec<String>) {
+        for (nth, index) in siblings.iter().enumerate() {
             let (Some(record), Some(children)) =
                 (self.records.get(*index), self.children.get(*index))
             else {
                 continue;
             };
-            let (branch, trunk) = match nth + 1 == below.len() {
+            let (branch, trunk) = match nth + 1 == siblings.len() {
                 true => ("└─", "   "),
                 false => ("├─", "│  "),
             };
-            drawn.push(format!("{indent}{branch} {}", title(record)));
+            output.push(format!("{indent}{branch} {}", title(record)));
             let indent = format!("{indent}{trunk}");
             let bar = if children.is_empty() { " " } else { "│" };
             for line in lines(record).iter().flat_map(|line| line.split('\n')) {
-                drawn.push(format!("{indent}{bar}   {line}"));
+                output.push(format!("{indent}{bar}   {line}"));
             }
-            self.draw_below(children, &indent, drawn);
+            self.draw_below(children, &indent, output);
         }
     }
 }
 
 /// Finds the synchronous caller: the innermost invocation of the same request that ran for the whole call.
-fn caller(records: &Records, of_request: &[usize], index: usize) -> Option<usize> {
+fn caller(records: &Records, same_request: &[usize], index: usize) -> Option<usize> {
     let record = records.get(index)?;
     if record.trigger_type != Trigger::Function {
         return None;
@@ -184,7 +184,7 @@ fn caller(records: &Records, of_request: &[usize], index: usize) -> Option<usize
         let earlier = records.get(**other).filter(|_| **other < index);
         earlier.is_some_and(|other| other.completed_at >= record.completed_at)
     };
-    of_request.iter().rev().find(is_caller).copied()
+    same_request.iter().rev().find(is_caller).copied()
 }
 
 fn title(record: &InvocationRecord) -> String {
@@ -210,7 +210,7 @@ mod tests {
 
     use super::*;
 
-    fn invocation(id: &RequestId, function: &str, by: Trigger, ms: (u64, u64)) -> InvocationRecord {
+    fn invocation(id: &RequestId, function: &str, trigger: Trigger, ms: (u64, u64)) -> InvocationRecord {
         InvocationRecord {
             id: uuid::Uuid::now_v7().to_string(),
             request_id: id.clone(),
@@ -218,7 +218,7 @@ mod tests {
             function: FunctionName::parse(function).unwrap(),
             version: 1,
             attempt: 1,
-            trigger_type: by,
+            trigger_type: trigger,
             caller_wallet: String::new(),
             input_size: 0,
             output_size: 0,
@@ -252,8 +252,8 @@ mod tests {
             invocation(&request, "tax", Trigger::Function, (4, 5)),
             invocation(&request, "order", Trigger::Http, (1, 20)),
         ];
-        let drawn = Tree::new(records).draw();
-        let shape = drawn.iter().map(|line| line.split("  [").next().unwrap());
+        let output = Tree::new(records).draw();
+        let shape = output.iter().map(|line| line.split("  [").next().unwrap());
         let expected = [
             "└─ order  success  19 ms  http",
             "   ├─ price  success  2 ms  function",
@@ -266,7 +266,7 @@ mod tests {
             "   └─ mailer  success  5 ms  pubsub",
             "      └─ audit  success  1 ms  pubsub",
         ];
-        assert_eq!(shape.collect::<Vec<_>>(), expected, "{drawn:#?}");
+        assert_eq!(shape.collect::<Vec<_>>(), expected, "{output:#?}");
     }
 
     #[test]

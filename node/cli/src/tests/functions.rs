@@ -138,23 +138,23 @@ async fn deploy_is_retried_only_when_the_gateway_is_busy() {
         let error = format!(r#"{{"message":"others are at work","retryable":{retryable}}}"#);
         (503, format!(r#"{{"ok":false,"error":{error}}}"#))
     };
-    let again = || "retry-after: 0\r\n".to_owned();
-    let done = (
+    let retry_after = || "retry-after: 0\r\n".to_owned();
+    let success = (
         201,
         format!(r#"{{"message":"","function":{}}}"#, function(1)),
     );
-    let responses = vec![rejected(true), rejected(true), done];
-    let server = ScriptedGateway::with_headers(responses, again()).await;
+    let responses = vec![rejected(true), rejected(true), success];
+    let server = ScriptedGateway::with_headers(responses, retry_after()).await;
     let outcome = run(&server.url, &words).await;
     outcome.result.unwrap();
     let waited = outcome
         .err
         .matches("Waiting for the gateway: others are at work");
     assert_eq!(waited.count(), 2, "{}", outcome.err);
-    assert!(server.requests()[2].contains("\0asm"), "the module again");
+    assert!(server.requests()[2].contains("\0asm"), "the retry resends the module");
 
     // The version may have been published, so the deploy is not retried.
-    let server = ScriptedGateway::with_headers(vec![rejected(false)], again()).await;
+    let server = ScriptedGateway::with_headers(vec![rejected(false)], retry_after()).await;
     let outcome = run(&server.url, &words).await;
     assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::Unavailable));
     assert_eq!(server.requests().len(), 1);
@@ -204,14 +204,14 @@ async fn no_build_warns_about_a_newer_source() {
     };
     write("function.yaml", b"name: f\n", 1);
     write("function.wasm", b"\0asm\x01\0\0\0", 2);
-    for (second, is_named) in [(1, false), (3, true)] {
+    for (second, expects_warning) in [(1, false), (3, true)] {
         write("function.go", b"package main\n", second);
         let body = format!(r#"{{"message":"","function":{}}}"#, function(1));
         let server = ScriptedGateway::start(vec![(201, body)]).await;
         let outcome = run(&server.url, &["function", "deploy", path, "--no-build"]).await;
         outcome.result.unwrap();
         let warning = "function.go is newer than function.wasm";
-        assert_eq!(outcome.err.contains(warning), is_named, "{}", outcome.err);
+        assert_eq!(outcome.err.contains(warning), expects_warning, "{}", outcome.err);
     }
 }
 

@@ -48,19 +48,19 @@ fn expected_outcomes_match_plain_sqlite() {
             continue;
         }
         conn.execute_batch("BEGIN").unwrap();
-        let done = statement.ops.iter().try_for_each(|op| run(&conn, op));
-        if done.is_ok() {
+        let result = statement.ops.iter().try_for_each(|op| run(&conn, op));
+        if result.is_ok() {
             conn.execute_batch("COMMIT").unwrap();
         } else if !conn.is_autocommit() {
             conn.execute_batch("ROLLBACK").unwrap();
         }
-        tally.count(&statement, done.map_err(|e| e.to_string()));
+        tally.count(&statement, result.map_err(|e| e.to_string()));
     }
-    let wrong = tally.check(1);
-    assert!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), tally.table());
+    let unexpected = tally.check(1);
+    assert!(unexpected.is_empty(), "{}\n{}", unexpected.join("\n"), tally.table());
     for query in LEFTOVER_QUERIES {
-        let left: i64 = conn.query_row(query, [], |row| row.get(0)).unwrap();
-        assert_eq!(left, 0, "{query}");
+        let leftover_rows: i64 = conn.query_row(query, [], |row| row.get(0)).unwrap();
+        assert_eq!(leftover_rows, 0, "{query}");
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) fn choose(
     from: Option<String>,
     only: Option<&str>,
 ) -> Result<(String, Manifest), CliError> {
-    let fits = |manifest: &Manifest| {
+    let is_candidate = |manifest: &Manifest| {
         only.map_or(manifest.cluster_keys.is_some(), |only| {
             contains(manifest, only)
         })
@@ -28,7 +28,7 @@ pub(super) fn choose(
     let is_named = from.is_some();
     let (name, manifest) = match from {
         Some(name) => (name.clone(), store.manifest(&name)?),
-        None => newest(store, &names, fits)?.ok_or_else(|| {
+        None => newest(store, &names, is_candidate)?.ok_or_else(|| {
             CliError::NotFound(match only {
                 Some(only) => format!("no backup here has a namespace {only:?}"),
                 None => "there is no backup of the whole cluster here; `orama backup list` shows the others".into(),
@@ -47,7 +47,7 @@ pub(super) fn choose(
         .filter(|other| **other != name)
         .filter_map(|other| {
             let manifest = store.manifest(other).ok()?;
-            (fits(&manifest) && !manifest.namespaces.is_empty()).then_some((other, manifest))
+            (is_candidate(&manifest) && !manifest.namespaces.is_empty()).then_some((other, manifest))
         })
         .peekable();
     if manifest.namespaces.is_empty() {
@@ -65,8 +65,8 @@ pub(super) fn choose(
         return Ok((name, manifest));
     }
     if let Some((previous, earlier)) = others.peek().filter(|_| only.is_none()) {
-        let all = earlier.namespaces.iter().map(|(name, _)| name.as_str());
-        let missing: Vec<&str> = all.filter(|name| !contains(&manifest, name)).collect();
+        let earlier_names = earlier.namespaces.iter().map(|(name, _)| name.as_str());
+        let missing: Vec<&str> = earlier_names.filter(|name| !contains(&manifest, name)).collect();
         if !missing.is_empty() {
             app.out.warn(format_args!(
                 "the backup {name} lacks namespaces that the previous backup {previous} has: {}",
@@ -90,11 +90,11 @@ pub(super) fn choose(
 fn newest(
     store: &Store,
     names: &[String],
-    fits: impl Fn(&Manifest) -> bool,
+    is_candidate: impl Fn(&Manifest) -> bool,
 ) -> Result<Option<(String, Manifest)>, CliError> {
     for name in names.iter().rev() {
         let manifest = store.manifest(name)?;
-        if fits(&manifest) {
+        if is_candidate(&manifest) {
             return Ok(Some((name.clone(), manifest)));
         }
     }

@@ -18,7 +18,7 @@ use crate::new_file::{PRIVATE_MODE, PartialFile};
 /// Bytes of rows in one request. A log entry has at most 1 MiB.
 const BATCH_BYTES: usize = 900 << 10;
 /// Batches that are prepared in advance.
-const AHEAD: usize = 2;
+const PREFETCH_BATCHES: usize = 2;
 
 /// A decrypted database file that only its owner can read. It is deleted on drop.
 pub(super) struct DatabaseFile {
@@ -54,7 +54,7 @@ impl DatabaseFile {
         read: fn(&Path, &mut Batches<T>) -> Result<(), DumpError>,
         send: impl AsyncFn(Vec<T>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let (sender, mut ready) = mpsc::channel(AHEAD);
+        let (sender, mut ready) = mpsc::channel(PREFETCH_BATCHES);
         let mut batches = Batches {
             sender,
             max,
@@ -62,7 +62,7 @@ impl DatabaseFile {
             bytes: 0,
         };
         let path = self.file.0.clone();
-        let reading = tokio::task::spawn_blocking(move || {
+        let reader_task = tokio::task::spawn_blocking(move || {
             read(&path, &mut batches)?;
             batches.flush()
         });
@@ -71,7 +71,7 @@ impl DatabaseFile {
         }
         let owner = &self.owner;
         let failed = |error: String| CliError::Failed(format!("{owner} cannot be read: {error}"));
-        let read = reading.await.map_err(|error| failed(error.to_string()))?;
+        let read = reader_task.await.map_err(|error| failed(error.to_string()))?;
         read.map_err(|error| failed(error.to_string()))
     }
 }
@@ -108,12 +108,12 @@ impl<T> Batches<T> {
 pub(super) fn size(values: &[SqlValue]) -> usize {
     /// The encoding overhead per value.
     const FRAME_BYTES: usize = 16;
-    let texts = values.iter().map(|value| match value {
+    let sizes = values.iter().map(|value| match value {
         SqlValue::Text(text) => text.len(),
         SqlValue::Blob(bytes) => bytes.len(),
         SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
     });
-    texts.map(|bytes| FRAME_BYTES + bytes).sum()
+    sizes.map(|bytes| FRAME_BYTES + bytes).sum()
 }
 
 /// Merges the usage and the audit log of a backup into those of the cluster.

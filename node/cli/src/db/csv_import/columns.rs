@@ -51,22 +51,22 @@ pub(super) struct Column {
     pub(super) declared: String,
     rule: Rule,
     /// Whether `""` means an empty string or BLOB instead of NULL.
-    empty_texts: bool,
+    keeps_empty_strings: bool,
     /// Whether its decimals are written with a comma.
-    commas: bool,
+    has_decimal_commas: bool,
     /// The decimal mark, if its numbers have thousands separators.
-    grouped_with: Option<char>,
+    grouped_decimal_mark: Option<char>,
 }
 
 impl Column {
-    /// Creates a column with a declared type. `empty_texts` says whether the file distinguishes an empty string from
-    /// NULL, and `commas` whether the column uses decimal commas.
+    /// Creates a column with a declared type. `keeps_empty_strings` says whether the file distinguishes an empty string
+    /// from NULL.
     pub(super) fn with_type(
         name: &str,
         declared: &str,
         not_null: bool,
-        empty_texts: bool,
-        commas: bool,
+        keeps_empty_strings: bool,
+        has_decimal_commas: bool,
     ) -> Self {
         let upper = declared.to_ascii_uppercase();
         let found = BY_TYPE.iter().find(|(part, _)| upper.contains(part));
@@ -75,23 +75,23 @@ impl Column {
             None if upper.is_empty() || upper == "ANY" => Rule::Untyped,
             None => Rule::Numeric,
         };
-        let texts = matches!(rule, Rule::Text | Rule::Bytes | Rule::Untyped);
+        let accepts_strings = matches!(rule, Rule::Text | Rule::Bytes | Rule::Untyped);
         Self {
             name: name.to_owned(),
             declared: declared.to_owned(),
             rule,
             // In a NOT NULL column, `""` can only mean an empty string.
-            empty_texts: texts && (empty_texts || not_null),
-            commas,
-            grouped_with: None,
+            keeps_empty_strings: accepts_strings && (keeps_empty_strings || not_null),
+            has_decimal_commas,
+            grouped_decimal_mark: None,
         }
     }
 
     /// Enables thousands separators if the column's cells use them.
     pub(super) fn with_thousands(self, thousands: &Thousands) -> Self {
-        let grouped_with = thousands.mark(matches!(self.rule, Rule::Integer | Rule::Number));
+        let grouped_decimal_mark = thousands.mark(matches!(self.rule, Rule::Integer | Rule::Number));
         Self {
-            grouped_with,
+            grouped_decimal_mark,
             ..self
         }
     }
@@ -109,16 +109,16 @@ impl Column {
         let text = cell.text.as_str();
         if text.is_empty() {
             return Ok(match self.rule {
-                _ if !self.empty_texts || !cell.quoted => SqlValue::Null,
+                _ if !self.keeps_empty_strings || !cell.quoted => SqlValue::Null,
                 Rule::Bytes => SqlValue::Blob(Vec::new()),
                 _ => SqlValue::Text(String::new()),
             });
         }
         let ungrouped = self
-            .grouped_with
+            .grouped_decimal_mark
             .and_then(|mark| thousands::plain(text.trim(), mark));
         let number =
-            ungrouped.map_or_else(|| with_decimal_point(text.trim(), self.commas), Cow::Owned);
+            ungrouped.map_or_else(|| with_decimal_point(text.trim(), self.has_decimal_commas), Cow::Owned);
         let number = number.as_ref();
         let as_text = || Ok(SqlValue::Text(text.to_owned()));
         // Numbers are sent as text, which SQLite converts as exactly as the column allows.
@@ -144,10 +144,10 @@ impl Column {
                 ParsedNumber::Text => SqlValue::Text(text.to_owned()),
             }),
             Rule::Numeric => {
-                let read = number.parse::<f64>().is_ok_and(f64::is_finite);
-                match read && ParsedNumber::parse(number) == ParsedNumber::Text {
+                let parses_as_float = number.parse::<f64>().is_ok_and(f64::is_finite);
+                match parses_as_float && ParsedNumber::parse(number) == ParsedNumber::Text {
                     true => Err("stored unchanged by this type (use TEXT)"),
-                    false if read => as_number(),
+                    false if parses_as_float => as_number(),
                     false => as_text(),
                 }
             }
@@ -212,8 +212,8 @@ mod tests {
             text: String::new(),
             quoted: true,
         };
-        let value = |declared, not_null, empty_texts| {
-            let column = Column::with_type("a", declared, not_null, empty_texts, false);
+        let value = |declared, not_null, keeps_empty_strings| {
+            let column = Column::with_type("a", declared, not_null, keeps_empty_strings, false);
             column.value(&empty).unwrap()
         };
         let text = SqlValue::Text(String::new());

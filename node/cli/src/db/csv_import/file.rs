@@ -109,7 +109,7 @@ pub(super) struct CsvFile {
     /// The cell statistics of each column.
     stats: Vec<CellSummary>,
     /// Whether `""` means an empty string rather than NULL. True if the file quotes cells only where necessary.
-    empty_texts: bool,
+    keeps_empty_strings: bool,
     /// Whether the header has a space after every separator. Spaces around unquoted cells are then not data.
     padded: bool,
     /// The first line with an unquoted cell whose leading space is data.
@@ -140,7 +140,7 @@ impl CsvFile {
             header_line: 0,
             names: Vec::new(),
             stats: Vec::new(),
-            empty_texts: true,
+            keeps_empty_strings: true,
             padded: false,
             leading_space: None,
             rows: 0,
@@ -150,11 +150,11 @@ impl CsvFile {
         };
         for record in Records::new(&text, separator) {
             let record = record?;
-            let needless = |cell: &Cell| {
+            let is_needlessly_quoted = |cell: &Cell| {
                 let needed = needs_quotes(&cell.text) || cell.text.contains(separator);
                 cell.quoted && !needed
             };
-            csv_file.empty_texts &= !record.cells.iter().any(needless);
+            csv_file.keeps_empty_strings &= !record.cells.iter().any(is_needlessly_quoted);
             if csv_file.names.is_empty() {
                 csv_file.read_header(&record)?;
             } else if !csv_file.is_skipped(&record) {
@@ -176,8 +176,8 @@ impl CsvFile {
         }
         let names = record.cells.iter().map(|cell| cell.text.trim().to_owned());
         let names: Vec<String> = names.collect();
-        for (at, name) in names.iter().enumerate() {
-            let before = names.get(..at).unwrap_or_default();
+        for (index, name) in names.iter().enumerate() {
+            let before = names.get(..index).unwrap_or_default();
             if !name.is_empty() && before.iter().any(|other| other.eq_ignore_ascii_case(name)) {
                 return Err(CsvError::DuplicateColumn {
                     line: record.line,
@@ -217,8 +217,8 @@ impl CsvFile {
     fn add(&mut self, record: &Record) -> Result<(), CsvError> {
         let (line, header_line, columns) = (record.line, self.header_line, self.names.len());
         let cells = record.cells.len();
-        let beyond = record.cells.get(columns..).unwrap_or_default();
-        if cells < columns || beyond.iter().any(|cell| !cell.text.is_empty()) {
+        let extra_cells = record.cells.get(columns..).unwrap_or_default();
+        if cells < columns || extra_cells.iter().any(|cell| !cell.text.is_empty()) {
             return Err(CsvError::Length {
                 line,
                 cells,
@@ -231,11 +231,11 @@ impl CsvFile {
         if bytes > ROW_MAX_BYTES {
             return Err(CsvError::RowTooLarge { line, bytes });
         }
-        for (at, ((cell, name), stats)) in
+        for (index, ((cell, name), stats)) in
             (record.cells.iter().zip(&self.names).zip(&mut self.stats)).enumerate()
         {
             if name.is_empty() && !cell.text.is_empty() {
-                let cell = at + 1;
+                let cell = index + 1;
                 return Err(CsvError::UnnamedColumn {
                     line,
                     cell,
@@ -259,7 +259,7 @@ impl CsvFile {
     /// # Errors
     /// When there is no such column, or a cell does not fit its type.
     pub(super) fn infer_columns(&self, types: &[ColumnType]) -> Result<Vec<Column>, CsvError> {
-        let has_column = |name: &str| self.names.iter().any(|own| own.eq_ignore_ascii_case(name));
+        let has_column = |name: &str| self.names.iter().any(|header| header.eq_ignore_ascii_case(name));
         if let Some(unknown) = types.iter().find(|given| !has_column(&given.name)) {
             return Err(CsvError::NoColumn {
                 line: self.header_line,
@@ -271,10 +271,10 @@ impl CsvFile {
             let mut types = types.iter();
             match types.find(|given| given.name.eq_ignore_ascii_case(name)) {
                 Some(ColumnType { declared, .. }) => {
-                    Column::with_type(name, declared, false, self.empty_texts, stats.has_commas())
+                    Column::with_type(name, declared, false, self.keeps_empty_strings, stats.has_commas())
                         .with_thousands(&stats.thousands)
                 }
-                None => stats.column(name, self.empty_texts),
+                None => stats.column(name, self.keeps_empty_strings),
             }
         };
         let named = columns.filter(|(name, _)| !name.is_empty());
@@ -311,8 +311,8 @@ impl CsvFile {
     /// When the table has no such column, or a cell does not fit its type.
     pub(super) fn match_columns(&self, table: &[TableColumn]) -> Result<Vec<Column>, CsvError> {
         let column = |(name, stats): (&String, &CellSummary)| {
-            let same = |known: &&TableColumn| known.name.eq_ignore_ascii_case(name);
-            let Some(known) = table.iter().find(same) else {
+            let has_name = |known: &&TableColumn| known.name.eq_ignore_ascii_case(name);
+            let Some(known) = table.iter().find(has_name) else {
                 let names: Vec<&str> = table.iter().map(|known| known.name.as_str()).collect();
                 return Err(CsvError::Unknown {
                     line: self.header_line,
@@ -323,9 +323,9 @@ impl CsvFile {
             let not_null = known.notnull != 0;
             let (name, declared) = (&known.name, &known.declared);
             let commas = stats.has_commas();
-            let empty_texts = self.empty_texts;
+            let keeps_empty_strings = self.keeps_empty_strings;
             Ok(
-                Column::with_type(name, declared, not_null, empty_texts, commas)
+                Column::with_type(name, declared, not_null, keeps_empty_strings, commas)
                     .with_thousands(&stats.thousands),
             )
         };

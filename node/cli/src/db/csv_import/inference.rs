@@ -6,7 +6,7 @@ use super::records::Cell;
 use super::thousands::Thousands;
 
 /// Integers up to this are exact as a REAL.
-const REAL_EXACT: u64 = 1 << 53;
+const EXACT_REAL_MAX: u64 = 1 << 53;
 /// How many characters of a non-numeric cell a warning shows.
 const OUTLIER_CHARS: usize = 20;
 /// A column with at least this many numbers per text cell was probably meant to be numeric, and gets a warning.
@@ -26,45 +26,45 @@ pub(super) struct Outlier {
 pub(super) struct CellSummary {
     /// The first non-numeric cell.
     text: Option<Outlier>,
-    texts: usize,
-    integers: usize,
-    reals: usize,
-    /// Whether any cell has a decimal comma. `points` is the same for a decimal point.
-    commas: bool,
-    points: bool,
+    text_count: usize,
+    integer_count: usize,
+    real_count: usize,
+    /// Whether any cell has a decimal comma. `saw_point` is the same for a decimal point.
+    saw_comma: bool,
+    saw_point: bool,
     /// Whether an integer is too large to be exact as a REAL.
     has_large_integer: bool,
     /// Whether there was an empty text in quotes.
-    empties: bool,
+    has_quoted_empty: bool,
     pub(super) thousands: Thousands,
 }
 
 impl CellSummary {
-    /// Adds a cell. `commas` allows a decimal comma.
-    pub(super) fn cell(&mut self, line: usize, cell: &Cell, commas: bool) {
+    /// Adds a cell. `allows_comma` allows a decimal comma.
+    pub(super) fn cell(&mut self, line: usize, cell: &Cell, allows_comma: bool) {
         if cell.text.is_empty() {
-            self.empties |= cell.quoted;
+            self.has_quoted_empty |= cell.quoted;
             return;
         }
         let text = cell.text.trim();
-        let shown = || cell.text.chars().take(OUTLIER_CHARS).collect();
-        self.thousands.cell(line, text, shown);
-        let comma = commas && text.contains(',');
-        match ParsedNumber::parse(&with_decimal_point(text, comma)) {
+        let excerpt = || cell.text.chars().take(OUTLIER_CHARS).collect();
+        self.thousands.cell(line, text, excerpt);
+        let has_comma = allows_comma && text.contains(',');
+        match ParsedNumber::parse(&with_decimal_point(text, has_comma)) {
             ParsedNumber::Integer(integer) => {
-                self.integers += 1;
-                self.has_large_integer |= integer.unsigned_abs() > REAL_EXACT;
+                self.integer_count += 1;
+                self.has_large_integer |= integer.unsigned_abs() > EXACT_REAL_MAX;
             }
             ParsedNumber::Real(_) => {
-                self.reals += 1;
-                self.commas |= comma;
-                self.points |= text.contains('.');
+                self.real_count += 1;
+                self.saw_comma |= has_comma;
+                self.saw_point |= text.contains('.');
             }
             ParsedNumber::Text => {
-                self.texts += 1;
+                self.text_count += 1;
                 self.text.get_or_insert_with(|| Outlier {
                     line,
-                    text: shown(),
+                    text: excerpt(),
                     is_ambiguous: false,
                 });
             }
@@ -73,20 +73,20 @@ impl CellSummary {
 
     /// Whether the column uses decimal commas. If it also has points, 1.234 is ambiguous, so the result is false.
     pub(super) fn has_commas(&self) -> bool {
-        self.commas && !self.points
+        self.saw_comma && !self.saw_point
     }
 
-    /// Infers a column type that accepts all cells. `empty_texts` says whether `""` is a string.
-    pub(super) fn column(&self, name: &str, empty_texts: bool) -> Column {
-        let mixed = self.commas && self.points;
-        let texts = self.texts > 0 || mixed || (self.empties && empty_texts);
-        let declared = match (texts, self.integers > 0, self.reals > 0) {
-            _ if self.is_grouped() && !(self.empties && empty_texts) => "REAL",
+    /// Infers a column type that accepts all cells. `keeps_empty_strings` says whether `""` is a string.
+    pub(super) fn column(&self, name: &str, keeps_empty_strings: bool) -> Column {
+        let has_mixed_marks = self.saw_comma && self.saw_point;
+        let has_text = self.text_count > 0 || has_mixed_marks || (self.has_quoted_empty && keeps_empty_strings);
+        let declared = match (has_text, self.integer_count > 0, self.real_count > 0) {
+            _ if self.is_grouped() && !(self.has_quoted_empty && keeps_empty_strings) => "REAL",
             (false, _, true) if !self.has_large_integer => "REAL",
             (false, true, false) => "INTEGER",
             _ => "TEXT",
         };
-        Column::with_type(name, declared, false, empty_texts, self.has_commas())
+        Column::with_type(name, declared, false, keeps_empty_strings, self.has_commas())
             .with_thousands(&self.thousands)
     }
 
@@ -97,15 +97,15 @@ impl CellSummary {
 
     /// The first non-numeric cell, if the column is mostly numeric.
     pub(super) fn outlier(&self) -> Option<Outlier> {
-        let numbers = self.integers + self.reals;
-        let texts_max = (numbers + self.texts) / (NUMBERS_PER_OUTLIER + 1);
+        let numbers = self.integer_count + self.real_count;
+        let texts_max = (numbers + self.text_count) / (NUMBERS_PER_OUTLIER + 1);
         match self.thousands.obstacle(texts_max) {
             Some(((line, text), is_ambiguous)) => Some(Outlier {
                 line: *line,
                 text: text.clone(),
                 is_ambiguous,
             }),
-            None => self.text.clone().filter(|_| self.texts <= texts_max),
+            None => self.text.clone().filter(|_| self.text_count <= texts_max),
         }
     }
 }

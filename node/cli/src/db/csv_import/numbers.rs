@@ -20,17 +20,17 @@ impl ParsedNumber {
             return Self::Integer(integer);
         }
         // Any other string of digits is a code such as 007, or exceeds 64 bits.
-        let decimal = text.contains(['.', 'e', 'E']) && is_number(text);
+        let is_decimal = text.contains(['.', 'e', 'E']) && is_number(text);
         match text.parse::<f64>() {
-            Ok(real) if decimal => Self::Real(real),
+            Ok(real) if is_decimal => Self::Real(real),
             _ => Self::Text,
         }
     }
 }
 
 /// Replaces a decimal comma with a point.
-pub(super) fn with_decimal_point(text: &str, comma: bool) -> Cow<'_, str> {
-    match comma && !text.contains('.') {
+pub(super) fn with_decimal_point(text: &str, allows_comma: bool) -> Cow<'_, str> {
+    match allows_comma && !text.contains('.') {
         true => Cow::Owned(text.replacen(',', ".", 1)),
         false => Cow::Borrowed(text),
     }
@@ -40,9 +40,9 @@ pub(super) fn with_decimal_point(text: &str, comma: bool) -> Cow<'_, str> {
 /// number.
 pub(super) fn is_number(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
-    let padded = matches!(digits, [b'0', b'0'..=b'9', ..]);
-    let ends = [digits.first(), digits.last()].map(|end| end.is_some_and(u8::is_ascii_digit));
-    ends == [true, true] && !padded && text.parse::<f64>().is_ok_and(f64::is_finite)
+    let has_leading_zero = matches!(digits, [b'0', b'0'..=b'9', ..]);
+    let ends_are_digits = [digits.first(), digits.last()].map(|end| end.is_some_and(u8::is_ascii_digit));
+    ends_are_digits == [true, true] && !has_leading_zero && text.parse::<f64>().is_ok_and(f64::is_finite)
 }
 
 /// Whether a string is an integer. This includes 5.0, which some programs write in integer columns that have missing

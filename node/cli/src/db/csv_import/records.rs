@@ -75,7 +75,7 @@ impl<'a> Records<'a> {
             self.rest = unpadded;
         }
         let (mut consumed, mut written) = (0, 0);
-        let last = loop {
+        let ends_row = loop {
             let input = self.rest.as_bytes().get(consumed..).unwrap_or_default();
             let buffer = self.buffer.get_mut(written..).unwrap_or_default();
             let (result, read, wrote) = self.reader.read_field(input, buffer);
@@ -100,20 +100,20 @@ impl<'a> Records<'a> {
         }
         self.line += line_ends(read);
         // The reader stops after the CR of a CRLF.
-        self.rest = match last && read.ends_with('\r') {
+        self.rest = match ends_row && read.ends_with('\r') {
             true => rest.strip_prefix('\n').unwrap_or(rest),
             false => rest,
         };
         let text = self.buffer.get(..written).unwrap_or_default();
         let mut text = String::from_utf8_lossy(text).into_owned();
         if quoted {
-            let outside = read.rsplit('"').next().unwrap_or_default();
-            let outside = outside.trim_end_matches([self.separator, '\r', '\n']);
-            if !outside.is_empty() && outside.chars().all(|c| padding.contains(c)) {
-                text.truncate(text.len() - outside.len());
+            let after_quote = read.rsplit('"').next().unwrap_or_default();
+            let after_quote = after_quote.trim_end_matches([self.separator, '\r', '\n']);
+            if !after_quote.is_empty() && after_quote.chars().all(|c| padding.contains(c)) {
+                text.truncate(text.len() - after_quote.len());
             }
         }
-        Ok((Cell { text, quoted }, last))
+        Ok((Cell { text, quoted }, ends_row))
     }
 }
 
@@ -139,9 +139,9 @@ impl Iterator for Records<'_> {
         let (mut cells, mut padded) = (Vec::new(), self.separator != ' ');
         loop {
             match self.cell() {
-                Ok((cell, last)) => {
+                Ok((cell, ends_row)) => {
                     cells.push(cell);
-                    if last {
+                    if ends_row {
                         padded &= cells.len() > 1;
                         return Some(Ok(Record {
                             line,
@@ -180,10 +180,10 @@ pub(super) fn separator(text: &str) -> char {
             .filter(|record| !record.is_blank())
             .map(|record| record.cells.len())
             .collect();
-        let most = lengths.iter().copied().max().unwrap_or(0);
+        let max_cells = lengths.iter().copied().max().unwrap_or(0);
         (
-            most > 1 && lengths.iter().all(|length| *length == most),
-            most,
+            max_cells > 1 && lengths.iter().all(|length| *length == max_cells),
+            max_cells,
         )
     };
     // Reversed, because `max_by_key` returns the last of equal candidates.
@@ -198,12 +198,12 @@ fn after_line_end(text: &str) -> Option<&str> {
 
 fn line_ends(text: &str) -> usize {
     let bytes = text.as_bytes();
-    let ends = |at: usize| match bytes[at] {
+    let is_line_end = |at: usize| match bytes[at] {
         b'\n' => true,
         b'\r' => bytes.get(at + 1) != Some(&b'\n'),
         _ => false,
     };
-    (0..bytes.len()).filter(|at| ends(*at)).count()
+    (0..bytes.len()).filter(|at| is_line_end(*at)).count()
 }
 
 #[cfg(test)]

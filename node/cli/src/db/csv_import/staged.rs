@@ -34,7 +34,7 @@ pub(super) struct Transfer<'a> {
     csv_file: &'a CsvFile,
     table: &'a str,
     /// Whether the table exists.
-    exists: bool,
+    table_exists: bool,
     columns: &'a [Column],
     /// Whether the final transaction was sent.
     commit_sent: Cell<bool>,
@@ -46,14 +46,14 @@ impl<'a> Transfer<'a> {
         client: &'a Client,
         csv_file: &'a CsvFile,
         table: &'a str,
-        exists: bool,
+        table_exists: bool,
         columns: &'a [Column],
     ) -> Self {
         Self {
             client,
             csv_file,
             table,
-            exists,
+            table_exists,
             columns,
             commit_sent: Cell::new(false),
         }
@@ -76,7 +76,7 @@ impl<'a> Transfer<'a> {
     /// When the table exists already or cannot be created.
     pub(super) async fn begin(&self) -> Result<(), CliError> {
         let stage = self.stage();
-        let columns: Vec<String> = match self.exists {
+        let columns: Vec<String> = match self.table_exists {
             true => std::iter::once("line INTEGER PRIMARY KEY".to_owned())
                 .chain((0..self.columns.len()).map(staging_column))
                 .collect(),
@@ -107,8 +107,8 @@ impl<'a> Transfer<'a> {
         let mut sent = 0;
         while sent < self.csv_file.rows {
             let (op, count) = self.insert(&mut rows)?;
-            if let Some(full) = batch.push_or_rotate(&op, StatementPosition::default()) {
-                full.send(self.client).await?;
+            if let Some(full_batch) = batch.push_or_rotate(&op, StatementPosition::default()) {
+                full_batch.send(self.client).await?;
             }
             sent += count;
             progress.reached(app, sent);
@@ -117,7 +117,7 @@ impl<'a> Transfer<'a> {
             batch.send(self.client).await?;
         }
         self.commit_sent.set(true);
-        match self.exists {
+        match self.table_exists {
             true => self.copy_to_table().await,
             false => {
                 let sql = format!(
@@ -158,7 +158,7 @@ impl<'a> Transfer<'a> {
             vec!["?"; names.len()].join(",")
         );
         let mut progress = Progress::begin(app, "rows", self.csv_file.rows);
-        let (mut sent, mut stop) = (0, false);
+        let (mut sent, mut is_interrupted) = (0, false);
         let mut batch = Batch::with_max_size(ForeignKeys::default());
         for row in self.csv_file.rows(self.columns) {
             let (line, args) = row.map_err(|invalid| CliError::Failed(invalid.to_string()))?;
@@ -167,9 +167,9 @@ impl<'a> Transfer<'a> {
                 number: sent,
                 line: Some(line),
             };
-            if let Some(full) = batch.push_or_rotate(&SqlOp { kind, sql, args }, position) {
-                sent += self.send_chunk(full, interrupt, &mut stop).await?;
-                if stop {
+            if let Some(full_batch) = batch.push_or_rotate(&SqlOp { kind, sql, args }, position) {
+                sent += self.send_chunk(full_batch, interrupt, &mut is_interrupted).await?;
+                if is_interrupted {
                     return Err(CliError::Interrupted(format!(
                         "interrupted; the rows before line {line} are committed: resume with --from {line}"
                     )));
@@ -179,7 +179,7 @@ impl<'a> Transfer<'a> {
         }
         match batch.positions.is_empty() {
             true => Ok(()),
-            false => self.send_chunk(batch, interrupt, &mut stop).await.map(drop),
+            false => self.send_chunk(batch, interrupt, &mut is_interrupted).await.map(drop),
         }
     }
 
@@ -188,35 +188,35 @@ impl<'a> Transfer<'a> {
         &self,
         batch: Batch,
         interrupt: &mut Interrupt,
-        stop: &mut bool,
+        is_interrupted: &mut bool,
     ) -> Result<usize, CliError> {
         let positions = batch.positions.clone();
-        let first = positions
+        let first_line = positions
             .first()
             .and_then(|position| position.line)
             .unwrap_or(0);
         let sending = batch.send(self.client);
         tokio::pin!(sending);
-        let sent = loop {
+        let result = loop {
             tokio::select! {
-                sent = &mut sending => break sent,
-                () = interrupt.next(), if !*stop => *stop = true,
+                result = &mut sending => break result,
+                () = interrupt.next(), if !*is_interrupted => *is_interrupted = true,
             }
         };
-        match sent {
+        match result {
             Ok(()) => Ok(positions.len()),
             Err(CliError::Api(failure)) if failure.changed_nothing() => {
-                let invalid = failure.failed_index.and_then(|at| positions.get(at));
-                let error = match invalid {
+                let failed_position = failure.failed_index.and_then(|at| positions.get(at));
+                let error = match failed_position {
                     Some(position) => CliError::Api(failure).at(position),
                     None => CliError::Api(failure),
                 };
                 Err(error.and(format_args!(
-                    "the rows before line {first} are committed: resume with --from {first}"
+                    "the rows before line {first_line} are committed: resume with --from {first_line}"
                 )))
             }
             Err(error) => Err(error.and(format_args!(
-                "the rows before line {first} are committed; the outcome of the next {} is unknown: check before \
+                "the rows before line {first_line} are committed; the outcome of the next {} is unknown: check before \
                  you resume with --from",
                 positions.len()
             ))),
@@ -229,12 +229,12 @@ impl<'a> Transfer<'a> {
         rows: &mut impl Iterator<Item = Result<(usize, Vec<SqlValue>), super::file::CsvError>>,
     ) -> Result<(SqlOp, usize), CliError> {
         let (mut args, mut bytes, mut count) = (Vec::new(), 0, 0);
-        let width = self.columns.len() + usize::from(self.exists);
+        let width = self.columns.len() + usize::from(self.table_exists);
         let rows_max = (SQL_PARAMETERS_MAX / width).clamp(1, INSERT_ROWS);
         while count < rows_max && bytes < INSERT_BYTES {
             let Some(row) = rows.next() else { break };
             let (line, values) = row.map_err(|invalid| CliError::Failed(invalid.to_string()))?;
-            args.extend(self.exists.then(|| line_value(line)));
+            args.extend(self.table_exists.then(|| line_value(line)));
             for value in values {
                 bytes += match &value {
                     SqlValue::Text(text) => text.len(),
@@ -259,7 +259,7 @@ impl<'a> Transfer<'a> {
         loop {
             let failure = match self.copy_line_ranges(&parts).await {
                 Err(CliError::Api(failure)) if failure.code == CONSTRAINT_VIOLATION => failure,
-                done => return done,
+                result => return result,
             };
             let part = failure.failed_index.and_then(|at| parts.get(at)).cloned();
             let Some(part) = part else {
@@ -309,7 +309,7 @@ impl<'a> Transfer<'a> {
 
     /// Whether the rows were rejected because they are too many for one transaction.
     pub(super) fn is_too_large(&self, error: &CliError) -> bool {
-        let commit_sent = self.exists && self.commit_sent.get();
+        let commit_sent = self.table_exists && self.commit_sent.get();
         commit_sent
             && matches!(error, CliError::Api(failure) if TOO_LARGE.contains(&failure.code.as_str()))
     }
@@ -332,9 +332,9 @@ fn line_value(line: usize) -> SqlValue {
 /// Splits a line range into as many parts as fit in one transaction, leaving room for two more statements.
 fn split_range(lines: &RangeInclusive<usize>) -> impl Iterator<Item = RangeInclusive<usize>> {
     let (start, end) = (*lines.start(), *lines.end());
-    let each = (end + 1 - start).div_ceil(SQL_OPS_MAX - 2);
-    let starts = (start..=end).step_by(each);
-    starts.map(move |from| from..=end.min(from + each - 1))
+    let lines_per_part = (end + 1 - start).div_ceil(SQL_OPS_MAX - 2);
+    let starts = (start..=end).step_by(lines_per_part);
+    starts.map(move |from| from..=end.min(from + lines_per_part - 1))
 }
 
 #[cfg(test)]

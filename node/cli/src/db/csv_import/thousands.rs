@@ -9,8 +9,8 @@ const DIGITS_MAX: usize = 15;
 pub(super) fn plain(text: &str, mark: char) -> Option<String> {
     let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let (sign, text) = text.split_at(usize::from(text.starts_with('-')));
-    let (whole, decimals) = text.split_once(mark).unzip();
-    let mut groups = whole.unwrap_or(text).split(SEPARATORS);
+    let (integer_part, decimals) = text.split_once(mark).unzip();
+    let mut groups = integer_part.unwrap_or(text).split(SEPARATORS);
     let first = groups.next().filter(|first| is_digits(first))?;
     let mut digits = first.to_owned();
     for group in groups {
@@ -35,31 +35,31 @@ struct Interpretation {
     /// Whether a cell has both a separator and the mark.
     is_certain: bool,
     /// Whether a cell has several separators. It then cannot be a decimal, but may be a phone number or a list.
-    has_several: bool,
+    has_several_separators: bool,
     /// The line and text of the first cell with a separator, and of the first non-numeric cell.
-    grouped: Option<(usize, String)>,
-    failed: Option<(usize, String)>,
+    first_grouped: Option<(usize, String)>,
+    first_failure: Option<(usize, String)>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Thousands([Interpretation; 2]);
 
 impl Thousands {
-    pub(super) fn cell(&mut self, line: usize, text: &str, shown: impl Fn() -> String) {
+    pub(super) fn cell(&mut self, line: usize, text: &str, excerpt: impl Fn() -> String) {
         for (interpretation, mark) in self.0.iter_mut().zip(MARKS) {
             match plain(text, mark) {
                 Some(number) if number.len() == text.len() => {}
                 Some(_) => {
                     interpretation.is_certain |= text.contains(mark);
-                    let whole = text.split(mark).next().unwrap_or(text);
-                    interpretation.has_several |= whole.matches(SEPARATORS).count() > 1;
+                    let integer_part = text.split(mark).next().unwrap_or(text);
+                    interpretation.has_several_separators |= integer_part.matches(SEPARATORS).count() > 1;
                     interpretation
-                        .grouped
-                        .get_or_insert_with(|| (line, shown()));
+                        .first_grouped
+                        .get_or_insert_with(|| (line, excerpt()));
                 }
                 None => {
                     interpretation.failures += 1;
-                    interpretation.failed.get_or_insert_with(|| (line, shown()));
+                    interpretation.first_failure.get_or_insert_with(|| (line, excerpt()));
                 }
             }
         }
@@ -69,7 +69,7 @@ impl Thousands {
     /// declared with a numeric type.
     pub(super) fn mark(&self, is_numeric: bool) -> Option<char> {
         let fits = |candidate: &Interpretation| {
-            candidate.failures == 0 && (candidate.is_certain || is_numeric && candidate.has_several)
+            candidate.failures == 0 && (candidate.is_certain || is_numeric && candidate.has_several_separators)
         };
         let mut interpretations = self.0.iter().zip(MARKS);
         interpretations.find_map(|(candidate, mark)| fits(candidate).then_some(mark))
@@ -80,10 +80,10 @@ impl Thousands {
         let interpretations = self
             .0
             .iter()
-            .filter(|candidate| candidate.grouped.is_some() && candidate.failures <= failures_max);
+            .filter(|candidate| candidate.first_grouped.is_some() && candidate.failures <= failures_max);
         let best = interpretations.min_by_key(|candidate| candidate.failures)?;
         Some((
-            best.failed.as_ref().or(best.grouped.as_ref())?,
+            best.first_failure.as_ref().or(best.first_grouped.as_ref())?,
             best.failures == 0,
         ))
     }

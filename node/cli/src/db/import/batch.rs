@@ -122,11 +122,11 @@ impl Batch {
         let Some(last) = self.positions.last().copied() else {
             return false;
         };
-        let room = self.has_room_for(op, op.len());
-        if room {
+        let has_room = self.has_room_for(op, op.len());
+        if has_room {
             self.add(op, op.len(), last);
         }
-        room
+        has_room
     }
 
     /// Whether there is room for a statement. An empty batch accepts any statement.
@@ -169,8 +169,8 @@ impl Batch {
 
     /// Runs the transaction on the tenant's database.
     pub(in crate::db) async fn send(self, client: &Client) -> Result<(), CliError> {
-        let sent = client.bytes(&TRANSACTION, &[], self.into_body(), STATEMENT_TIMEOUT);
-        sent.await.map(drop)
+        let request = client.bytes(&TRANSACTION, &[], self.into_body(), STATEMENT_TIMEOUT);
+        request.await.map(drop)
     }
 
     fn add(&mut self, json: &str, bytes: usize, position: StatementPosition) {

@@ -46,8 +46,8 @@ pub(super) async fn run(
         Ok((swap, _)) => match swap.send(client).await {
             Ok(()) => return Ok(transactions),
             Err(error) => {
-                let known = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
-                (error, !known)
+                let is_rolled_back = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
+                (error, !is_rolled_back)
             }
         },
         Err(error) => (error, false),
@@ -86,7 +86,7 @@ async fn load(
 ) -> Result<(Batch, usize), CliError> {
     let (sender, mut batches) = mpsc::channel(READ_AHEAD);
     let stage = stage.to_owned();
-    let reading = tokio::task::spawn_blocking(move || split(&source, &stage, &sender));
+    let reader_task = tokio::task::spawn_blocking(move || split(&source, &stage, &sender));
     let mut progress = Progress::begin(app, "statements", statements);
     let mut transactions = 0;
     loop {
@@ -103,7 +103,7 @@ async fn load(
     }
     let failed =
         |e: &dyn std::fmt::Display| CliError::Failed(format!("reading the file failed: {e}"));
-    let swap = reading.await.map_err(|e| failed(&e))?;
+    let swap = reader_task.await.map_err(|e| failed(&e))?;
     Ok((swap.map_err(|e| failed(&e))?, transactions))
 }
 
@@ -121,14 +121,14 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
             None => Ok(()),
         };
     let staged_chunks = format!("{stage}_pieces");
-    let (mut chunks, mut has_rows) = (None::<String>, false);
+    let (mut chunk_table_name, mut has_rows) = (None::<String>, false);
     source.each(|part| {
         let FilePart::Statement(position, mut op) = part else {
             return Ok(());
         };
         // Skip the first two statements, which drop and create the user's table: it may be named like the chunk table.
         if let Some(name) = chunk_table(&op.sql).filter(|_| position.number > 2) {
-            let name = chunks.insert(name.to_owned());
+            let name = chunk_table_name.insert(name.to_owned());
             op.sql = op.sql.replacen(name.as_str(), &staged_chunks, 1);
             return add_to_stage(&op, position);
         }
@@ -145,7 +145,7 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
             )));
         }
         // Text replacement is safe here: user values are bound as arguments and are not part of the SQL.
-        let values = match &chunks {
+        let values = match &chunk_table_name {
             Some(name) => values.replace(name.as_str(), &staged_chunks),
             None => values.to_owned(),
         };
@@ -187,9 +187,9 @@ fn row_parts(sql: &str) -> Option<(&str, &str, &str)> {
         return None;
     }
     let mut in_quotes = false;
-    let mut parentheses = rest.char_indices().filter(|(_, letter)| {
-        in_quotes ^= *letter == '"';
-        !in_quotes && matches!(letter, '(' | ')')
+    let mut parentheses = rest.char_indices().filter(|(_, character)| {
+        in_quotes ^= *character == '"';
+        !in_quotes && matches!(character, '(' | ')')
     });
     let (open, close) = (parentheses.next()?.0, parentheses.next()?.0);
     Some((

@@ -10,9 +10,9 @@ pub(super) fn resets_counters(parsed: &SqlSpan<'_>) -> bool {
 
 /// Resets only the counters that the file sets.
 pub(super) fn reset_dumped_counters(text: &str) -> String {
-    let sets = ["insert", "into", "sqlite_sequence", "values"];
+    let counter_insert = ["insert", "into", "sqlite_sequence", "values"];
     let names: Vec<&str> = sql_statements(text)
-        .filter(|parsed| starts_with_words(parsed, &sets, sets.len()))
+        .filter(|parsed| starts_with_words(parsed, &counter_insert, counter_insert.len()))
         .filter_map(|parsed| {
             let (_, values) = parsed.sql.split_once('(')?;
             values.rsplit_once(',').map(|(name, _)| name)

@@ -28,7 +28,7 @@ const SQL_FILE_MAX_BYTES: usize = 1 << 30;
 /// The beginning of every SQLite file, unless it is encrypted.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The beginning of dumps by the sqlite3 shell.
-const DUMP: &str = "PRAGMA foreign_keys=OFF;";
+const DUMP_PREFIX: &str = "PRAGMA foreign_keys=OFF;";
 /// Statements that cannot be in a transaction, by their first word.
 const UNSUPPORTED: [&str; 6] = [
     "attach",
@@ -42,7 +42,7 @@ const UNSUPPORTED: [&str; 6] = [
 const TOO_LARGE: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
     `orama db import`";
 
-const SHELL_DUMP: &str = "only a complete dump of the sqlite3 shell, up to its COMMIT, may write the schema table: \
+const SCHEMA_WRITE: &str = "only a complete dump of the sqlite3 shell, up to its COMMIT, may write the schema table: \
     import the database file instead";
 
 /// The format of a file.
@@ -125,7 +125,7 @@ impl Source {
     ) -> Result<Self, CliError> {
         let kind = Kind::from_extension(file)?;
         let meta = std::fs::metadata(file).map_err(CliError::file("cannot read", file))?;
-        let rejected = |why: String| Err(CliError::Failed(format!("{}: {why}", file.display())));
+        let rejected = |reason: String| Err(CliError::Failed(format!("{}: {reason}", file.display())));
         if meta.is_dir() {
             return rejected("it is a directory".into());
         }
@@ -172,7 +172,7 @@ impl Source {
     fn is_dump(&self) -> bool {
         match self {
             Self::Sql(text) => {
-                let rest = text.trim_start().strip_prefix(DUMP);
+                let rest = text.trim_start().strip_prefix(DUMP_PREFIX);
                 rest.is_some_and(|rest| rest.trim_start().starts_with("BEGIN"))
             }
             Self::Database(..) => true,
@@ -185,7 +185,7 @@ impl Source {
     /// When something in the file cannot be imported.
     pub(super) fn check(&self) -> Result<FileSummary, ReadError> {
         let mut statements = 0;
-        let skipped = self.each(|step| match step {
+        let skipped = self.each(|part| match part {
             FilePart::Statement(position, op) => {
                 statements = position.number;
                 encode_checked(position, &op).map(drop)
@@ -206,33 +206,33 @@ impl Source {
     pub(super) fn read(&self, from: usize, sender: &mpsc::Sender<Batch>) -> Result<(), ReadError> {
         let mut keys = ForeignKeys::default();
         let mut batch = Batch::new(keys);
-        let next = |batch: &mut Batch, keys| {
+        let flush = |batch: &mut Batch, keys| {
             sender
                 .blocking_send(std::mem::replace(batch, Batch::new(keys)))
                 .map_err(|_| ReadError::Closed)
         };
-        self.each(|step| {
-            let (position, op) = match step {
+        self.each(|part| {
+            let (position, op) = match part {
                 FilePart::Statement(position, _) if position.number < from => return Ok(()),
                 FilePart::Statement(position, op) => (position, op),
                 FilePart::ForeignKeys(pragma) => {
                     keys.apply_pragma(pragma);
                     return match batch.apply_pragma(pragma) {
                         true => Ok(()),
-                        false => next(&mut batch, keys),
+                        false => flush(&mut batch, keys),
                     };
                 }
             };
             let (json, bytes) = encode_checked(position, &op)?;
             // In a dump, each index build gets its own transaction, where the step limit is higher. Hand-written
             // scripts are not split this way.
-            let alone = self.is_dump() && builds_index(&op.sql);
-            if !batch.has_room_for(&json, bytes) || (alone && !batch.positions.is_empty()) {
-                next(&mut batch, keys)?;
+            let needs_own_transaction = self.is_dump() && builds_index(&op.sql);
+            if !batch.has_room_for(&json, bytes) || (needs_own_transaction && !batch.positions.is_empty()) {
+                flush(&mut batch, keys)?;
             }
             batch.push(&json, bytes, position);
-            match alone {
-                true => next(&mut batch, keys),
+            match needs_own_transaction {
+                true => flush(&mut batch, keys),
                 false => Ok(()),
             }
         })?;
@@ -245,11 +245,11 @@ impl Source {
     /// # Errors
     /// When something cannot be imported, or does not fit into one transaction.
     pub(super) fn read_whole(&self) -> Result<Batch, ReadError> {
-        let (mut keys, mut begun) = (ForeignKeys::default(), false);
-        self.each(|step| {
-            match step {
-                FilePart::Statement(..) => begun = true,
-                FilePart::ForeignKeys(pragma) if !begun || pragma == KeyPragma::Enforce(false) => {
+        let (mut keys, mut saw_statement) = (ForeignKeys::default(), false);
+        self.each(|part| {
+            match part {
+                FilePart::Statement(..) => saw_statement = true,
+                FilePart::ForeignKeys(pragma) if !saw_statement || pragma == KeyPragma::Enforce(false) => {
                     keys.apply_pragma(pragma);
                 }
                 FilePart::ForeignKeys(_) => {}
@@ -258,8 +258,8 @@ impl Source {
         })?;
         let mut batch = Batch::with_max_size(keys);
         let too_large = |position| Err(ReadError::Rejected(position, TOO_LARGE.into()));
-        self.each(|step| {
-            match step {
+        self.each(|part| {
+            match part {
                 FilePart::ForeignKeys(pragma) => {
                     let has_room =
                         batch.apply_pragma(pragma) || pragma == KeyPragma::Enforce(false);
@@ -284,7 +284,7 @@ impl Source {
     /// Visits all statements in order. Returns how many were skipped.
     pub(super) fn each(
         &self,
-        mut take: impl FnMut(FilePart) -> Result<(), ReadError>,
+        mut visit: impl FnMut(FilePart) -> Result<(), ReadError>,
     ) -> Result<usize, ReadError> {
         let mut number = 0;
         let mut skipped = 0;
@@ -293,7 +293,7 @@ impl Source {
                 let is_dump = self.is_dump();
                 for parsed in sql_statements(text) {
                     if let Some(pragma) = KeyPragma::parse(parsed.sql) {
-                        take(FilePart::ForeignKeys(pragma))?;
+                        visit(FilePart::ForeignKeys(pragma))?;
                         continue;
                     }
                     if parsed.is_dump_frame() {
@@ -307,12 +307,12 @@ impl Source {
                         true => bounded_op(&reset_dumped_counters(text)),
                         false => import_op(&parsed),
                     };
-                    let op = op.map_err(|why| ReadError::Rejected(position, why))?;
-                    take(FilePart::Statement(position, op))?;
+                    let op = op.map_err(|reason| ReadError::Rejected(position, reason))?;
+                    visit(FilePart::Statement(position, op))?;
                 }
             }
             Self::Database(dump, table) => {
-                take(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
+                visit(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
                 // With foreign keys off, the drop does not cascade to other tables.
                 if let Some(table) = table.as_ref().filter(|table| table.replace) {
                     number += 1;
@@ -321,8 +321,8 @@ impl Source {
                         "DROP TABLE IF EXISTS {}",
                         quote_identifier(&table.name)
                     ));
-                    let op = op.map_err(|why| ReadError::Rejected(position, why))?;
-                    take(FilePart::Statement(position, op))?;
+                    let op = op.map_err(|reason| ReadError::Rejected(position, reason))?;
+                    visit(FilePart::Statement(position, op))?;
                 }
                 dump.each::<ReadError>(|statement| {
                     number += 1;
@@ -332,9 +332,9 @@ impl Source {
                         statement.into_op()
                     } else {
                         bounded_op(&statement.to_sql())
-                            .map_err(|why| ReadError::Rejected(position, why))?
+                            .map_err(|reason| ReadError::Rejected(position, reason))?
                     };
-                    take(FilePart::Statement(position, op))
+                    visit(FilePart::Statement(position, op))
                 })?;
             }
         }
@@ -353,10 +353,10 @@ fn encode_checked(position: StatementPosition, op: &SqlOp) -> Result<(String, us
         Some(table) => format!("the row of table {table}"),
         None => "the statement".to_owned(),
     };
-    let rejected = |why: String| {
+    let rejected = |reason: String| {
         Err(ReadError::Rejected(
             position,
-            format!("{subject} has {why}"),
+            format!("{subject} has {reason}"),
         ))
     };
     if op.sql.len() > SQL_STATEMENT_MAX_BYTES {
@@ -366,8 +366,8 @@ fn encode_checked(position: StatementPosition, op: &SqlOp) -> Result<(String, us
         return rejected(too_long(bytes, SQL_REQUEST_MAX_BYTES));
     }
     if json.len() > BATCH_MAX_JSON_BYTES {
-        let why = too_long(json.len(), BATCH_MAX_JSON_BYTES);
-        return rejected(format!("control characters, and as JSON {why}"));
+        let reason = too_long(json.len(), BATCH_MAX_JSON_BYTES);
+        return rejected(format!("control characters, and as JSON {reason}"));
     }
     if op.args.len() > SQL_PARAMETERS_MAX {
         let args = op.args.len();
@@ -400,10 +400,10 @@ fn import_op(parsed: &SqlSpan<'_>) -> Result<SqlOp, String> {
         return Err("virtual tables other than fts5 and fts5vocab are not supported".into());
     }
     if writes_schema(parsed) {
-        return Err(SHELL_DUMP.into());
+        return Err(SCHEMA_WRITE.into());
     }
     match pragma_rejection(parsed.sql) {
-        Some(why) => Err(why),
+        Some(reason) => Err(reason),
         None => bounded_op(parsed.sql),
     }
 }
@@ -414,13 +414,13 @@ fn bounded_op(sql: &str) -> Result<SqlOp, String> {
         (sql.to_owned(), Vec::new())
     } else {
         with_arguments(sql, SQL_STATEMENT_MAX_BYTES, SQL_PARAMETERS_MAX).ok_or_else(|| {
-            let why = too_long(sql.len(), SQL_STATEMENT_MAX_BYTES);
+            let reason = too_long(sql.len(), SQL_STATEMENT_MAX_BYTES);
             match table_of(sql) {
                 Some(table) => format!(
-                    "the INSERT into table {table} has {why}, even without its long values; split it into several \
+                    "the INSERT into table {table} has {reason}, even without its long values; split it into several \
                      statements"
                 ),
-                None => format!("the statement has {why}"),
+                None => format!("the statement has {reason}"),
             }
         })?
     };

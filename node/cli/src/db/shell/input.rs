@@ -37,33 +37,33 @@ pub(super) enum Input {
 }
 
 impl Input {
-    pub(super) fn stdin(terminal: bool) -> Result<Self, CliError> {
+    pub(super) fn stdin(is_interactive: bool) -> Result<Self, CliError> {
         let failed = |e| CliError::Failed(format!("cannot start: {e}"));
-        let interrupt = match terminal {
+        let interrupt = match is_interactive {
             true => Some(signal(SignalKind::interrupt()).map_err(failed)?),
             false => None,
         };
-        let (to, lines) = mpsc::channel(1);
+        let (sender, lines) = mpsc::channel(1);
         std::thread::Builder::new()
             .name("stdin".into())
             .spawn(move || {
                 let stdin = std::io::stdin().lock();
                 // Terminal input needs no encoding detection.
-                let mut stdin: Box<dyn BufRead> = match terminal {
+                let mut stdin: Box<dyn BufRead> = match is_interactive {
                     true => Box::new(stdin),
                     false => match text::lines(stdin, SCRIPT_MAX_BYTES) {
                         Ok(lines) => lines,
                         Err(e) => {
                             let _ =
-                                to.blocking_send(Err(CliError::file("cannot read", "stdin")(e)));
+                                sender.blocking_send(Err(CliError::file("cannot read", "stdin")(e)));
                             return;
                         }
                     },
                 };
                 loop {
                     let line = next_line(&mut stdin);
-                    let last = !matches!(line, Ok(Some(_)));
-                    if to.blocking_send(line).is_err() || last {
+                    let is_last = !matches!(line, Ok(Some(_)));
+                    if sender.blocking_send(line).is_err() || is_last {
                         break;
                     }
                 }

@@ -58,8 +58,8 @@ fn temporary() -> Result<PathBuf, CliError> {
     let user = getuid().as_raw();
     let dir = std::env::temp_dir().join(format!("orama-{user}"));
     let _ = DirBuilder::new().mode(0o700).create(&dir);
-    let found = fs::symlink_metadata(&dir).map_err(CliError::file("cannot create", &dir))?;
-    if found.is_dir() && found.uid() == user {
+    let metadata = fs::symlink_metadata(&dir).map_err(CliError::file("cannot create", &dir))?;
+    if metadata.is_dir() && metadata.uid() == user {
         return Ok(dir);
     }
     Err(CliError::Failed(format!(

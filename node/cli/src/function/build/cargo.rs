@@ -58,14 +58,14 @@ pub async fn build(
             );
         }
     }
-    if let Some((last_build, ended)) = record.last() {
-        touch_backdated_changes(&last_build.inputs, ended)?;
+    if let Some((last_build, built_at)) = record.last() {
+        touch_backdated_changes(&last_build.inputs, built_at)?;
     }
     // `Command::output` would capture stderr and hide the compiler's errors.
     command.stdout(Stdio::piped()).stderr(Stdio::inherit());
     let io_error = || CliError::file("cannot run", program);
-    let (running, group) = ProcessGroup::spawn(&mut command).map_err(io_error())?;
-    let output = running.wait_with_output().await.map_err(io_error())?;
+    let (child, group) = ProcessGroup::spawn(&mut command).map_err(io_error())?;
+    let output = child.wait_with_output().await.map_err(io_error())?;
     group.ended();
     if !output.status.success() {
         return Err(CliError::Build(format!(
@@ -93,8 +93,8 @@ pub async fn path_dependencies(project: &Project, program: &Path) -> Vec<PathBuf
     let packages = found.map_or_else(Vec::new, |metadata| metadata.packages);
     let local = packages.into_iter().filter(|entry| entry.source.is_none());
     let dirs = local.filter_map(|entry| Some(entry.manifest_path.parent()?.to_owned()));
-    let own = resolved(&project.dir);
-    dirs.filter(|dir| resolved(dir) != own).collect()
+    let project_dir = resolved(&project.dir);
+    dirs.filter(|dir| resolved(dir) != project_dir).collect()
 }
 
 fn cargo(project: &Project, program: &Path) -> Result<Command, CliError> {
@@ -124,10 +124,10 @@ struct Package {
 }
 
 /// The project's cargo metadata; `None` if the project is invalid, which the build then reports.
-async fn metadata(project: &Project, program: &Path, words: &[&str]) -> Option<Metadata> {
+async fn metadata(project: &Project, program: &Path, args: &[&str]) -> Option<Metadata> {
     let mut command = cargo(project, program).ok()?;
     command.args(["metadata", "--format-version", "1"]);
-    let output = command.args(words).output().await.ok()?;
+    let output = command.args(args).output().await.ok()?;
     serde_json::from_slice(&output.stdout).ok()
 }
 
@@ -180,12 +180,12 @@ fn resolved(path: &Path) -> PathBuf {
 
 /// Touches files that changed but have an old modification time, such as a restored backup. Cargo compares times, and
 /// would not rebuild them otherwise.
-fn touch_backdated_changes(last: &Inputs, ended: SystemTime) -> Result<(), CliError> {
+fn touch_backdated_changes(last: &Inputs, built_at: SystemTime) -> Result<(), CliError> {
     for (path, content) in &last.files {
         let Ok(modified) = fs::metadata(path).and_then(|file| file.modified()) else {
             continue;
         };
-        if modified > ended || fs::read(path).is_ok_and(|now| ContentId::of(&now) == *content) {
+        if modified > built_at || fs::read(path).is_ok_and(|now| ContentId::of(&now) == *content) {
             continue;
         }
         fs::File::open(path)
@@ -217,11 +217,11 @@ fn artifact(messages: &[u8], dir: &Path) -> Option<(PathBuf, bool)> {
         let Ok(message) = serde_json::from_slice::<Value>(line) else {
             continue;
         };
-        let own = message["manifest_path"]
+        let is_project_package = message["manifest_path"]
             .as_str()
             .and_then(|p| fs::canonicalize(p).ok())
             .is_some_and(|p| p == manifest);
-        if message["reason"] == "compiler-artifact" && own {
+        if message["reason"] == "compiler-artifact" && is_project_package {
             let files = message["filenames"].as_array().into_iter().flatten();
             let modules = files
                 .filter_map(Value::as_str)
@@ -280,10 +280,10 @@ mod tests {
         }
         let shared = root.join("target");
         for outside in ["../target", "link/target"] {
-            let of_b = own_target_dir(&b.join(outside), &b);
-            assert!(of_b.starts_with(&shared) && of_b != shared, "{of_b:?}");
-            assert_eq!(of_b, own_target_dir(&shared, &b));
-            assert_ne!(of_b, own_target_dir(&shared, &a));
+            let target_of_b = own_target_dir(&b.join(outside), &b);
+            assert!(target_of_b.starts_with(&shared) && target_of_b != shared, "{target_of_b:?}");
+            assert_eq!(target_of_b, own_target_dir(&shared, &b));
+            assert_ne!(target_of_b, own_target_dir(&shared, &a));
         }
     }
 

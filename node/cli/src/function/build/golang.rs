@@ -24,20 +24,20 @@ const REACTORS_SINCE: (u32, u32) = (0, 34);
 #[derive(Debug, Clone, Copy)]
 pub struct Compiler<'a> {
     program: &'a Path,
-    tiny: bool,
+    is_tinygo: bool,
 }
 
 impl<'a> Compiler<'a> {
     /// TinyGo.
     pub fn tinygo(program: &'a Path) -> Self {
-        let tiny = true;
-        Self { program, tiny }
+        let is_tinygo = true;
+        Self { program, is_tinygo }
     }
 
     /// The Go toolchain.
     pub fn go(program: &'a Path) -> Self {
-        let tiny = false;
-        Self { program, tiny }
+        let is_tinygo = false;
+        Self { program, is_tinygo }
     }
 
     /// The compiler, if the tool is Go or TinyGo.
@@ -61,7 +61,7 @@ impl<'a> Compiler<'a> {
     ) -> Result<(), CliError> {
         let mut command = self.command(self.program, project)?;
         command.args(["build", "-o", part]);
-        let name = if self.tiny {
+        let name = if self.is_tinygo {
             out.progress(format_args!("  with TinyGo ({})", self.program.display()));
             // TinyGo optimises for size by default. The project's flags come later and override these.
             command.args(["-target", "wasi", "-opt=2", "-no-debug"]);
@@ -107,7 +107,7 @@ impl<'a> Compiler<'a> {
         project: &Project,
         required_by: &str,
     ) -> Result<(), CliError> {
-        if !self.tiny {
+        if !self.is_tinygo {
             return Ok(());
         }
         let output = self
@@ -133,19 +133,19 @@ impl<'a> Compiler<'a> {
     pub async fn inputs(self, project: &Project) -> Option<Inputs> {
         let flags = &project.manifest.build.flags;
         let environment = self.environment(project).await?;
-        let known = |name: &str| environment.get(name).and_then(Value::as_str).unwrap_or("");
-        let given = flags.iter().map(String::as_str);
-        let mut given = given.chain(known("GOFLAGS").split_whitespace());
+        let go_env = |name: &str| environment.get(name).and_then(Value::as_str).unwrap_or("");
+        let all_flags = flags.iter().map(String::as_str);
+        let mut all_flags = all_flags.chain(go_env("GOFLAGS").split_whitespace());
         let packages = self.packages(project).await?;
         // C files may include any others.
-        if given.any(|flag| flag_refers_to_file(project, flag))
+        if all_flags.any(|flag| flag_refers_to_file(project, flag))
             || packages.iter().any(Package::has_c)
         {
             return None;
         }
-        let files = own_files(project, &packages, known("GOMODCACHE"));
+        let files = local_files(project, &packages, go_env("GOMODCACHE"));
         let program = fs::metadata(self.program).ok()?;
-        let rest = serde_json::json!({
+        let other_inputs = serde_json::json!({
             "release": env!("CARGO_PKG_VERSION"),
             "program": [self.program.to_str()?, &format!("{:?}", program.modified().ok()?)],
             "environment": environment,
@@ -153,7 +153,7 @@ impl<'a> Compiler<'a> {
             "reactor": project.manifest.spec.options.ws_persistent,
             "packages": packages,
         });
-        Inputs::read(files, &rest.to_string()).ok()
+        Inputs::read(files, &other_inputs.to_string()).ok()
     }
 
     /// The author's source files of the module, wherever they are.
@@ -161,13 +161,13 @@ impl<'a> Compiler<'a> {
         let environment = self.environment(project).await?;
         let module_cache = environment.get("GOMODCACHE").and_then(Value::as_str);
         let packages = self.packages(project).await?;
-        Some(own_files(project, &packages, module_cache.unwrap_or("")))
+        Some(local_files(project, &packages, module_cache.unwrap_or("")))
     }
 
     /// The compiler's version and its settings from the environment and files.
     async fn environment(self, project: &Project) -> Option<Map<String, Value>> {
         // TinyGo, too, runs the `go` that is on PATH.
-        let go = if self.tiny {
+        let go = if self.is_tinygo {
             Path::new("go")
         } else {
             self.program
@@ -176,7 +176,7 @@ impl<'a> Compiler<'a> {
         let mut environment: Map<String, Value> = serde_json::from_slice(&output).ok()?;
         // This variable names a temporary directory that changes every time.
         environment.remove("GOGCCFLAGS");
-        if self.tiny {
+        if self.is_tinygo {
             let version = self
                 .capture_output(self.program, project, &["version"])
                 .await?;
@@ -191,7 +191,7 @@ impl<'a> Compiler<'a> {
     /// The program's packages, excluding the standard library.
     async fn packages(self, project: &Project) -> Option<Vec<Package>> {
         let mut args = vec!["list", "-deps", "-json"];
-        if self.tiny {
+        if self.is_tinygo {
             args.extend(["-target", "wasi"]);
         }
         args.extend(project.manifest.build.flags.iter().map(String::as_str));
@@ -222,7 +222,7 @@ impl<'a> Compiler<'a> {
     /// A command with the environment for builds.
     fn command(self, program: &Path, project: &Project) -> Result<Command, CliError> {
         let mut command = Command::new(program);
-        if !self.tiny {
+        if !self.is_tinygo {
             command
                 .env("GOOS", "wasip1")
                 .env("GOARCH", "wasm")
@@ -242,7 +242,7 @@ impl<'a> Compiler<'a> {
         if !module.is_some_and(|dir| dir.join("go.sum").is_file()) {
             command.env("GOPROXY", "off").env("GOTOOLCHAIN", "local");
         }
-        let caches: &[&str] = if self.tiny {
+        let caches: &[&str] = if self.is_tinygo {
             &["go-build", "tinygo"]
         } else {
             &["go-build"]
@@ -299,10 +299,10 @@ impl Package {
 }
 
 /// The source files of these packages. Packages in `module_cache` are skipped, because they are immutable.
-fn own_files(project: &Project, packages: &[Package], module_cache: &str) -> Vec<PathBuf> {
-    let own =
+fn local_files(project: &Project, packages: &[Package], module_cache: &str) -> Vec<PathBuf> {
+    let is_local =
         |package: &&Package| module_cache.is_empty() || !package.dir.starts_with(module_cache);
-    let files = packages.iter().filter(own).flat_map(Package::files);
+    let files = packages.iter().filter(is_local).flat_map(Package::files);
     // Go uses default.pgo for profile-guided optimization, so it is an input too.
     let profile = Some(project.dir.join("default.pgo")).filter(|file| file.is_file());
     files.chain(profile).collect()

@@ -62,11 +62,11 @@ impl BuildRecord {
 
     /// The last build, and when it ended.
     pub fn last(&self) -> Option<(LastBuild, SystemTime)> {
-        let ended = fs::metadata(&self.0)
+        let built_at = fs::metadata(&self.0)
             .and_then(|file| file.modified())
             .ok()?;
         let last_build = serde_json::from_slice(&fs::read(&self.0).ok()?).ok()?;
-        Some((last_build, ended))
+        Some((last_build, built_at))
     }
 
     /// Records a build. An error is ignored, since it only causes another build.

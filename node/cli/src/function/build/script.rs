@@ -100,8 +100,8 @@ fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
     let dir = fs::canonicalize(&project.dir).ok()?;
     let is_installed = |specifier: &str| {
         let name = specifier.split('/').next().unwrap_or_default();
-        let has_it = |dir: &Path| dir.join("node_modules").join(name).is_dir();
-        dir.ancestors().any(has_it)
+        let has_package = |dir: &Path| dir.join("node_modules").join(name).is_dir();
+        dir.ancestors().any(has_package)
     };
     // `import()` and `Buffer` may be mere feature detection, so they trigger bundling only if the matching packages are
     // installed.
