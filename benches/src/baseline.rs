@@ -14,12 +14,12 @@ use crate::statistics::Latencies;
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn fdatasync_rate(bytes: usize, length: Duration) -> anyhow::Result<f64> {
+pub fn fdatasync_rate(bytes: usize, duration: Duration) -> anyhow::Result<f64> {
     let dir = tempfile::tempdir()?;
     let mut file = File::create(dir.path().join("log"))?;
     let value = vec![7; bytes];
     let (started_at, mut count) = (Instant::now(), 0u64);
-    while started_at.elapsed() < length {
+    while started_at.elapsed() < duration {
         file.write_all(&value)?;
         file.sync_data()?;
         count += 1;
@@ -43,12 +43,12 @@ pub fn sqlite(dir: &Path) -> anyhow::Result<rusqlite::Connection> {
 ///
 /// # Errors
 /// Fails on an SQLite error.
-pub fn sqlite_writes(rows: usize, bytes: usize, length: Duration) -> anyhow::Result<Measurement> {
+pub fn sqlite_writes(rows: usize, bytes: usize, duration: Duration) -> anyhow::Result<Measurement> {
     let dir = tempfile::tempdir()?;
     let mut conn = sqlite(dir.path())?;
     let value = "v".repeat(bytes);
     let (started_at, mut nanos) = (Instant::now(), Vec::new());
-    while started_at.elapsed() < length {
+    while started_at.elapsed() < duration {
         let operation_start = Instant::now();
         let transaction = conn.transaction()?;
         {
@@ -70,7 +70,7 @@ pub fn sqlite_writes(rows: usize, bytes: usize, length: Duration) -> anyhow::Res
 ///
 /// # Errors
 /// Fails on an SQLite error.
-pub fn sqlite_reads(rows: usize, bytes: usize, length: Duration) -> anyhow::Result<Measurement> {
+pub fn sqlite_reads(rows: usize, bytes: usize, duration: Duration) -> anyhow::Result<Measurement> {
     let dir = tempfile::tempdir()?;
     let mut conn = sqlite(dir.path())?;
     let transaction = conn.transaction()?;
@@ -80,7 +80,7 @@ pub fn sqlite_reads(rows: usize, bytes: usize, length: Duration) -> anyhow::Resu
     transaction.commit()?;
     let mut select = conn.prepare("SELECT v FROM t WHERE id = ?")?;
     let (started_at, mut nanos, mut key) = (Instant::now(), Vec::new(), 0usize);
-    while started_at.elapsed() < length {
+    while started_at.elapsed() < duration {
         let operation_start = Instant::now();
         key = (key + 7_919) % rows;
         let _value: String = select.query_row([key as i64 + 1], |row| row.get(0))?;
@@ -109,10 +109,10 @@ mod tests {
 
     #[test]
     fn baselines_measure_nonzero_rates() -> anyhow::Result<()> {
-        let length = Duration::from_millis(30);
-        assert!(sqlite_writes(100, 100, length)?.per_second > 0.0);
-        assert!(!sqlite_reads(50, 100, length)?.latencies.is_empty());
-        assert!(fdatasync_rate(100, length)? > 0.0);
+        let duration = Duration::from_millis(30);
+        assert!(sqlite_writes(100, 100, duration)?.per_second > 0.0);
+        assert!(!sqlite_reads(50, 100, duration)?.latencies.is_empty());
+        assert!(fdatasync_rate(100, duration)? > 0.0);
         Ok(())
     }
 }

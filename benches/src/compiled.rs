@@ -48,7 +48,7 @@ pub async fn wait_for_snapshot(
         ensure!(reply.status == 200, "{function} returned {reply:?}");
         let reply = tenant.get(&format!("/v1/functions/{function}")).await;
         let info: FunctionInfo = reply.expect(200).parse();
-        let start = info.start.context("how it starts")?;
+        let start = info.start.context("no start mode was reported")?;
         let reason = start.reason.unwrap_or_default();
         if start.snapshot {
             let micros = start.micros.unwrap_or_default();

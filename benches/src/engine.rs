@@ -63,8 +63,8 @@ impl Engine {
     ///
     /// # Errors
     /// The module is invalid.
-    pub async fn prepare(&self, wasm: Bytes, begin: StartMode) -> anyhow::Result<Guest> {
-        let options = match begin {
+    pub async fn prepare(&self, wasm: Bytes, mode: StartMode) -> anyhow::Result<Guest> {
+        let options = match mode {
             StartMode::Initialize => r#"{"snapshot":false}"#,
             StartMode::Snapshot => "",
         };

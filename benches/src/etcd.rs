@@ -108,14 +108,14 @@ impl Etcd {
         &self,
         clients: usize,
         bytes: usize,
-        length: Duration,
+        duration: Duration,
     ) -> anyhow::Result<Measurement> {
         let mut tasks = JoinSet::new();
         for client in 0..clients {
             let body = Self::put_body(&format!("c{client}"), &"v".repeat(bytes));
             let request = Request::send("POST", "/v3/kv/put", None, body.as_bytes());
             let to = self.clients[client % self.clients.len()];
-            tasks.spawn(async move { measure(to, &request, 1, length).await });
+            tasks.spawn(async move { measure(to, &request, 1, duration).await });
         }
         combine(tasks).await
     }

@@ -61,14 +61,14 @@ impl Exchange {
         Ok(stream)
     }
 
-    /// Repeats the request on `connections` connections for `length`.
+    /// Repeats the request on `connections` connections for `duration`.
     ///
     /// # Errors
     /// Fails if a connection breaks.
     pub async fn measure(
         &self,
         connections: usize,
-        length: Duration,
+        duration: Duration,
     ) -> anyhow::Result<Measurement> {
         let started_at = Instant::now();
         let mut tasks = Vec::new();
@@ -79,23 +79,23 @@ impl Exchange {
                 let mut response = vec![0; exchange.response_len];
                 let mut nanos = Vec::new();
                 loop {
-                    let sent = Instant::now();
-                    if sent - started_at >= length {
+                    let sent_at = Instant::now();
+                    if sent_at - started_at >= duration {
                         return anyhow::Ok(nanos);
                     }
                     stream.write_all(&exchange.request).await?;
                     stream.read_exact(&mut response).await?;
-                    nanos.push(u64::try_from(sent.elapsed().as_nanos()).unwrap_or(u64::MAX));
+                    nanos.push(u64::try_from(sent_at.elapsed().as_nanos()).unwrap_or(u64::MAX));
                 }
             }));
         }
-        let mut all = Vec::new();
+        let mut all_nanos = Vec::new();
         for task in tasks {
-            all.extend(task.await??);
+            all_nanos.extend(task.await??);
         }
         Ok(Measurement {
-            per_second: all.len() as f64 / started_at.elapsed().as_secs_f64(),
-            latencies: Latencies::new(all),
+            per_second: all_nanos.len() as f64 / started_at.elapsed().as_secs_f64(),
+            latencies: Latencies::new(all_nanos),
         })
     }
 }

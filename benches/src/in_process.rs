@@ -66,7 +66,7 @@ async fn measure(
         let output = outcome.result?;
         ensure!(
             output == expected,
-            "it answered {output:?}, not {expected:?}"
+            "it returned {output:?}, not {expected:?}"
         );
         // The first tenth warms the pool.
         if n >= calls / 10 {
@@ -126,7 +126,7 @@ pub fn plain_wasmtime_calls(wasm: &[u8], input: &[u8], calls: usize) -> anyhow::
         start.call(&mut store, ())?;
         let (_, output) = store.into_data();
         let elapsed = started_at.elapsed();
-        ensure!(output == input, "the echo answered {output:?}");
+        ensure!(output == input, "the echo returned {output:?}");
         if n >= calls / 10 {
             nanos.push(u64::try_from(elapsed.as_nanos())?);
         }

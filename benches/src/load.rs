@@ -127,7 +127,7 @@ impl Connection {
         loop {
             ensure!(
                 filled < self.buffer.len(),
-                "the answer is too long for this generator"
+                "the response is too long for this generator"
             );
             let read = self.stream.read(&mut self.buffer[filled..]).await?;
             ensure!(read > 0, "the server hung up");
@@ -176,9 +176,9 @@ pub async fn measure(
     to: SocketAddr,
     request: &Request,
     connections: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Measurement> {
-    spread(&[to], request, connections, length).await
+    spread(&[to], request, connections, duration).await
 }
 
 /// Like [`measure`], with the connections spread evenly over several servers.
@@ -186,10 +186,10 @@ pub async fn spread(
     servers: &[SocketAddr],
     request: &Request,
     connections: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Measurement> {
     let started_at = Instant::now();
-    let end = started_at + length;
+    let end = started_at + duration;
     let mut tasks = Vec::new();
     for &to in servers.iter().cycle().take(connections) {
         let request = request.clone();
@@ -197,23 +197,23 @@ pub async fn spread(
             let mut connection = Connection::open(to).await?;
             let mut nanos = Vec::new();
             loop {
-                let sent = Instant::now();
-                if sent >= end {
+                let sent_at = Instant::now();
+                if sent_at >= end {
                     return anyhow::Ok(nanos);
                 }
                 connection.exchange(&request).await?;
-                nanos.push(u64::try_from(sent.elapsed().as_nanos()).unwrap_or(u64::MAX));
+                nanos.push(u64::try_from(sent_at.elapsed().as_nanos()).unwrap_or(u64::MAX));
             }
         }));
     }
-    let mut all = Vec::new();
+    let mut all_nanos = Vec::new();
     for task in tasks {
-        all.extend(task.await??);
+        all_nanos.extend(task.await??);
     }
     let elapsed = started_at.elapsed().as_secs_f64();
     Ok(Measurement {
-        per_second: all.len() as f64 / elapsed,
-        latencies: Latencies::new(all),
+        per_second: all_nanos.len() as f64 / elapsed,
+        latencies: Latencies::new(all_nanos),
     })
 }
 
@@ -224,15 +224,15 @@ pub async fn spread(
 pub async fn combine(
     mut tasks: JoinSet<anyhow::Result<Measurement>>,
 ) -> anyhow::Result<Measurement> {
-    let (mut per_second, mut all) = (0.0, Vec::new());
+    let (mut per_second, mut all_nanos) = (0.0, Vec::new());
     while let Some(done) = tasks.join_next().await {
         let measured = done??;
         per_second += measured.per_second;
-        all.extend(measured.latencies.into_nanos());
+        all_nanos.extend(measured.latencies.into_nanos());
     }
     Ok(Measurement {
         per_second,
-        latencies: Latencies::new(all),
+        latencies: Latencies::new(all_nanos),
     })
 }
 

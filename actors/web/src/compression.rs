@@ -65,8 +65,8 @@ impl Streams {
             Some(_) => return Err(Error::range_error("the level must be from 0 to 9")),
             None => Codec::decompressor(open.format),
         };
-        let held: usize = self.0.values().map(Codec::size).sum();
-        if held + codec.size() > STATE_MAX_BYTES {
+        let used_bytes: usize = self.0.values().map(Codec::size).sum();
+        if used_bytes + codec.size() > STATE_MAX_BYTES {
             let count = self.0.len();
             return Err(Error::range_error(format!(
                 "{count} compression streams are open, which is the limit: close or cancel one"

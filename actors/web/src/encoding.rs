@@ -78,21 +78,21 @@ fn feed(decoder: &mut Decoder, bytes: &[u8], is_last: bool) -> (String, bool) {
 fn carry_of(mut decoder: Decoder, bytes: &[u8]) -> Vec<u8> {
     let encoding = decoder.encoding();
     // Find the number of buffered bytes by ending the stream: the decoder reports them as malformed.
-    let held = match decoder.decode_to_utf8_without_replacement(&[], &mut [0; 16], true) {
+    let buffered = match decoder.decode_to_utf8_without_replacement(&[], &mut [0; 16], true) {
         (DecoderResult::Malformed(length, after), ..) => usize::from(length + after),
         _ => 0,
     };
-    let (done, held) = bytes.split_at(bytes.len().saturating_sub(held));
+    let (decoded, buffered) = bytes.split_at(bytes.len().saturating_sub(buffered));
     let mut carry = Vec::new();
     if encoding == ISO_2022_JP
-        && let Some(escape) = done.windows(3).rfind(|three| ESCAPES.contains(three))
+        && let Some(escape) = decoded.windows(3).rfind(|window| ESCAPES.contains(window))
     {
         carry.extend(escape);
         // Two adjacent escape sequences are an error. This byte separates them, and is invalid in every character set.
-        if !done.ends_with(escape) {
+        if !decoded.ends_with(escape) {
             carry.push(0xff);
         }
     }
-    carry.extend(held);
+    carry.extend(buffered);
     carry
 }

@@ -37,7 +37,7 @@ pub(super) fn parse(text: &str) -> Result<Multiaddr, String> {
         [host, tcp, Protocol::P2p(_)] => (host, tcp),
         _ => return Err("it is not of the form /ip4/ADDRESS/tcp/PORT".into()),
     };
-    let known = matches!(
+    let is_host = matches!(
         host,
         Protocol::Ip4(_)
             | Protocol::Ip6(_)
@@ -45,7 +45,7 @@ pub(super) fn parse(text: &str) -> Result<Multiaddr, String> {
             | Protocol::Dns4(_)
             | Protocol::Dns6(_)
     );
-    if !known || !matches!(tcp, Protocol::Tcp(_)) {
+    if !is_host || !matches!(tcp, Protocol::Tcp(_)) {
         return Err("it is not of the form /ip4/ADDRESS/tcp/PORT".into());
     }
     Ok(Multiaddr::empty().with(host.clone()).with(tcp.clone()))
@@ -66,26 +66,26 @@ pub(super) async fn resolve(address: &Multiaddr) -> Result<Vec<Multiaddr>, Strin
     let (Some(host), Some(Protocol::Tcp(port))) = (parts.next(), parts.next()) else {
         return Err("it is not of the form /ip4/ADDRESS/tcp/PORT".into());
     };
-    let (name, ipv4, ipv6) = match &host {
+    let (name, allows_ipv4, allows_ipv6) = match &host {
         Protocol::Ip4(_) | Protocol::Ip6(_) => return Ok(vec![address.clone()]),
         Protocol::Dns(name) => (name, true, true),
         Protocol::Dns4(name) => (name, true, false),
         Protocol::Dns6(name) => (name, false, true),
         _ => return Err("it does not identify a host".into()),
     };
-    let found = timeout(LOOKUP_TIMEOUT, lookup_host((name.as_ref(), port)))
+    let resolved_addresses = timeout(LOOKUP_TIMEOUT, lookup_host((name.as_ref(), port)))
         .await
         .map_err(|_| format!("the DNS lookup of {name} timed out"))?
         .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?;
-    let found: Vec<Multiaddr> = found
-        .filter(|socket| if socket.is_ipv4() { ipv4 } else { ipv6 })
+    let resolved_addresses: Vec<Multiaddr> = resolved_addresses
+        .filter(|socket| if socket.is_ipv4() { allows_ipv4 } else { allows_ipv6 })
         .take(ADDRESSES_PER_HOST)
         .map(from_socket_addr)
         .collect();
-    if found.is_empty() {
+    if resolved_addresses.is_empty() {
         return Err(format!("{name} has no address"));
     }
-    Ok(found)
+    Ok(resolved_addresses)
 }
 
 /// Selects the listen addresses to advertise. Loopback and link-local addresses are used only if there are no others.

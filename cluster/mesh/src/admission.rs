@@ -72,7 +72,7 @@ impl AdmissionError {
 #[derive(Clone)]
 pub(super) struct Admission {
     noise: noise::Config,
-    own: PeerId,
+    own_id: PeerId,
     keys: Arc<[hmac::Key]>,
     metrics: Metrics,
 }
@@ -101,7 +101,7 @@ impl Role {
 impl Admission {
     pub(super) fn new(
         noise: noise::Config,
-        own: PeerId,
+        own_id: PeerId,
         secrets: &ClusterSecrets,
         metrics: Metrics,
     ) -> Self {
@@ -111,7 +111,7 @@ impl Admission {
             .collect();
         Self {
             noise,
-            own,
+            own_id,
             keys,
             metrics,
         }
@@ -126,34 +126,34 @@ impl Admission {
         getrandom::fill(&mut hello[1..]).map_err(io::Error::other)?;
         io.write_all(&hello).await?;
         io.flush().await?;
-        let mut theirs = [0; 1 + NONCE_BYTES];
-        io.read_exact(&mut theirs).await?;
-        if theirs[0] != VERSION {
-            return Err(AdmissionError::Version(theirs[0]));
+        let mut peer_hello = [0; 1 + NONCE_BYTES];
+        io.read_exact(&mut peer_hello).await?;
+        if peer_hello[0] != VERSION {
+            return Err(AdmissionError::Version(peer_hello[0]));
         }
-        let (own_nonce, their_nonce) = (&hello[1..], &theirs[1..]);
-        let ours = transcript(role, &self.own, &peer, own_nonce, their_nonce);
-        let expected = transcript(role.other(), &peer, &self.own, their_nonce, own_nonce);
+        let (own_nonce, peer_nonce) = (&hello[1..], &peer_hello[1..]);
+        let own_transcript = transcript(role, &self.own_id, &peer, own_nonce, peer_nonce);
+        let peer_transcript = transcript(role.other(), &peer, &self.own_id, peer_nonce, own_nonce);
         match role {
             Role::Dialer => {
-                io.write_all(&self.prove(&ours)?).await?;
+                io.write_all(&self.prove(&own_transcript)?).await?;
                 io.flush().await?;
                 let mut response = [0; 1 + SECRETS_MAX * PROOF_BYTES];
                 io.read_exact(&mut response).await?;
                 if response[0] != ADMITTED {
                     return Err(AdmissionError::Rejected);
                 }
-                self.verify(&expected, &response[1..])
+                self.verify(&peer_transcript, &response[1..])
             }
             Role::Listener => {
                 let mut proofs = [0; SECRETS_MAX * PROOF_BYTES];
                 io.read_exact(&mut proofs).await?;
-                let verdict = self.verify(&expected, &proofs);
+                let verdict = self.verify(&peer_transcript, &proofs);
                 let mut response = [0; 1 + SECRETS_MAX * PROOF_BYTES];
                 response[0] = REJECTED;
                 if verdict.is_ok() {
                     response[0] = ADMITTED;
-                    response[1..].copy_from_slice(&self.prove(&ours)?);
+                    response[1..].copy_from_slice(&self.prove(&own_transcript)?);
                 }
                 io.write_all(&response).await?;
                 io.flush().await?;
@@ -173,12 +173,12 @@ impl Admission {
 
     /// `hmac::verify` compares in constant time.
     fn verify(&self, transcript: &[u8], proofs: &[u8]) -> Result<(), AdmissionError> {
-        let known = proofs.chunks_exact(PROOF_BYTES).any(|proof| {
+        let is_valid = proofs.chunks_exact(PROOF_BYTES).any(|proof| {
             self.keys
                 .iter()
                 .any(|key| hmac::verify(key, transcript, proof).is_ok())
         });
-        if known {
+        if is_valid {
             Ok(())
         } else {
             Err(AdmissionError::Secret)
@@ -187,16 +187,16 @@ impl Admission {
 }
 
 /// The message that a proof signs. Every part has a fixed length or a length prefix.
-fn transcript(role: Role, own: &PeerId, other: &PeerId, own_nonce: &[u8], nonce: &[u8]) -> Vec<u8> {
+fn transcript(role: Role, own_id: &PeerId, other: &PeerId, own_nonce: &[u8], other_nonce: &[u8]) -> Vec<u8> {
     let mut out = DOMAIN.to_vec();
     out.push(role.byte());
-    for peer in [own, other] {
+    for peer in [own_id, other] {
         let bytes = peer.to_bytes();
         out.push(u8::try_from(bytes.len()).unwrap_or(u8::MAX));
         out.extend_from_slice(&bytes);
     }
     out.extend_from_slice(own_nonce);
-    out.extend_from_slice(nonce);
+    out.extend_from_slice(other_nonce);
     out
 }
 

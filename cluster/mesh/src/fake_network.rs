@@ -125,11 +125,11 @@ impl FakeNetwork {
             lane,
             body,
         };
-        let fate = match &mut *self.rule.lock() {
+        let outcome = match &mut *self.rule.lock() {
             Some(rule) => rule(&packet),
             None => CallOutcome::Arrives,
         };
-        match fate {
+        match outcome {
             CallOutcome::NotSent => return Err(CallError::NotSent(to)),
             CallOutcome::Busy => return Err(CallError::Busy(to)),
             CallOutcome::TooLarge => return Err(CallError::TooLarge { bytes: 2, limit: 1 }),
@@ -154,7 +154,7 @@ impl FakeNetwork {
             return time_out(to, deadline).await;
         }
         let handler = match self.handlers.lock().get(&to) {
-            Some(served) => served.get(&service).cloned(),
+            Some(node_handlers) => node_handlers.get(&service).cloned(),
             None => return Err(CallError::NotSent(to)),
         };
         let incoming = Incoming {
@@ -166,7 +166,7 @@ impl FakeNetwork {
         let response = handler.ok_or(CallError::Busy(to))?.call(incoming);
         let response = tokio::time::timeout_at(deadline.into(), response).await;
         let response = response.map_err(|_| CallError::Deadline(to))?;
-        match fate {
+        match outcome {
             CallOutcome::ResponseLost => return Err(CallError::Lost(to)),
             CallOutcome::Late => return Err(CallError::Deadline(to)),
             _ => {}

@@ -105,7 +105,7 @@ impl Decoder {
 pub(super) struct FrameReader<R> {
     stream: R,
     decoder: Decoder,
-    chunk: usize,
+    read_size: usize,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -113,7 +113,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self {
             stream,
             decoder: Decoder::new(body_max),
-            chunk: CHUNK_MIN,
+            read_size: CHUNK_MIN,
         }
     }
 
@@ -126,7 +126,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(super) async fn fill(&mut self) -> Result<usize, FrameError> {
         let buffer = &mut self.decoder.buffer;
         let old_len = buffer.len();
-        buffer.resize(old_len + self.chunk, 0);
+        buffer.resize(old_len + self.read_size, 0);
         let read = self.stream.read(&mut buffer[old_len..]).await;
         let count = *read.as_ref().unwrap_or(&0);
         buffer.truncate(old_len + count);
@@ -135,12 +135,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             Ok(_) => {}
             Err(e) => return Err(FrameError::Io(e)),
         }
-        self.chunk = if count == self.chunk {
-            (self.chunk * 2).min(CHUNK_MAX)
-        } else if count < self.chunk / 4 {
-            (self.chunk / 2).max(CHUNK_MIN)
+        self.read_size = if count == self.read_size {
+            (self.read_size * 2).min(CHUNK_MAX)
+        } else if count < self.read_size / 4 {
+            (self.read_size / 2).max(CHUNK_MIN)
         } else {
-            self.chunk
+            self.read_size
         };
         Ok(count)
     }

@@ -53,11 +53,11 @@ pub(super) fn channels() -> (GossipHandle, GossipChannels) {
         commands,
         received: Mutex::new(Some(frame_receiver)),
     };
-    let work = GossipChannels {
+    let swarm_channels = GossipChannels {
         commands: command_receiver,
         received,
     };
-    (handle, work)
+    (handle, swarm_channels)
 }
 
 impl Mesh {

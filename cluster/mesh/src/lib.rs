@@ -87,7 +87,7 @@ impl Mesh {
                 problem: format!("the node's key cannot be used: {e}"),
             }
         })?;
-        let (commands, received) = mpsc::channel(COMMAND_QUEUE_LEN);
+        let (commands, command_receiver) = mpsc::channel(COMMAND_QUEUE_LEN);
         let (gossip, gossip_channels) = gossip::channels();
         let shared = Arc::new(Shared::new(
             options.key.node_id(),
@@ -98,7 +98,7 @@ impl Mesh {
             gossip,
             metrics,
         ));
-        let mut driver = Driver::new(swarm, Arc::clone(&shared), received, gossip_channels);
+        let mut driver = Driver::new(swarm, Arc::clone(&shared), command_receiver, gossip_channels);
         driver.listen(&listen).await?;
         tokio::spawn(driver.run());
         tokio::spawn(link_health::monitor(Arc::clone(&shared)));
@@ -175,8 +175,8 @@ impl Mesh {
     /// # Errors
     /// The connection was refused or failed, the secret is wrong, or the address is this node's own.
     pub async fn dial(&self, address: SocketAddr, deadline: Instant) -> Result<Peer, DialError> {
-        let found = redial::find(&self.shared, addresses::from_socket_addr(address));
-        let node = timeout_at(deadline.into(), found)
+        let dialling = redial::find(&self.shared, addresses::from_socket_addr(address));
+        let node = timeout_at(deadline.into(), dialling)
             .await
             .map_err(|_| DialError::Failed(format!("{address} did not respond in time")))??;
         self.shared

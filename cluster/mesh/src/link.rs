@@ -126,7 +126,7 @@ pub(super) struct Link {
     pub(super) address: Multiaddr,
     clients: [Client; 4],
     servers: [Arc<Server>; 4],
-    progress: Mutex<Handshake>,
+    handshake: Mutex<Handshake>,
     state: watch::Sender<State>,
     /// Counts the reads from the peer.
     read_count: AtomicU64,
@@ -162,7 +162,7 @@ impl Link {
             address,
             clients: Lane::ALL.map(|lane| Client::new(lane, metrics.lane(lane).clone())),
             servers: Lane::ALL.map(|lane| Arc::new(Server::new(lane, metrics))),
-            progress: Mutex::default(),
+            handshake: Mutex::default(),
             state: watch::Sender::new(State::Handshaking),
             read_count: AtomicU64::new(0),
             retired: AtomicBool::new(false),
@@ -188,8 +188,8 @@ impl Link {
         deadline: Instant,
     ) -> Result<Bytes, CallError> {
         let node = self.node;
-        let called = self.client(lane).call(service, body, deadline).await;
-        called.map_err(|failure| match failure {
+        let result = self.client(lane).call(service, body, deadline).await;
+        result.map_err(|failure| match failure {
             Failure::NotSent => CallError::NotSent(node),
             Failure::Busy => CallError::Busy(node),
             Failure::Declined(why) => CallError::Declined { node, why },
@@ -201,12 +201,12 @@ impl Link {
     /// Records a step of the handshake. After the last step, calls may use the link.
     pub(super) fn advance(self: &Arc<Self>, shared: &Shared, step: impl FnOnce(&mut Handshake)) {
         let established = {
-            let mut progress = self.progress.lock();
-            step(&mut progress);
-            let complete = progress.hello.is_some()
-                && progress.hello_acknowledged
-                && progress.opened.iter().all(|opened| *opened);
-            complete && !std::mem::replace(&mut progress.done, true)
+            let mut handshake = self.handshake.lock();
+            step(&mut handshake);
+            let complete = handshake.hello.is_some()
+                && handshake.hello_acknowledged
+                && handshake.opened.iter().all(|opened| *opened);
+            complete && !std::mem::replace(&mut handshake.done, true)
         };
         if established {
             // Update the table first, because tasks that wait for the state look the link up next.
@@ -226,16 +226,16 @@ impl Link {
 
     /// Whether the peer has sent its hello.
     pub(super) fn has_peer_hello(&self) -> bool {
-        self.progress.lock().hello.is_some()
+        self.handshake.lock().hello.is_some()
     }
 
     /// The cluster that the peer says it belongs to.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
-        self.progress.lock().hello.as_ref()?.cluster
+        self.handshake.lock().hello.as_ref()?.cluster
     }
 
     pub(super) fn peer(&self) -> Option<Peer> {
-        let hello = self.progress.lock().hello.clone()?;
+        let hello = self.handshake.lock().hello.clone()?;
         Some(Peer {
             id: self.node,
             name: hello.name.clone(),
@@ -272,11 +272,11 @@ impl Link {
     pub(super) fn end(&self, end: CloseReason) {
         let end = self.pending_close.lock().take().unwrap_or(end);
         let ended = self.state.send_if_modified(|state| {
-            let alive = !matches!(state, State::Ended(_));
-            if alive {
+            let was_open = !matches!(state, State::Ended(_));
+            if was_open {
                 *state = State::Ended(end);
             }
-            alive
+            was_open
         });
         if ended {
             for client in &self.clients {

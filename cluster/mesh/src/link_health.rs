@@ -129,17 +129,17 @@ impl PeerHealth {
             penalty >= DEGRADED_FROM || (self.is_degraded && penalty >= STABLE_BELOW);
     }
 
-    /// Records a probe. `has_excuse` means that CPU shortage or a bulk transfer may have delayed it.
-    fn record_probe(&mut self, took: Duration, has_excuse: bool) {
+    /// Records a probe. `is_delay_expected` means that CPU shortage or a bulk transfer may have delayed it.
+    fn record_probe(&mut self, round_trip: Duration, is_delay_expected: bool) {
         let usual = self.usual_round_trip();
-        if self.round_trips.is_empty() || took < usual + usual / 4 + RETRANSMISSION_DELAY {
+        if self.round_trips.is_empty() || round_trip < usual + usual / 4 + RETRANSMISSION_DELAY {
             self.set_penalty(self.penalty * DECAY);
-        } else if !has_excuse {
-            let is_outage = self.is_stall(took);
+        } else if !is_delay_expected {
+            let is_outage = self.is_stall(round_trip);
             self.set_penalty(self.penalty + if is_outage { OUTAGE_PENALTY } else { 1.0 });
         }
         self.round_trips.truncate(ROUND_TRIPS_KEPT - 1);
-        self.round_trips.push_front(took);
+        self.round_trips.push_front(round_trip);
     }
 
     fn is_stable(&self) -> bool {
@@ -153,20 +153,20 @@ fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> 
     if direct.is_up && !direct.is_degraded {
         return None;
     }
-    let relays = peers.iter().filter_map(|(relay, first)| {
-        let (sent_at, links) = first.report.as_ref()?;
-        let second = links.get(&to)?;
+    let relays = peers.iter().filter_map(|(relay, first_hop)| {
+        let (sent_at, links) = first_hop.report.as_ref()?;
+        let second_hop = links.get(&to)?;
         // Ignore reports from before the direct link failed, because the target itself may have died since.
         let is_current = *sent_at > direct.healthy_at;
-        let works = is_current && first.is_up && second.is_up && second.accepts_relays;
-        let degraded = u8::from(first.is_degraded) + u8::from(second.is_degraded);
+        let is_usable = is_current && first_hop.is_up && second_hop.is_up && second_hop.accepts_relays;
+        let degraded_hops = u8::from(first_hop.is_degraded) + u8::from(second_hop.is_degraded);
         // Break ties by XOR of the IDs, which spreads node pairs over the relays.
-        works.then_some((degraded, relay.0 ^ me.0 ^ to.0, *relay))
+        is_usable.then_some((degraded_hops, relay.0 ^ me.0 ^ to.0, *relay))
     });
     Some(match relays.min() {
-        Some((degraded, _, relay)) if degraded == 0 || !direct.is_up => Route::Relayed {
+        Some((degraded_hops, _, relay)) if degraded_hops == 0 || !direct.is_up => Route::Relayed {
             relay,
-            is_healthy: degraded == 0,
+            is_healthy: degraded_hops == 0,
         },
         _ if direct.is_up => Route::Degraded,
         _ if direct.is_stable() => Route::Stalled,
@@ -227,15 +227,15 @@ impl LinkHealth {
         let up = peers.iter().filter(|(_, peer)| peer.is_up);
         let ahead = up.filter_map(|(node, peer)| {
             let (at, clock) = peer.clock?;
-            let theirs = clock.0.saturating_add(at.elapsed().as_micros() as u64);
-            Some((*node, theirs.wrapping_sub(now.0).cast_signed() / 1_000))
+            let peer_now = clock.0.saturating_add(at.elapsed().as_micros() as u64);
+            Some((*node, peer_now.wrapping_sub(now.0).cast_signed() / 1_000))
         });
         ahead.collect()
     }
 
     fn has_lagged_within(&self, time: Duration) -> bool {
-        let (last, late) = *self.ticks.lock();
-        last.elapsed() >= TICK + LAG_MIN || late.is_some_and(|at| at.elapsed() <= time)
+        let (last_tick, last_late_tick) = *self.ticks.lock();
+        last_tick.elapsed() >= TICK + LAG_MIN || last_late_tick.is_some_and(|at| at.elapsed() <= time)
     }
 
     /// Counts an outage if a link ended while its probe was overdue. A peer's restart closes the link promptly, and is
@@ -294,9 +294,9 @@ impl LinkHealth {
         let routes: HashMap<NodeId, Route> = targets.into_iter().filter_map(route).collect();
         let has_changed = *self.routes.read() != routes;
         if has_changed {
-            let before = std::mem::replace(&mut *self.routes.write(), routes.clone());
+            let old_routes = std::mem::replace(&mut *self.routes.write(), routes.clone());
             for (node, route) in routes {
-                let was_relayed = matches!(before.get(&node), Some(Route::Relayed { .. }));
+                let was_relayed = matches!(old_routes.get(&node), Some(Route::Relayed { .. }));
                 if let (Route::Relayed { relay, .. }, false) = (route, was_relayed) {
                     tracing::info!(%node, %relay, "calls to a node are relayed through another");
                 }
@@ -344,18 +344,18 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
     if link.has_ended() {
         return;
     }
-    let took = sent_at.elapsed();
+    let round_trip = sent_at.elapsed();
     let report = response.ok().and_then(|bytes| Report::decode(&bytes).ok());
-    let has_excuse = report.as_ref().is_some_and(|report| report.has_lagged)
-        || health.has_lagged_within(took)
+    let is_delay_expected = report.as_ref().is_some_and(|report| report.has_lagged)
+        || health.has_lagged_within(round_trip)
         || was_transferring
         || link.is_transferring();
     if let Some(peer) = health.peers.lock().get_mut(&link.node) {
-        peer.record_probe(took, has_excuse);
+        peer.record_probe(round_trip, is_delay_expected);
         if let Some(report) = report {
             peer.report = Some((sent_at, Arc::new(report.links)));
-            if !peer.is_stall(took) {
-                peer.clock = Some((sent_at + took / 2, report.clock));
+            if !peer.is_stall(round_trip) {
+                peer.clock = Some((sent_at + round_trip / 2, report.clock));
             }
         }
     }

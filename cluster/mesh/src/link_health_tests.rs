@@ -8,7 +8,7 @@ const FAST: Duration = Duration::from_millis(1);
 const RETRANSMITTED: Duration = Duration::from_millis(205);
 const OUTAGE: Duration = Duration::from_secs(2);
 
-fn after(probes: impl IntoIterator<Item = Duration>) -> PeerHealth {
+fn health_after(probes: impl IntoIterator<Item = Duration>) -> PeerHealth {
     let mut peer = PeerHealth::new(Instant::now());
     for took in [FAST].into_iter().chain(probes) {
         peer.record_probe(took, false);
@@ -22,26 +22,26 @@ fn times(count: usize, took: Duration) -> Vec<Duration> {
 
 #[test]
 fn one_outage_makes_a_link_unstable_and_two_degrade_it() {
-    let once = after([OUTAGE]);
+    let once = health_after([OUTAGE]);
     assert!(!once.is_stable() && !once.is_degraded);
-    assert!(after([vec![OUTAGE], times(60, FAST)].concat()).is_stable());
+    assert!(health_after([vec![OUTAGE], times(60, FAST)].concat()).is_stable());
     let flaps = [vec![OUTAGE], times(30, FAST), vec![OUTAGE]].concat();
-    assert!(after([flaps.clone(), times(60, FAST)].concat()).is_degraded);
-    assert!(!after([flaps, times(90, FAST)].concat()).is_degraded);
+    assert!(health_after([flaps.clone(), times(60, FAST)].concat()).is_degraded);
+    assert!(!health_after([flaps, times(90, FAST)].concat()).is_degraded);
 }
 
 #[test]
 fn a_link_recovers_within_a_minute_however_bad_it_was() {
     let bad = [OUTAGE, FAST].repeat(100);
-    assert!(after([bad, times(120, FAST)].concat()).is_stable());
+    assert!(health_after([bad, times(120, FAST)].concat()).is_stable());
 }
 
 #[test]
 fn packet_loss_degrades_a_link_but_distance_and_cpu_shortage_do_not() {
-    assert!(after([FAST, FAST, RETRANSMITTED].repeat(10)).is_degraded);
-    assert!(!after([times(30, FAST), vec![RETRANSMITTED]].concat().repeat(20)).is_degraded);
-    assert!(!after(times(100, Duration::from_millis(300))).is_degraded);
-    let mut busy = after([]);
+    assert!(health_after([FAST, FAST, RETRANSMITTED].repeat(10)).is_degraded);
+    assert!(!health_after([times(30, FAST), vec![RETRANSMITTED]].concat().repeat(20)).is_degraded);
+    assert!(!health_after(times(100, Duration::from_millis(300))).is_degraded);
+    let mut busy = health_after([]);
     for took in [FAST, OUTAGE].repeat(20) {
         busy.record_probe(took, true);
     }
@@ -93,7 +93,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_rejected_or_decoded(bytes: Vec<u8>) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
         let _ = Report::decode(&[&[VERSION], &bytes[..]].concat());
     }
 }

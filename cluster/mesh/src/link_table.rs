@@ -75,7 +75,7 @@ impl LinkTable {
 
     /// Removes a closed connection. Returns whether it was the node's last established link.
     pub(super) fn remove(&self, link: &Link) -> bool {
-        let last = {
+        let was_last_link = {
             let mut table = self.table.write();
             table.all.remove(&link.connection);
             let Some(node_links) = table.linked.get_mut(&link.node) else {
@@ -86,15 +86,15 @@ impl LinkTable {
             if node_links.len() == old_len {
                 return false;
             }
-            let last = node_links.is_empty();
-            if last {
+            let was_last_link = node_links.is_empty();
+            if was_last_link {
                 table.linked.remove(&link.node);
                 self.metrics.links(table.linked.len());
             }
-            last
+            was_last_link
         };
         self.changed();
-        last
+        was_last_link
     }
 
     /// Announces that the list of peers has changed.

@@ -47,12 +47,12 @@ pub(super) async fn run(link: Arc<Link>, mut streams: mpsc::Receiver<Opened>, sh
     if !end.intentional {
         shared.health.record_close(&link);
     }
-    let last = shared.links.remove(&link);
+    let was_last_link = shared.links.remove(&link);
     let name = link.peer().map(|peer| peer.name).unwrap_or_default();
     let (node, address, why) = (link.node, &link.address, &end.text);
-    if last && !end.intentional {
+    if was_last_link && !end.intentional {
         tracing::warn!(%node, name, %address, why, "the link to a node broke");
-    } else if last {
+    } else if was_last_link {
         tracing::info!(%node, name, %address, why, "the link to a node was closed");
     } else {
         tracing::debug!(%node, name, %address, why, "a connection ended");
@@ -70,13 +70,13 @@ async fn drive(
     let mut tick = interval(PROBE_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let handshake_deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    let (mut health, mut is_established) = (Liveness::default(), false);
+    let (mut liveness, mut is_established) = (Liveness::default(), false);
     loop {
         tokio::select! {
             opened = streams.recv() => match opened {
                 Some(Opened::Stream(lane, Direction::Outbound, stream)) => {
                     spawn_client(link, lane, stream, shared, tasks);
-                    link.advance(shared, |progress| progress.opened[lane as usize] = true);
+                    link.advance(shared, |handshake| handshake.opened[lane as usize] = true);
                 }
                 Some(Opened::Stream(lane, Direction::Inbound, stream)) => {
                     spawn_server(link, lane, stream, shared, tasks);
@@ -99,13 +99,13 @@ async fn drive(
                     }
                     continue;
                 }
-                if health.is_dead(link) {
+                if liveness.is_dead(link) {
                     return link.end(CloseReason::silent());
                 }
                 if link.begin_probe() {
                     tasks.spawn(link_health::probe(Arc::clone(link), Arc::clone(shared)));
                 }
-                if health.is_surplus(link, shared) {
+                if liveness.is_surplus(link, shared) {
                     link.retire();
                     tasks.spawn(retire(Arc::clone(link)));
                 }
@@ -120,16 +120,16 @@ async fn drive(
 struct Liveness {
     read_count: u64,
     response_count: u64,
-    silent: u32,
+    silent_ticks: u32,
     ticks_without_response: u32,
-    surplus: u32,
+    surplus_ticks: u32,
 }
 
 impl Liveness {
     fn is_dead(&mut self, link: &Link) -> bool {
         let (read_count, response_count) = (link.read_count(), link.response_count());
-        self.silent = if read_count == self.read_count {
-            self.silent + 1
+        self.silent_ticks = if read_count == self.read_count {
+            self.silent_ticks + 1
         } else {
             0
         };
@@ -139,7 +139,7 @@ impl Liveness {
             0
         };
         (self.read_count, self.response_count) = (read_count, response_count);
-        self.silent >= SILENT_TICKS || self.ticks_without_response >= NO_RESPONSE_TICKS
+        self.silent_ticks >= SILENT_TICKS || self.ticks_without_response >= NO_RESPONSE_TICKS
     }
 
     /// Whether to retire this duplicate link. Only the node with the smaller id decides, so that the two nodes do not
@@ -149,8 +149,8 @@ impl Liveness {
         let surplus = shared.id < link.node
             && !link.is_retired()
             && newer.is_some_and(|best| best.connection != link.connection);
-        self.surplus = if surplus { self.surplus + 1 } else { 0 };
-        self.surplus >= SURPLUS_TICKS
+        self.surplus_ticks = if surplus { self.surplus_ticks + 1 } else { 0 };
+        self.surplus_ticks >= SURPLUS_TICKS
     }
 }
 
@@ -162,16 +162,16 @@ fn spawn_client(
     tasks: &mut JoinSet<()>,
 ) {
     let (reader, writer) = stream.split();
-    let to = Arc::clone(link);
+    let writer_link = Arc::clone(link);
     tasks.spawn(async move {
-        if let Err(error) = to.client(lane).write(writer).await {
-            to.end(CloseReason::unwritable(&error));
+        if let Err(error) = writer_link.client(lane).write(writer).await {
+            writer_link.end(CloseReason::unwritable(&error));
         }
     });
-    let (from, mesh) = (Arc::clone(link), Arc::clone(shared));
+    let (reader_link, mesh) = (Arc::clone(link), Arc::clone(shared));
     tasks.spawn(async move {
-        if let Err(error) = from.client(lane).read(reader, || from.record_read()).await {
-            close_on_read_error(&from, lane, &error, &mesh);
+        if let Err(error) = reader_link.client(lane).read(reader, || reader_link.record_read()).await {
+            close_on_read_error(&reader_link, lane, &error, &mesh);
         }
     });
     if lane == Lane::Heartbeat {
@@ -187,27 +187,27 @@ fn spawn_server(
     tasks: &mut JoinSet<()>,
 ) {
     let (reader, writer) = stream.split();
-    let to = Arc::clone(link);
+    let writer_link = Arc::clone(link);
     tasks.spawn(async move {
-        if let Err(error) = to.server(lane).write(writer).await {
-            to.end(CloseReason::unwritable(&error));
+        if let Err(error) = writer_link.server(lane).write(writer).await {
+            writer_link.end(CloseReason::unwritable(&error));
         }
     });
-    let (from, mesh) = (Arc::clone(link), Arc::clone(shared));
+    let (reader_link, mesh) = (Arc::clone(link), Arc::clone(shared));
     tasks.spawn(async move {
         let dispatch = |service, incoming| match service {
             Service::Hello => {
-                (lane == Lane::Heartbeat).then(|| handle_control_message(&from, &mesh, &incoming))
+                (lane == Lane::Heartbeat).then(|| handle_control_message(&reader_link, &mesh, &incoming))
             }
-            _ if !from.has_peer_hello() => None,
+            _ if !reader_link.has_peer_hello() => None,
             Service::Links => Some(mesh.health.respond(&incoming.body)),
             Service::Relay => relay::serve(&mesh, lane, incoming),
             _ => mesh.dispatch(service, incoming),
         };
-        let on_read = || from.record_read();
-        let read = from.server(lane).read(from.node, reader, dispatch, on_read);
+        let on_read = || reader_link.record_read();
+        let read = reader_link.server(lane).read(reader_link.node, reader, dispatch, on_read);
         if let Err(error) = read.await {
-            close_on_read_error(&from, lane, &error, &mesh);
+            close_on_read_error(&reader_link, lane, &error, &mesh);
         }
     });
 }
@@ -242,7 +242,7 @@ async fn send_hellos(link: Arc<Link>, shared: Arc<Shared>) {
         let client = link.client(Lane::Heartbeat);
         let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
         match client.call(Service::Hello, bytes.into(), deadline).await {
-            Ok(_) => link.advance(&shared, |progress| progress.hello_acknowledged = true),
+            Ok(_) => link.advance(&shared, |handshake| handshake.hello_acknowledged = true),
             Err(Failure::Declined(why)) => {
                 return close_soon(&link, CloseReason::failure("refused", why));
             }
@@ -268,12 +268,12 @@ fn handle_control_message(
         Ok(ControlMessage::Ping) => Ok(Bytes::new()),
         Ok(ControlMessage::Retire) => {
             // Retire the link only if calls can use another link.
-            let other = shared.links.best(link.node);
-            let other = other.is_some_and(|best| best.connection != link.connection);
-            if other {
+            let best = shared.links.best(link.node);
+            let has_other_link = best.is_some_and(|best| best.connection != link.connection);
+            if has_other_link {
                 link.retire();
             }
-            Ok(Bytes::from(vec![u8::from(other && link.is_idle())]))
+            Ok(Bytes::from(vec![u8::from(has_other_link && link.is_idle())]))
         }
         Ok(ControlMessage::Hello(hello)) => handle_hello(link, shared, hello),
         Err(error) => {
@@ -296,10 +296,10 @@ fn handle_hello(link: &Arc<Link>, shared: &Arc<Shared>, hello: Hello) -> Result<
         redialler.learn(&hello.addresses);
     }
     let mut has_changed = false;
-    link.advance(shared, |progress| {
+    link.advance(shared, |handshake| {
         let hello = Some(Arc::new(hello));
-        has_changed = progress.hello.is_some() && progress.hello != hello;
-        progress.hello = hello;
+        has_changed = handshake.hello.is_some() && handshake.hello != hello;
+        handshake.hello = hello;
     });
     if has_changed {
         shared.links.changed();

@@ -68,10 +68,10 @@ impl Redialler {
     }
 
     pub(super) fn update(&self, addresses: Vec<Multiaddr>) {
-        self.addresses.send_if_modified(|known| {
-            let differ = *known != addresses;
-            *known = addresses;
-            differ
+        self.addresses.send_if_modified(|configured| {
+            let has_changed = *configured != addresses;
+            *configured = addresses;
+            has_changed
         });
     }
 }
@@ -117,9 +117,9 @@ impl<'a> Task<'a> {
                     self.shared.metrics.reconnect();
                 }
                 self.logged_at = None;
-                let since = Instant::now();
+                let connected_at = Instant::now();
                 self.until_unlinked().await;
-                if since.elapsed() >= STABLE_LINK_AGE {
+                if connected_at.elapsed() >= STABLE_LINK_AGE {
                     self.failures = 0;
                 }
             }
@@ -173,11 +173,11 @@ impl<'a> Task<'a> {
 
     /// The addresses to try.
     async fn targets(&mut self) -> Vec<Multiaddr> {
-        let known = self.addresses.borrow_and_update().clone();
+        let configured = self.addresses.borrow_and_update().clone();
         let learned = self.learned.lock().clone();
         let mut seen = HashSet::new();
         let mut targets = Vec::new();
-        for address in known.iter().chain(&learned) {
+        for address in configured.iter().chain(&learned) {
             match addresses::resolve(address).await {
                 Ok(found) => targets.extend(found.into_iter().filter(|a| seen.insert(a.clone()))),
                 Err(why) => tracing::debug!(node = %self.node, why, "cannot resolve an address"),
@@ -189,8 +189,8 @@ impl<'a> Task<'a> {
 
     fn log_failure(&mut self, why: &str) {
         let node = self.node;
-        let due = |at: Instant| at.elapsed() >= UNREACHABLE_LOG_INTERVAL;
-        if self.logged_at.is_none_or(due) {
+        let is_due = |at: Instant| at.elapsed() >= UNREACHABLE_LOG_INTERVAL;
+        if self.logged_at.is_none_or(is_due) {
             self.logged_at = Some(Instant::now());
             tracing::info!(%node, why, "a node cannot be reached; retrying");
         } else {
@@ -210,26 +210,26 @@ async fn until_linked(shared: &Shared, node: NodeId) {
 
 /// A random factor between 0.75 and 1.25, or 1 if the random source fails.
 fn jitter() -> f64 {
-    let drawn = getrandom::u32().unwrap_or(u32::MAX / 2);
-    0.75 + 0.5 * f64::from(drawn) / f64::from(u32::MAX)
+    let random = getrandom::u32().unwrap_or(u32::MAX / 2);
+    0.75 + 0.5 * f64::from(random) / f64::from(u32::MAX)
 }
 
 /// Dials the addresses with staggered starts, until one connects.
 async fn try_all(shared: &Shared, node: NodeId, targets: Vec<Multiaddr>) -> Result<(), String> {
     let mut rest = targets.into_iter();
-    let mut tries = FuturesUnordered::new();
-    let mut last = "no address is known".to_owned();
+    let mut attempts = FuturesUnordered::new();
+    let mut last_error = "no address is known".to_owned();
     loop {
         match rest.next() {
-            Some(address) => tries.push(try_one(shared, node, address)),
-            None if tries.is_empty() => return Err(last),
+            Some(address) => attempts.push(try_one(shared, node, address)),
+            None if attempts.is_empty() => return Err(last_error),
             None => {}
         }
         let stagger = tokio::time::Instant::now() + NEXT_ADDRESS_DELAY;
         tokio::select! {
-            Some(result) = tries.next() => match result {
+            Some(result) = attempts.next() => match result {
                 Ok(()) => return Ok(()),
-                Err(why) => last = why,
+                Err(why) => last_error = why,
             },
             () = sleep_until(stagger), if rest.len() > 0 => {}
         }

@@ -47,24 +47,24 @@ impl Group {
     pub(super) async fn wait_for_admission(
         &self,
         command: &[u8],
-        until: Instant,
+        deadline: Instant,
     ) -> Result<Option<AdmissionPermit>, NotAdmitted> {
         let Some(driver) = &self.inner.driver else {
             return Ok(None);
         };
         match driver.disk_machine.admit(command, self.term()) {
-            Admission::Now(pass) => Ok(pass),
-            Admission::Busy(again) => Err(NotAdmitted::Fault(ProposeFault::Busy(again))),
+            Admission::Now(permit) => Ok(permit),
+            Admission::Busy(retry_after) => Err(NotAdmitted::Fault(ProposeFault::Busy(retry_after))),
             Admission::Later {
-                permit: pass,
-                retry_after: again,
+                permit,
+                retry_after,
             } => {
                 let now = Instant::now();
-                let wait = (until.saturating_duration_since(now) / 2).min(ADMISSION_TIMEOUT);
-                match tokio::time::timeout(wait, pass).await {
-                    Ok(Ok(pass)) => Ok(Some(pass)),
+                let wait = (deadline.saturating_duration_since(now) / 2).min(ADMISSION_TIMEOUT);
+                match tokio::time::timeout(wait, permit).await {
+                    Ok(Ok(permit)) => Ok(Some(permit)),
                     Ok(Err(_)) => Err(NotAdmitted::Retry),
-                    Err(_) => Err(NotAdmitted::Fault(ProposeFault::Busy(again))),
+                    Err(_) => Err(NotAdmitted::Fault(ProposeFault::Busy(retry_after))),
                 }
             }
         }
@@ -117,27 +117,27 @@ mod tests {
 
     #[tokio::test]
     async fn permit_is_held_until_the_write_completes_even_after_a_timeout() {
-        let (held, watched) = std::sync::mpsc::channel::<()>();
-        let permit = |held: &std::sync::mpsc::Sender<()>| -> Option<AdmissionPermit> {
-            Some(Box::new(parking_lot::Mutex::new(held.clone())))
+        let (sender, receiver) = std::sync::mpsc::channel::<()>();
+        let permit = |sender: &std::sync::mpsc::Sender<()>| -> Option<AdmissionPermit> {
+            Some(Box::new(parking_lot::Mutex::new(sender.clone())))
         };
         let (response, write) = oneshot::channel::<u8>();
-        let in_flight = InFlight::new(write, permit(&held));
-        drop(held);
-        assert!(in_flight.response(Duration::ZERO).await.is_none(), "late");
-        let is_released = |watched: &std::sync::mpsc::Receiver<()>| {
-            watched.try_recv() == Err(std::sync::mpsc::TryRecvError::Disconnected)
+        let in_flight = InFlight::new(write, permit(&sender));
+        drop(sender);
+        assert!(in_flight.response(Duration::ZERO).await.is_none(), "the wait times out");
+        let is_released = |receiver: &std::sync::mpsc::Receiver<()>| {
+            receiver.try_recv() == Err(std::sync::mpsc::TryRecvError::Disconnected)
         };
         tokio::task::yield_now().await;
-        assert!(!is_released(&watched), "still in flight");
+        assert!(!is_released(&receiver), "still in flight");
         response.send(1).unwrap();
-        while !is_released(&watched) {
+        while !is_released(&receiver) {
             tokio::task::yield_now().await;
         }
-        let (held, watched) = std::sync::mpsc::channel::<()>();
-        let in_flight = InFlight::new(async { 2 }, permit(&held));
-        drop(held);
+        let (sender, receiver) = std::sync::mpsc::channel::<()>();
+        let in_flight = InFlight::new(async { 2 }, permit(&sender));
+        drop(sender);
         assert_eq!(in_flight.response(Duration::from_secs(9)).await, Some(2));
-        assert!(is_released(&watched));
+        assert!(is_released(&receiver));
     }
 }

@@ -129,13 +129,13 @@ impl ApplyQueues {
     }
 
     /// Waits for a condition. Fails once applying has failed, because the condition may then never hold.
-    pub(super) async fn until(&self, holds: impl Fn(&State) -> bool) -> io::Result<()> {
+    pub(super) async fn until(&self, condition: impl Fn(&State) -> bool) -> io::Result<()> {
         let mut changed = self.changed.subscribe();
         loop {
             if let Some(error) = &*self.failure.borrow() {
                 return Err(io::Error::new(error.kind(), error.to_string()));
             }
-            if self.inspect(&holds) {
+            if self.inspect(&condition) {
                 return Ok(());
             }
             changed.changed().await.map_err(io::Error::other)?;
@@ -224,14 +224,14 @@ impl ApplyQueues {
     }
 
     /// Records that a batch has finished, and returns whether the queue has more entries. If the group's applied
-    /// position advances, calls `advanced` with the new position. The call is made under the lock to keep updates in
+    /// position advances, calls `on_advance` with the new position. The call is made under the lock to keep updates in
     /// order.
     pub(super) fn finish(
         &self,
         key: QueueKey,
         indexes: &[u64],
         is_slow: bool,
-        advanced: impl FnOnce(&LogPoint),
+        on_advance: impl FnOnce(&LogPoint),
     ) -> bool {
         let mut state = self.state.lock();
         // After a failure, leave the queue marked as busy, because its discarded entries were never applied.
@@ -248,7 +248,7 @@ impl ApplyQueues {
         self.highest_finished.fetch_max(last, Ordering::SeqCst);
         if was_first {
             let first = state.unfinished.values().next();
-            advanced(first.map_or(&state.dispatched, |(before, _)| before));
+            on_advance(first.map_or(&state.dispatched, |(before, _)| before));
         }
         let queue = state.queues.entry(key).or_default();
         queue.oldest = queue.waiting.front().map(|(entry, _)| entry.at.index);

@@ -26,10 +26,10 @@ impl Group {
     /// Starts an election if this node is a voter. A sole voter also waits until it is the leader.
     pub(super) async fn campaign(
         &self,
-        last: Option<u64>,
-        within: Duration,
+        last_index: Option<u64>,
+        ready_timeout: Duration,
     ) -> Result<(), OpenFault> {
-        let failed = |what: String| {
+        let start_error = |what: String| {
             let group = self.inner.id;
             OpenFault::Storage(StorageFault::Start { group, what })
         };
@@ -37,7 +37,7 @@ impl Group {
         let voters: BTreeSet<u64> = raft
             .with_raft_state(|state| state.membership_state.effective().voter_ids().collect())
             .await
-            .map_err(|e| failed(self.stopped(&e.to_string()).to_string()))?;
+            .map_err(|e| start_error(self.stopped(&e.to_string()).to_string()))?;
         if !voters.contains(&self.inner.shared.node.0) {
             return Ok(());
         }
@@ -55,22 +55,22 @@ impl Group {
         raft.trigger()
             .elect(!is_sole_voter)
             .await
-            .map_err(|e| failed(e.to_string()))?;
+            .map_err(|e| start_error(e.to_string()))?;
         if is_sole_voter {
-            self.wait_until_ready(last, within).await?;
+            self.wait_until_ready(last_index, ready_timeout).await?;
         }
         Ok(())
     }
 
     /// Waits until this node is the leader, and has applied its whole log and an entry of its own term.
-    async fn wait_until_ready(&self, last: Option<u64>, within: Duration) -> Result<(), OpenFault> {
-        let wait = self.inner.raft.wait(Some(within));
+    async fn wait_until_ready(&self, last_index: Option<u64>, ready_timeout: Duration) -> Result<(), OpenFault> {
+        let wait = self.inner.raft.wait(Some(ready_timeout));
         let wait_until_ready = wait.metrics(
             |m| {
                 let applied = m.last_applied.as_ref();
                 m.running_state.is_err()
                     || (m.state == ServerState::Leader
-                        && applied.map(|at| at.index) >= last
+                        && applied.map(|at| at.index) >= last_index
                         && applied.is_some_and(|at| at.leader_id.term == m.current_term))
             },
             "leads and has applied its log",
@@ -85,13 +85,13 @@ impl Group {
             Ok(m) => match m.running_state {
                 Ok(()) => {
                     let drained = self.inner.published.queues.drained();
-                    let drained = tokio::time::timeout(within, drained).await;
-                    let drained = drained.map_err(|_| OpenFault::NotReady(within))?;
+                    let drained = tokio::time::timeout(ready_timeout, drained).await;
+                    let drained = drained.map_err(|_| OpenFault::NotReady(ready_timeout))?;
                     drained.map_err(|e| stopped(self.stopped(&e.to_string()).to_string()))
                 }
                 Err(fatal) => Err(stopped(self.stopped(&fatal.to_string()).to_string())),
             },
-            Err(openraft::metrics::WaitError::Timeout(..)) => Err(OpenFault::NotReady(within)),
+            Err(openraft::metrics::WaitError::Timeout(..)) => Err(OpenFault::NotReady(ready_timeout)),
             Err(other) => Err(stopped(self.stopped(&other.to_string()).to_string())),
         }
     }

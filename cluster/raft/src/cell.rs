@@ -38,10 +38,10 @@ pub fn seal<T: Serialize>(key: &[u8], version: u8, value: &T) -> Result<Vec<u8>,
 
 /// Verifies and decodes a cell that [`seal`] wrote with the same key and version.
 pub fn open<T: DeserializeOwned>(key: &[u8], version: u8, cell: &[u8]) -> Result<T, CellError> {
-    let (found, record) = cell
+    let (stored_checksum, record) = cell
         .split_at_checked(CHECKSUM_BYTES)
         .ok_or(CellError::Checksum)?;
-    if found != checksum(key, record) {
+    if stored_checksum != checksum(key, record) {
         return Err(CellError::Checksum);
     }
     Ok(record::decode(version, record)?)

@@ -108,22 +108,22 @@ pub(super) fn verify(path: &Path) -> io::Result<Header> {
     let mut hash = Xxh3::new();
     hash.update(&head);
     hash.update(&record_bytes);
-    let read = head.len() as u64 + length as u64;
+    let header_len = head.len() as u64 + length as u64;
     let body = content
-        .checked_sub(read)
+        .checked_sub(header_len)
         .ok_or_else(|| damaged("it is too short"))?;
-    let mut left = body;
+    let mut remaining = body;
     let mut buffer = vec![0; 64 << 10];
-    while left > 0 {
-        let want = buffer
+    while remaining > 0 {
+        let chunk_len = buffer
             .len()
-            .min(usize::try_from(left).unwrap_or(usize::MAX));
+            .min(usize::try_from(remaining).unwrap_or(usize::MAX));
         let chunk = buffer
-            .get_mut(..want)
+            .get_mut(..chunk_len)
             .ok_or_else(|| damaged("it is too long"))?;
         input.read_exact(chunk)?;
         hash.update(chunk);
-        left -= want as u64;
+        remaining -= chunk_len as u64;
     }
     let mut checksum = [0; CHECKSUM_BYTES];
     input.read_exact(&mut checksum)?;

@@ -42,16 +42,16 @@ impl Group {
     /// a leader that a quorum has acknowledged within the lease.
     pub fn since_leader_contact(&self) -> Option<Duration> {
         let metrics = self.inner.raft.metrics();
-        let now = metrics.borrow_watched();
-        if now.state == ServerState::Leader && now.running_state.is_ok() {
+        let status = metrics.borrow_watched();
+        if status.state == ServerState::Leader && status.running_state.is_ok() {
             let me = self.inner.shared.node.0;
-            if now.membership_config.voter_ids().eq([me]) {
+            if status.membership_config.voter_ids().eq([me]) {
                 return Some(Duration::ZERO);
             }
-            let since = now.last_quorum_acked.as_ref()?.elapsed();
-            return Some(if since < LEASE { Duration::ZERO } else { since });
+            let ack_age = status.last_quorum_acked.as_ref()?.elapsed();
+            return Some(if ack_age < LEASE { Duration::ZERO } else { ack_age });
         }
-        drop(now);
+        drop(status);
         let at = *self.inner.leader_contact.at.lock();
         at.map(|at| at.elapsed())
     }
@@ -60,14 +60,14 @@ impl Group {
     /// have started a leadership transfer, whose target does not wait for the lease to expire.
     pub fn lease(&self) -> Option<u64> {
         let metrics = self.inner.raft.metrics();
-        let now = metrics.borrow_watched();
-        let term = now.current_term;
-        if now.state != ServerState::Leader || now.running_state.is_err() {
+        let status = metrics.borrow_watched();
+        let term = status.current_term;
+        if status.state != ServerState::Leader || status.running_state.is_err() {
             return None;
         }
         let me = self.inner.shared.node.0;
-        let is_sole_voter = now.membership_config.voter_ids().eq([me]);
-        let acked_at = now.last_quorum_acked.as_ref();
+        let is_sole_voter = status.membership_config.voter_ids().eq([me]);
+        let acked_at = status.last_quorum_acked.as_ref();
         let is_valid = is_sole_voter || acked_at.is_some_and(|at| at.elapsed() < LEASE);
         let transferred = self.inner.transfer_term.load(Ordering::Acquire) == term;
         (is_valid && !transferred).then_some(term)
@@ -94,9 +94,9 @@ impl Group {
     fn known_committed(&self) -> u64 {
         let known = {
             let metrics = self.inner.raft.metrics();
-            let now = metrics.borrow_watched();
-            let local = now.local_committed.as_ref().map_or(0, |at| at.index);
-            let cluster = now.cluster_committed.as_ref().map_or(0, |at| at.index);
+            let status = metrics.borrow_watched();
+            let local = status.local_committed.as_ref().map_or(0, |at| at.index);
+            let cluster = status.cluster_committed.as_ref().map_or(0, |at| at.index);
             local.max(cluster)
         };
         known.max(self.inner.leader_contact.committed())

@@ -135,7 +135,7 @@ impl Groups {
         id: GroupId,
         backend: Backend,
         options: &GroupOptions,
-        begin: StartMode,
+        mode: StartMode,
     ) -> Result<Group, OpenFault> {
         if let Some(group) = self.get(id) {
             return Ok(group);
@@ -145,7 +145,7 @@ impl Groups {
         let driver = recovered.store.driver();
         let shared = self.inner.shared.clone();
         let storage = &self.inner.storage;
-        let started = Group::start(storage, shared, id, recovered, options, begin).await;
+        let started = Group::start(storage, shared, id, recovered, options, mode).await;
         if let (Err(_), Some(driver)) = (&started, driver) {
             close(id, driver).await;
         }

@@ -13,7 +13,7 @@ pub struct RecentHashes(VecDeque<(u64, u128)>);
 impl RecentHashes {
     pub(super) fn push(&mut self, after: u64, hash: u128) {
         // Installing a snapshot can move the applied index back, so drop the hashes from that index on.
-        while self.0.back().is_some_and(|(known, _)| *known >= after) {
+        while self.0.back().is_some_and(|(index, _)| *index >= after) {
             self.0.pop_back();
         }
         if self.0.len() == HASHES_MAX {
@@ -27,7 +27,7 @@ impl RecentHashes {
     }
 
     pub fn after(&self, entry: u64) -> Option<u128> {
-        let found = self.0.binary_search_by_key(&entry, |(after, _)| *after);
-        found.ok().map(|i| self.0[i].1)
+        let position = self.0.binary_search_by_key(&entry, |(after, _)| *after);
+        position.ok().map(|i| self.0[i].1)
     }
 }

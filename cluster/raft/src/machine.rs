@@ -147,7 +147,7 @@ pub(super) async fn blocking<T: Send + 'static>(
 }
 
 /// Logs the failure with the advice for the operator, and keeps the reason for later callers.
-pub(super) fn report_stop(group: GroupId, halt: &HaltReason, what: &str, error: &io::Error) {
+pub(super) fn report_stop(group: GroupId, halt: &HaltReason, message: &str, error: &io::Error) {
     halt.set_io(error);
     if is_closed(error) {
         // Do not log an error during shutdown. The entries are replayed from the log at the next start.
@@ -162,7 +162,7 @@ pub(super) fn report_stop(group: GroupId, halt: &HaltReason, what: &str, error: 
              snapshot and the log"
         }
     };
-    tracing::error!(%group, %error, advice, "{what}; the group stops on this node");
+    tracing::error!(%group, %error, advice, "{message}; the group stops on this node");
 }
 
 impl GroupMachine {
@@ -270,10 +270,10 @@ impl GroupMachine {
         applier.dispatch(entries).await
     }
 
-    fn report_failure(&self, what: &'static str, error: &io::Error) {
+    fn report_failure(&self, message: &'static str, error: &io::Error) {
         // Avoid a duplicate report: a failed queue has already logged the cause.
         if !self.published.queues.has_failed() {
-            report_stop(self.group, &self.halt, what, error);
+            report_stop(self.group, &self.halt, message, error);
         }
     }
 
@@ -301,9 +301,9 @@ fn apply_pairs(
             EntryPayload::Normal(command) => {
                 let bytes = command.0.len() as u64;
                 published.unsaved.fetch_add(bytes, Ordering::Relaxed);
-                let applied = machine.apply(&command.0).map_err(|what| {
+                let applied = machine.apply(&command.0).map_err(|message| {
                     let index = entry.log_id.index;
-                    io::Error::other(format!("entry {index} cannot be applied: {what}"))
+                    io::Error::other(format!("entry {index} cannot be applied: {message}"))
                 })?;
                 changes.extend(applied.changes);
                 Reply(applied.reply)
@@ -361,12 +361,12 @@ impl RaftStateMachine<Types> for GroupMachine {
         let mut batches = entries.try_ready_chunks(BATCH_ENTRIES);
         loop {
             let batch = batches.try_next().await.map_err(|e| e.1);
-            let done = match batch {
+            let result = match batch {
                 Ok(None) => return Ok(()),
                 Ok(Some(batch)) => self.apply_batch(batch).await,
                 Err(error) => Err(error),
             };
-            if let Err(error) = done {
+            if let Err(error) = result {
                 self.report_failure("entries cannot be applied", &error);
                 return Err(error);
             }

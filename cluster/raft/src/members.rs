@@ -41,7 +41,7 @@ impl Group {
     /// Waits until this replica learns of a different leader.
     pub(super) async fn superseded(&self, leader: NodeId) {
         let mut views = self.views();
-        while self.leader().is_none_or(|now| now == leader) {
+        while self.leader().is_none_or(|current| current == leader) {
             if views.changed().await.is_err() {
                 return std::future::pending().await;
             }
@@ -51,8 +51,8 @@ impl Group {
     /// Whether this node is the only voter.
     pub(super) fn is_alone(&self) -> bool {
         let metrics = self.inner.raft.metrics();
-        let now = metrics.borrow_watched();
-        now.membership_config
+        let status = metrics.borrow_watched();
+        status.membership_config
             .voter_ids()
             .eq([self.inner.shared.node.0])
     }
@@ -60,15 +60,15 @@ impl Group {
     /// The state of the group as this replica sees it.
     pub fn view(&self) -> GroupView {
         let metrics = self.inner.raft.metrics();
-        let now = metrics.borrow_watched();
-        let members = &now.membership_config;
-        let committed = &now.committed_membership_config;
-        let matched = now.replication.iter().flatten();
-        let dispatched = now.last_applied.as_ref().map_or(0, |at| at.index);
+        let status = metrics.borrow_watched();
+        let members = &status.membership_config;
+        let committed = &status.committed_membership_config;
+        let matched = status.replication.iter().flatten();
+        let dispatched = status.last_applied.as_ref().map_or(0, |at| at.index);
         GroupView {
-            leader: now.current_leader.map(NodeId),
-            term: now.current_term,
-            last: now.last_log_index.unwrap_or(0),
+            leader: status.current_leader.map(NodeId),
+            term: status.current_term,
+            last: status.last_log_index.unwrap_or(0),
             applied: dispatched.min(self.applied_index()),
             voters: members.voter_ids().map(NodeId).collect(),
             learners: members.membership().learner_ids().map(NodeId).collect(),
@@ -77,7 +77,7 @@ impl Group {
             matched: matched
                 .filter_map(|(id, at)| Some((NodeId(*id), at.as_ref()?.index)))
                 .collect(),
-            stopped: now.running_state.is_err(),
+            stopped: status.running_state.is_err(),
         }
     }
 
@@ -125,8 +125,8 @@ impl Group {
     /// Leader only: completes an interrupted joint consensus, which blocks all other membership changes.
     pub(super) async fn complete_joint_change(&self) {
         let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
-        let ended = self.change(self.inner.raft.change_membership(no_change, true));
-        match ended.await {
+        let completion = self.change(self.inner.raft.change_membership(no_change, true));
+        match completion.await {
             Ok(()) => {
                 tracing::info!(group = %self.inner.id, "completed an interrupted change of voters")
             }
@@ -144,8 +144,8 @@ impl Group {
         }
         let has_uncommitted_change = view.changing && {
             let metrics = self.inner.raft.metrics();
-            let now = metrics.borrow_watched();
-            now.membership_config.log_id() != now.committed_membership_config.log_id()
+            let status = metrics.borrow_watched();
+            status.membership_config.log_id() != status.committed_membership_config.log_id()
         };
         if view.leader != Some(self.inner.shared.node) || has_uncommitted_change {
             return Err(ProposeFault::NoLeader);
@@ -158,14 +158,14 @@ impl Group {
         change: impl Future<Output = Result<ClientWriteResponse<Types>, WriteError>>,
     ) -> Result<(), ProposeFault> {
         match tokio::time::timeout(CHANGE_TIMEOUT, change).await {
-            Ok(Ok(done)) => {
+            Ok(Ok(response)) => {
                 // The next change checks the view first, so wait until the view shows this change.
                 let wait = self.inner.raft.wait(Some(VIEW_TIMEOUT));
-                let shown = wait.metrics(
-                    |now| *now.committed_membership_config.log_id() >= Some(done.log_id),
+                let view_updated = wait.metrics(
+                    |status| *status.committed_membership_config.log_id() >= Some(response.log_id),
                     "the membership change is visible",
                 );
-                let _ = shown.await;
+                let _ = view_updated.await;
                 Ok(())
             }
             Ok(Err(RaftError::Fatal(fatal))) => Err(self.stopped(&fatal.to_string())),
@@ -212,12 +212,12 @@ impl Group {
             .transfer_leader(to.0)
             .await
             .map_err(|fatal| self.stopped(&fatal.to_string()))?;
-        let left = deadline.saturating_duration_since(Instant::now());
+        let remaining = deadline.saturating_duration_since(Instant::now());
         self.inner
             .raft
-            .wait(Some(left))
+            .wait(Some(remaining))
             .metrics(
-                |now| now.current_leader.is_some_and(|l| l == to.0),
+                |status| status.current_leader.is_some_and(|l| l == to.0),
                 "it leads",
             )
             .await
@@ -239,14 +239,14 @@ impl Group {
     /// Transfers leadership to a voter that has caught up, if there is one. Called when the disk is full.
     pub(super) fn step_down(&self) {
         let metrics = self.inner.raft.metrics();
-        let leads = metrics.borrow_watched().state == ServerState::Leader;
+        let is_leader = metrics.borrow_watched().state == ServerState::Leader;
         let view = self.view();
         let me = self.inner.shared.node;
         let mut others = view.voters.iter().filter(|id| **id != me);
         let Some(to) = others.find(|id| view.caught_up(**id, 0)).copied() else {
             return;
         };
-        if !leads
+        if !is_leader
             || self
                 .inner
                 .stepping_down

@@ -115,7 +115,7 @@ impl Peer {
     /// Fails if a replica lacks an entry that it had acknowledged before the request. Such a replica must not be caught
     /// up, because it may have voted without that entry.
     fn check_for_lost_entries(&self, sent: &SentAppend) -> Result<(), RPCError<Types>> {
-        let (Some(ack_id), Some(lacks)) = (sent.ack_id, sent.prev) else {
+        let (Some(ack_id), Some(missing)) = (sent.ack_id, sent.prev) else {
             return Ok(());
         };
         // Flag the replica only once this leader has applied the entries of earlier terms. Until then, the replica may
@@ -126,10 +126,10 @@ impl Peer {
             .is_some_and(|at| at.term == sent.term && at.index <= applied)
         {
             let acks = &self.network.acks;
-            acks.mark_lost_entries(self.network.group, self.target, ack_id, lacks);
+            acks.mark_lost_entries(self.network.group, self.target, ack_id, missing);
         }
         let reason = format!(
-            "node {} lacks entry {lacks}, which it had acknowledged",
+            "node {} lacks entry {missing}, which it had acknowledged",
             self.target
         );
         Err(Unreachable::from_string(reason).into())
@@ -187,12 +187,12 @@ fn ballot(rpc: &VoteRequest<Types>) -> Ballot {
 
 /// Converts as many entries as fit in one append request. Also returns whether all of them fit.
 fn take_batch(entries: &[super::types::RaftEntry]) -> (Vec<EntryRecord>, bool) {
-    let mut sum = 0;
+    let mut total_bytes = 0;
     let mut out = Vec::with_capacity(entries.len());
     for entry in entries {
         let record = EntryRecord::from(entry);
-        sum += record.size();
-        if !out.is_empty() && sum > APPEND_MAX_BYTES {
+        total_bytes += record.size();
+        if !out.is_empty() && total_bytes > APPEND_MAX_BYTES {
             return (out, false);
         }
         out.push(record);
@@ -333,8 +333,8 @@ mod tests {
             payload: EntryPayload::Normal(Command(vec![1; size])),
         };
         let many: Vec<_> = (0..9).map(|i| entry(i, 1 << 20)).collect();
-        let (some, is_complete) = take_batch(&many);
-        assert!(!is_complete && some.len() == 3, "{}", some.len());
+        let (batch, is_complete) = take_batch(&many);
+        assert!(!is_complete && batch.len() == 3, "{}", batch.len());
         let (one, is_complete) = take_batch(&[entry(1, 2 * APPEND_MAX_BYTES)]);
         assert!(is_complete && one.len() == 1);
     }

@@ -77,14 +77,14 @@ impl OfflineStorage {
                 .map_err(fault)?;
         }
         let from = at.map_or(0, |at| at.index.saturating_add(1));
-        let mut failed = None;
+        let mut apply_error = None;
         self.log.visit(group, from, |entry| {
             if let EntryPayload::Normal(command) = &entry.payload {
-                failed = machine.apply(&command.0).err();
+                apply_error = machine.apply(&command.0).err();
             }
-            failed.is_none()
+            apply_error.is_none()
         })?;
-        failed.map_or(Ok(()), |what| Err(fault(what)))
+        apply_error.map_or(Ok(()), |what| Err(fault(what)))
     }
 }
 
@@ -92,7 +92,7 @@ impl OfflineStorage {
 fn newest(dir: &Path, group: GroupId) -> Result<(Option<SnapshotFile>, Vec<String>), StorageFault> {
     let fault = |e| StorageFault::io(dir, e);
     let prefix = format!("{:08x}-", group.0);
-    let (mut found, mut damaged) = (Vec::new(), Vec::new());
+    let (mut valid, mut damaged) = (Vec::new(), Vec::new());
     let entries = match fs::read_dir(dir) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok((None, damaged)),
         entries => entries.map_err(fault)?,
@@ -104,7 +104,7 @@ fn newest(dir: &Path, group: GroupId) -> Result<(Option<SnapshotFile>, Vec<Strin
             continue;
         }
         match verify(&path) {
-            Ok(header) => found.push(SnapshotFile {
+            Ok(header) => valid.push(SnapshotFile {
                 header: Arc::new(header),
                 unpacked: None,
                 path,
@@ -113,6 +113,6 @@ fn newest(dir: &Path, group: GroupId) -> Result<(Option<SnapshotFile>, Vec<Strin
             Err(e) => return Err(StorageFault::io(&path, e)),
         }
     }
-    let newest = found.into_iter().max_by_key(|s| s.header.at);
+    let newest = valid.into_iter().max_by_key(|s| s.header.at);
     Ok((newest, damaged))
 }

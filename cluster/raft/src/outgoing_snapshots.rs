@@ -40,7 +40,7 @@ pub(super) struct OutgoingSnapshots {
     dir: PathBuf,
     /// Locked while a snapshot is packed, so that concurrent requests wait for the same file.
     packed: Mutex<Option<PackedFile>>,
-    warned: Mutex<Option<Instant>>,
+    warned_at: Mutex<Option<Instant>>,
 }
 
 impl OutgoingSnapshots {
@@ -49,7 +49,7 @@ impl OutgoingSnapshots {
             group,
             dir: dir.to_owned(),
             packed: Mutex::default(),
-            warned: Mutex::default(),
+            warned_at: Mutex::default(),
         }
     }
 
@@ -97,9 +97,9 @@ impl OutgoingSnapshots {
     }
 
     fn warn(&self, error: &io::Error) {
-        let mut warned = self.warned.lock();
-        if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-            *warned = Some(Instant::now());
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
             tracing::warn!(group = %self.group, %error, "cannot build the snapshot that a replica needs; will retry");
         }
     }
@@ -167,8 +167,8 @@ mod tests {
                 leader: 1,
                 index,
             });
-            let none: [(Vec<u8>, Vec<u8>); 0] = [];
-            store.write(at, MembershipRecord::default(), &none).unwrap()
+            let no_pairs: [(Vec<u8>, Vec<u8>); 0] = [];
+            store.write(at, MembershipRecord::default(), &no_pairs).unwrap()
         };
         let count = || {
             let names = fs::read_dir(dir.path()).unwrap().flatten();
@@ -183,7 +183,7 @@ mod tests {
         let mut one = outgoing
             .open(&first, |path| fs::write(path, "one"))
             .unwrap();
-        let again = outgoing.open(&first, |_| unreachable!("it is there"));
+        let again = outgoing.open(&first, |_| unreachable!("the packed file is cached"));
         drop(again.unwrap());
         outgoing.delete_unused_body(first.header.at);
         assert_eq!(count(), 1);
@@ -213,13 +213,13 @@ mod tests {
     fn packed_snapshot_expires_only_when_idle() {
         let dir = tempfile::tempdir().unwrap();
         let (store, _) = SnapshotStore::open(dir.path(), GroupId(4)).unwrap();
-        let none: [(Vec<u8>, Vec<u8>); 0] = [];
+        let no_pairs: [(Vec<u8>, Vec<u8>); 0] = [];
         let at = Some(Position {
             term: 1,
             leader: 1,
             index: 9,
         });
-        let snapshot = store.write(at, MembershipRecord::default(), &none).unwrap();
+        let snapshot = store.write(at, MembershipRecord::default(), &no_pairs).unwrap();
         let outgoing = OutgoingSnapshots::new(dir.path(), GroupId(4));
         let path = || {
             outgoing

@@ -146,7 +146,7 @@ impl StateDb {
             let db = self.db.read();
             let tree = db.open_tree(tree_name(group)).map_err(unusable)?;
             let mut hash = 0u128;
-            let mut empty = true;
+            let mut is_empty = true;
             let mut applied: Option<AppliedRecord> = None;
             for item in &tree {
                 let (key, value) = item.map_err(unusable)?;
@@ -156,7 +156,7 @@ impl StateDb {
                             .map_err(|e| Unusable(format!("its applied record: {e}")))?,
                     );
                 } else {
-                    empty = false;
+                    is_empty = false;
                     hash = hash.wrapping_add(pair_hash(&key, &value));
                 }
             }
@@ -168,7 +168,7 @@ impl StateDb {
                 hash,
             };
             match applied {
-                None if empty => Ok(state),
+                None if is_empty => Ok(state),
                 None => Err(Unusable("it has data and no applied record".into())),
                 Some(record) if u128::from_be_bytes(record.hash) != hash => {
                     Err(Unusable("its contents do not match its checksum".into()))
@@ -215,8 +215,8 @@ impl StateDb {
     /// Returns the node that owns the directory. If there is none, records `node` as the owner and returns `None`.
     pub fn owner(&self, node: NodeId) -> io::Result<Option<NodeId>> {
         let db = self.db.read();
-        let found = db.get(OWNER).map_err(to_io)?;
-        match found.map(|cell| cell::open::<u64>(OWNER, OWNER_VERSION, &cell)) {
+        let stored = db.get(OWNER).map_err(to_io)?;
+        match stored.map(|cell| cell::open::<u64>(OWNER, OWNER_VERSION, &cell)) {
             Some(Ok(owner)) => Ok(Some(NodeId(owner))),
             // The record only guards against mixed-up directories, so an unreadable record is replaced.
             Some(Err(_)) | None => {
@@ -252,9 +252,9 @@ impl PairsState {
         let db = self.db.db.read();
         let tree = db.open_tree(&self.tree_name).map_err(to_io)?;
         let mut hash = self.hash;
-        let mut last: HashMap<Vec<u8>, Option<Vec<u8>>> = HashMap::new();
+        let mut latest_values: HashMap<Vec<u8>, Option<Vec<u8>>> = HashMap::new();
         for Change { key, value } in changes {
-            let old = match last.get(&key) {
+            let old = match latest_values.get(&key) {
                 Some(earlier) => earlier.as_deref().map(|v| pair_hash(&key, v)),
                 None => tree.get(&key).map_err(to_io)?.map(|v| pair_hash(&key, &v)),
             };
@@ -262,10 +262,10 @@ impl PairsState {
             if let Some(value) = &value {
                 hash = hash.wrapping_add(pair_hash(&key, value));
             }
-            last.insert(key, value);
+            latest_values.insert(key, value);
         }
         let mut batch = sled::Batch::default();
-        for (key, value) in last {
+        for (key, value) in latest_values {
             match value {
                 Some(value) => batch.insert(key, value),
                 None => batch.remove(key),

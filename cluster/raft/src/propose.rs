@@ -38,10 +38,10 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 
 /// Returns `usual`, or the remaining time if the caller's deadline is unusually late. A late deadline marks a command
 /// that is slow to apply.
-fn timeout_for(until: Instant, usual: Duration) -> Duration {
-    let left = until.saturating_duration_since(Instant::now());
-    match left > LEADER_TIMEOUT + RESPONSE_TIMEOUT {
-        true => left,
+fn timeout_for(caller_deadline: Instant, usual: Duration) -> Duration {
+    let remaining = caller_deadline.saturating_duration_since(Instant::now());
+    match remaining > LEADER_TIMEOUT + RESPONSE_TIMEOUT {
+        true => remaining,
         false => usual,
     }
 }
@@ -66,10 +66,10 @@ impl Group {
     pub async fn propose_until(
         &self,
         command: Vec<u8>,
-        until: Instant,
+        caller_deadline: Instant,
     ) -> Result<Committed, ProposeFault> {
         let start = Instant::now();
-        let result = self.try_propose(command, until).await;
+        let result = self.try_propose(command, caller_deadline).await;
         let group = self.inner.id.to_string();
         let label = result.as_ref().map_or_else(ProposeFault::label, |_| "ok");
         let metrics = &self.inner.shared.metrics;
@@ -87,28 +87,28 @@ impl Group {
     async fn try_propose(
         &self,
         command: Vec<u8>,
-        until: Instant,
+        caller_deadline: Instant,
     ) -> Result<Committed, ProposeFault> {
         if command.len() > ENTRY_MAX_BYTES {
             return Err(ProposeFault::TooLarge(command.len()));
         }
         let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut pause = RETRY_DELAY_FIRST;
-        let full_until = Instant::now() + FULL_TIMEOUT;
+        let disk_full_deadline = Instant::now() + FULL_TIMEOUT;
         loop {
             if self.rejects_calls().await {
                 return Err(ProposeFault::NoLeader);
             }
-            let attempt = match self.propose_locally(&command, until).await {
+            let attempt = match self.propose_locally(&command, caller_deadline).await {
                 Attempt::NotLeader(Some(leader)) if leader != self.inner.shared.node => {
-                    self.forward_proposal(leader, &command, until).await
+                    self.forward_proposal(leader, &command, caller_deadline).await
                 }
                 attempt => attempt,
             };
             match attempt {
                 // Nothing was appended, and a leader with a full disk transfers leadership, so retry.
                 Attempt::Done(Err(ProposeFault::Full))
-                    if !self.is_alone() && Instant::now() + pause < full_until => {}
+                    if !self.is_alone() && Instant::now() + pause < disk_full_deadline => {}
                 Attempt::Done(result) => return result,
                 Attempt::NotLeader(_) => {}
             }
@@ -121,7 +121,7 @@ impl Group {
     }
 
     /// Makes one attempt with this node as the leader.
-    async fn propose_locally(&self, command: &[u8], until: Instant) -> Attempt {
+    async fn propose_locally(&self, command: &[u8], caller_deadline: Instant) -> Attempt {
         if self.is_stopped() {
             return Attempt::Done(Err(self.stopped("it was shut down")));
         }
@@ -136,7 +136,7 @@ impl Group {
         }
         let permit = match known_leader {
             None => None,
-            Some(_) => match self.wait_for_admission(command, until).await {
+            Some(_) => match self.wait_for_admission(command, caller_deadline).await {
                 Ok(permit) => permit,
                 Err(NotAdmitted::Fault(fault)) => return Attempt::Done(Err(fault)),
                 Err(NotAdmitted::Retry) => return Attempt::NotLeader(None),
@@ -157,19 +157,19 @@ impl Group {
         {
             return Attempt::Done(Err(ProposeFault::Rejected(why)));
         }
-        let within = timeout_for(until, COMMIT_TIMEOUT);
+        let max_wait = timeout_for(caller_deadline, COMMIT_TIMEOUT);
         let raft = self.inner.raft.clone();
         let write = async move { raft.client_write(Command(command)).await };
-        let error = match InFlight::new(write, permit).response(within).await {
-            Some(Ok(done)) => {
+        let error = match InFlight::new(write, permit).response(max_wait).await {
+            Some(Ok(response)) => {
                 return Attempt::Done(Ok(Committed {
-                    index: done.log_id.index,
-                    reply: done.data.0,
+                    index: response.log_id.index,
+                    reply: response.data.0,
                 }));
             }
             Some(Err(error)) => error,
             None => {
-                let what = format!("it was not committed within {within:?}");
+                let what = format!("it was not committed within {max_wait:?}");
                 return Attempt::Done(Err(ProposeFault::Unknown(what)));
             }
         };
@@ -193,9 +193,9 @@ impl Group {
     }
 
     /// Makes one attempt by forwarding the command to the leader.
-    async fn forward_proposal(&self, leader: NodeId, command: &[u8], until: Instant) -> Attempt {
+    async fn forward_proposal(&self, leader: NodeId, command: &[u8], caller_deadline: Instant) -> Attempt {
         let message = GroupRequest::Propose(ByteBuf::from(command));
-        let deadline = until.min(Instant::now() + timeout_for(until, RESPONSE_TIMEOUT));
+        let deadline = caller_deadline.min(Instant::now() + timeout_for(caller_deadline, RESPONSE_TIMEOUT));
         let call = self.call_leader(leader, &message, deadline);
         tokio::pin!(call);
         let response = tokio::select! {
@@ -209,13 +209,13 @@ impl Group {
         let attempt = match response {
             Ok(GroupResponse::Committed { index, reply }) => {
                 // A replica with a full disk cannot append the entry, so waiting is pointless.
-                let within = match disk::has_room(&self.inner.disk, command.len() as u64) {
+                let max_wait = match disk::has_room(&self.inner.disk, command.len() as u64) {
                     true => APPLY_TIMEOUT,
                     false => Duration::ZERO,
                 };
                 let driver = self.inner.driver.as_ref();
                 let queue = driver.map(|driver| driver.disk_machine.route(command).key());
-                if !self.wait_for(queue, index, Instant::now() + within).await {
+                if !self.wait_for(queue, index, Instant::now() + max_wait).await {
                     tracing::debug!(group = %self.inner.id, index, "committed, but not yet applied on this node");
                 }
                 let reply = reply.into_vec();
@@ -274,14 +274,14 @@ impl Group {
     }
 
     /// Handles a forwarded proposal. The future must not be cancelled.
-    pub(super) async fn serve_proposal(&self, command: Vec<u8>, until: Instant) -> GroupResponse {
+    pub(super) async fn serve_proposal(&self, command: Vec<u8>, caller_deadline: Instant) -> GroupResponse {
         if command.len() > ENTRY_MAX_BYTES {
             return GroupResponse::TooLarge(command.len() as u64);
         }
         if self.is_stopped() {
             return GroupResponse::Stopped("it was shut down".into());
         }
-        match self.propose_locally(&command, until).await {
+        match self.propose_locally(&command, caller_deadline).await {
             Attempt::NotLeader(_) => GroupResponse::NotLeader,
             Attempt::Done(Ok(Committed { index, reply })) => GroupResponse::Committed {
                 index,

@@ -13,20 +13,20 @@ use super::group::Group;
 const REJECTION_DELAY: Duration = Duration::from_millis(10);
 
 pub(super) struct QuorumContact {
-    last: Mutex<Instant>,
+    last_contact: Mutex<Instant>,
     is_overdue: AtomicBool,
 }
 
 impl QuorumContact {
     pub(super) fn new() -> Self {
         Self {
-            last: Mutex::new(Instant::now()),
+            last_contact: Mutex::new(Instant::now()),
             is_overdue: AtomicBool::new(false),
         }
     }
 
     fn record(&self) {
-        *self.last.lock() = Instant::now();
+        *self.last_contact.lock() = Instant::now();
         self.is_overdue.store(false, Ordering::Relaxed);
     }
 }
@@ -60,9 +60,9 @@ impl Group {
         let metrics = self.inner.raft.metrics();
         let voters = Vec::from_iter(metrics.borrow_watched().membership_config.voter_ids());
         let me = self.inner.shared.node;
-        let reached = voters.iter().map(|id| NodeId(*id));
-        let reached = reached.filter(|node| *node == me || links.is_responsive(*node));
-        voters.is_empty() || reached.count() * 2 > voters.len()
+        let reachable = voters.iter().map(|id| NodeId(*id));
+        let reachable = reachable.filter(|node| *node == me || links.is_responsive(*node));
+        voters.is_empty() || reachable.count() * 2 > voters.len()
     }
 
     /// Tracks how long this replica has been without a quorum. Called twice a second.
@@ -71,7 +71,7 @@ impl Group {
         if self.can_reach_quorum() {
             return contact.record();
         }
-        let is_overdue = contact.last.lock().elapsed() >= self.inner.timing.failover();
+        let is_overdue = contact.last_contact.lock().elapsed() >= self.inner.timing.failover();
         contact.is_overdue.store(is_overdue, Ordering::Relaxed);
         // The leader may still have a quorum, so check by requesting a read index. Heartbeats are no proof, because a
         // deposed leader sends them too.

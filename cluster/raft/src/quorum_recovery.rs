@@ -62,13 +62,13 @@ impl QuorumRecovery {
         })
     }
 
-    /// Resets a group that has a disk machine. `last` is a command that is
+    /// Resets a group that has a disk machine. `final_command` is
     /// applied after everything else.
     pub async fn reset_disk_group(
         &mut self,
         group: GroupId,
         disk_machine: Arc<dyn DiskMachine>,
-        last: Vec<u8>,
+        final_command: Vec<u8>,
     ) -> Result<(), StorageFault> {
         let machine = self
             .open_and_replay(group, Backend::Files(disk_machine))
@@ -79,13 +79,13 @@ impl QuorumRecovery {
             )));
         };
         let shared_driver = Arc::clone(&driver);
-        let reach =
+        let highest_applied =
             machine::blocking(move || shared_driver.disk_machine.highest_applied_index()).await;
         let at = self
-            .restart_position(&machine, reach.map_err(fault(group))?)
+            .restart_position(&machine, highest_applied.map_err(fault(group))?)
             .await?;
         let membership = MembershipRecord::sole_voter(self.survivor, at);
-        machine::blocking(move || reset_files(&driver, at, membership, last))
+        machine::blocking(move || reset_files(&driver, at, membership, final_command))
             .await
             .map_err(fault(group))?;
         self.reset_groups.push((group, at));
@@ -197,19 +197,19 @@ impl QuorumRecovery {
     async fn restart_position(
         &self,
         machine: &GroupMachine,
-        reach: u64,
+        highest_applied: u64,
     ) -> Result<Position, StorageFault> {
         let vote = machine.log.clone().read_vote().await;
         let vote = vote.map_err(fault(machine.group))?;
         let newest = machine.snapshots.newest().and_then(|s| s.header.at);
-        let known = [machine.log.ends().1, machine.store.at(), newest];
-        let known = known.iter().flatten();
-        let term = known.clone().map(|at| at.term).max();
-        let index = known.map(|at| at.index).max();
+        let positions = [machine.log.ends().1, machine.store.at(), newest];
+        let positions = positions.iter().flatten();
+        let term = positions.clone().map(|at| at.term).max();
+        let index = positions.map(|at| at.index).max();
         Ok(Position {
             term: term.max(vote.map(|vote| vote.leader_id.term)).unwrap_or(0) + 1,
             leader: self.survivor.0,
-            index: index.unwrap_or(0).max(reach) + 1,
+            index: index.unwrap_or(0).max(highest_applied) + 1,
         })
     }
 }
@@ -225,7 +225,7 @@ fn reset_files(
     driver: &DiskMachineDriver,
     at: Position,
     membership: MembershipRecord,
-    last: Vec<u8>,
+    final_command: Vec<u8>,
 ) -> io::Result<()> {
     if let Err(bytes) = driver.has_room() {
         return Err(io::Error::other(format!(
@@ -235,7 +235,7 @@ fn reset_files(
     driver.apply(vec![CommittedEntry {
         at,
         membership: Some(membership.clone()),
-        command: Some(last),
+        command: Some(final_command),
         needs_reply: false,
     }])?;
     let at = Some(at);

@@ -72,9 +72,9 @@ impl Readers {
             .waiting
             .get_or_insert_with(|| Arc::new(watch::Sender::new(Round::Pending)));
         let receiver = round.subscribe();
-        let begin = !next.is_running;
+        let must_spawn = !next.is_running;
         next.is_running = true;
-        (receiver, begin)
+        (receiver, must_spawn)
     }
 
     /// Takes the next round, if it has readers. Later readers join a new round.
@@ -187,8 +187,8 @@ impl Group {
             if self.rejects_calls().await {
                 return Err(ReadFault::NoLeader);
             }
-            let (mut round, begin) = self.readers(confirmation).join();
-            if begin {
+            let (mut round, must_spawn) = self.readers(confirmation).join();
+            if must_spawn {
                 self.spawn_rounds(confirmation);
             }
             let finished = round.wait_for(|round| !matches!(round, Round::Pending));
@@ -249,7 +249,7 @@ impl Group {
                 Err(leader) => leader.filter(|to| *to != self.inner.shared.node)?,
             },
         };
-        let (vote, plain) = match confirmation {
+        let (vote, fallback_request) = match confirmation {
             ReadConfirmation::Quorum => (self.vouch(leader).await, GroupRequest::ReadIndex),
             ReadConfirmation::Lease => (None, GroupRequest::WeakIndex),
         };
@@ -262,7 +262,7 @@ impl Group {
                     result => return result,
                 }
             }
-            self.call_leader(leader, &plain, deadline).await
+            self.call_leader(leader, &fallback_request, deadline).await
         };
         let result = tokio::select! {
             result = call => result,
@@ -331,9 +331,9 @@ impl Group {
         let me = self.inner.shared.node;
         let state = self.inner.raft.with_raft_state(move |state| {
             let vote = state.vote_ref();
-            let follows = vote.committed && vote.leader_id.node_id == leader.0;
+            let is_follower = vote.committed && vote.leader_id.node_id == leader.0;
             let members = state.membership_state.effective().membership();
-            (follows && form_quorum(members, [me, leader])).then(|| VoteRecord::from(vote))
+            (is_follower && form_quorum(members, [me, leader])).then(|| VoteRecord::from(vote))
         });
         state.await.ok().flatten()
     }
@@ -342,20 +342,20 @@ impl Group {
     pub(super) async fn serve_vouched_index(
         &self,
         from: NodeId,
-        theirs: VoteRecord,
+        voter_vote: VoteRecord,
     ) -> GroupResponse {
         let me = self.inner.shared.node;
         let state = self.inner.raft.with_raft_state(move |state| {
             let vote = state.vote_ref();
-            let leads = vote.committed && vote.leader_id.node_id == me.0;
+            let is_leader = vote.committed && vote.leader_id.node_id == me.0;
             let members = state.membership_state.effective().membership();
-            if !leads || VoteRecord::from(vote) != theirs || !form_quorum(members, [me, from]) {
+            if !is_leader || VoteRecord::from(vote) != voter_vote || !form_quorum(members, [me, from]) {
                 return None;
             }
             // A new leader's commit index is current only after it has committed an entry of its own term.
             let committed = state.local_committed()?;
-            let known = committed.leader_id.term == vote.leader_id.term;
-            known.then_some(committed.index)
+            let is_from_own_term = committed.leader_id.term == vote.leader_id.term;
+            is_from_own_term.then_some(committed.index)
         });
         match state.await {
             Ok(Some(index)) => GroupResponse::ReadIndex(index),
@@ -381,23 +381,23 @@ impl Group {
 /// Whether this node is the leader and only member, and has dispatched every previously acknowledged entry. The term
 /// check is also valid after a restart: the node must win a new election, and the new term's first entry comes after
 /// the whole existing log.
-pub(super) fn is_sole_member_leader(now: &RaftMetrics<Types>) -> bool {
-    let members = &now.membership_config;
-    now.running_state.is_ok()
-        && now.state == ServerState::Leader
+pub(super) fn is_sole_member_leader(status: &RaftMetrics<Types>) -> bool {
+    let members = &status.membership_config;
+    status.running_state.is_ok()
+        && status.state == ServerState::Leader
         && members.membership().nodes().count() == 1
-        && now.last_applied >= *members.log_id()
-        && now
+        && status.last_applied >= *members.log_id()
+        && status
             .last_applied
-            .is_some_and(|at| at.leader_id.term == now.current_term)
+            .is_some_and(|at| at.leader_id.term == status.current_term)
 }
 
 /// Whether these two nodes form a quorum, so that every other quorum includes one of them.
-fn form_quorum(members: &RaftMembers, two: [NodeId; 2]) -> bool {
+fn form_quorum(members: &RaftMembers, pair: [NodeId; 2]) -> bool {
     let [voters] = members.get_joint_config().as_slice() else {
         return false;
     };
-    voters.len() <= 3 && two[0] != two[1] && two.iter().all(|node| voters.contains(&node.0))
+    voters.len() <= 3 && pair[0] != pair[1] && pair.iter().all(|node| voters.contains(&node.0))
 }
 
 #[cfg(test)]
@@ -407,13 +407,13 @@ mod tests {
     #[test]
     fn late_reader_waits_for_the_next_round() {
         let readers = Readers::default();
-        let (first, begin) = readers.join();
-        assert!(begin);
-        let (second, begin) = readers.join();
-        assert!(!begin, "both readers share one request");
+        let (first, must_spawn) = readers.join();
+        assert!(must_spawn);
+        let (second, must_spawn) = readers.join();
+        assert!(!must_spawn, "both readers share one request");
         let round = readers.begin().unwrap();
-        let (late, begin) = readers.join();
-        assert!(!begin, "the running task takes the next round");
+        let (late, must_spawn) = readers.join();
+        assert!(!must_spawn, "the running task takes the next round");
         round.send_replace(Round::Index(7));
         for early in [&first, &second] {
             assert!(matches!(*early.borrow(), Round::Index(7)));

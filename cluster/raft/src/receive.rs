@@ -109,8 +109,8 @@ impl Incoming {
             .ok_or(ReceiveError::Unknown)?;
         let bytes = chunk.bytes.as_slice();
         let end = chunk.offset.saturating_add(bytes.len() as u64);
-        let fits = chunk.offset == partial.written && end <= partial.id.length;
-        if fits && xxh3_64(bytes) == chunk.sum {
+        let is_next = chunk.offset == partial.written && end <= partial.id.length;
+        if is_next && xxh3_64(bytes) == chunk.sum {
             partial.file.write_all_at(bytes, partial.written)?;
             partial.written = end;
         }
@@ -130,7 +130,7 @@ impl Incoming {
         let partial = slot.partial.take().ok_or(ReceiveError::Unknown)?;
         slot.installing = true;
         drop(slot);
-        let verified = || -> Result<SnapshotFile, ReceiveError> {
+        let verify_file = || -> Result<SnapshotFile, ReceiveError> {
             partial.file.sync_all()?;
             let header = verify(&self.path).map_err(|e| ReceiveError::Damaged(e.to_string()))?;
             if header.group != self.group.0 || header.at != id.at {
@@ -143,7 +143,7 @@ impl Incoming {
             })
         };
         // A panic must not leave the slot occupied.
-        let file = catch_unwind(AssertUnwindSafe(verified)).unwrap_or_else(|_| {
+        let file = catch_unwind(AssertUnwindSafe(verify_file)).unwrap_or_else(|_| {
             Err(ReceiveError::Damaged(
                 "its structure is inconsistent".into(),
             ))
@@ -179,8 +179,8 @@ mod tests {
     use crate::types::{MembershipRecord, Position};
     use serde_bytes::ByteBuf;
 
-    fn chunk(id: SnapshotId, all: &[u8], offset: usize, size: usize) -> Chunk {
-        let bytes = &all[offset..(offset + size).min(all.len())];
+    fn chunk(id: SnapshotId, contents: &[u8], offset: usize, size: usize) -> Chunk {
+        let bytes = &contents[offset..(offset + size).min(contents.len())];
         Chunk {
             id,
             offset: offset as u64,
@@ -202,28 +202,28 @@ mod tests {
         let file = store
             .write(at, MembershipRecord::default(), &pairs)
             .unwrap();
-        let all = fs::read(&file.path).unwrap();
+        let contents = fs::read(&file.path).unwrap();
         let id = SnapshotId {
             at,
-            length: all.len() as u64,
+            length: contents.len() as u64,
             sum: [0; 16],
         };
 
         let dir = tempfile::tempdir().unwrap();
         let incoming = Incoming::new(dir.path(), GroupId(2), 2);
         assert_eq!(incoming.offer(id).unwrap(), 0);
-        assert_eq!(incoming.chunk(&chunk(id, &all, 0, 100)).unwrap(), 100);
+        assert_eq!(incoming.chunk(&chunk(id, &contents, 0, 100)).unwrap(), 100);
         // Out-of-order, duplicate and corrupt chunks do not advance the offset.
-        assert_eq!(incoming.chunk(&chunk(id, &all, 300, 100)).unwrap(), 100);
-        assert_eq!(incoming.chunk(&chunk(id, &all, 0, 100)).unwrap(), 100);
-        let mut bad = chunk(id, &all, 100, 100);
+        assert_eq!(incoming.chunk(&chunk(id, &contents, 300, 100)).unwrap(), 100);
+        assert_eq!(incoming.chunk(&chunk(id, &contents, 0, 100)).unwrap(), 100);
+        let mut bad = chunk(id, &contents, 100, 100);
         bad.bytes[5] ^= 1;
         assert_eq!(incoming.chunk(&bad).unwrap(), 100);
         // Repeating the offer after a broken link resumes the transfer.
         assert_eq!(incoming.offer(id).unwrap(), 100);
         assert!(matches!(incoming.finish(id), Err(ReceiveError::Unknown)));
         assert_eq!(
-            incoming.chunk(&chunk(id, &all, 100, all.len())).unwrap(),
+            incoming.chunk(&chunk(id, &contents, 100, contents.len())).unwrap(),
             id.length
         );
         let received = incoming.finish(id).unwrap();

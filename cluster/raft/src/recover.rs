@@ -60,7 +60,7 @@ pub struct Storage {
     pub log: RaftLog,
     pub db: StateDb,
     /// The verified state of each group that has not started yet.
-    found: Mutex<HashMap<GroupId, PairsState>>,
+    verified_states: Mutex<HashMap<GroupId, PairsState>>,
     /// Why the state database was recreated, if it was.
     recreated_because: Option<String>,
     /// The owner recorded in the state database.
@@ -76,15 +76,15 @@ impl Storage {
         reject_lost_log(paths)?;
         let log = RaftLog::open(&paths.log, metrics)?;
         create_log_marker(paths)?;
-        let missing = !paths.state.exists();
+        let is_state_missing = !paths.state.exists();
         let opened = StateDb::open(&paths.state)?.and_then(|db| {
-            let found = db.all()?;
-            Ok((db, found))
+            let verified_states = db.all()?;
+            Ok((db, verified_states))
         });
-        let (db, found, recreated_because) = match opened {
-            Ok((db, found)) => {
-                let recreated_because = missing.then(|| "its directory is missing".to_owned());
-                (db, found, recreated_because)
+        let (db, verified_states, recreated_because) = match opened {
+            Ok((db, verified_states)) => {
+                let recreated_because = is_state_missing.then(|| "its directory is missing".to_owned());
+                (db, verified_states, recreated_because)
             }
             Err(Unusable(why)) => {
                 tracing::warn!(why, "the state is damaged and set aside");
@@ -103,7 +103,7 @@ impl Storage {
             node,
             log,
             db,
-            found: Mutex::new(found),
+            verified_states: Mutex::new(verified_states),
             recreated_because,
             owner,
             is_last_replica: false,
@@ -132,11 +132,11 @@ pub(super) fn reject_lost_log(paths: &Paths) -> Result<(), StorageFault> {
     if !segments.is_empty() {
         return Ok(());
     }
-    let mark = log_marker_path(paths);
-    if mark.try_exists().map_err(|e| StorageFault::io(&mark, e))? {
+    let marker = log_marker_path(paths);
+    if marker.try_exists().map_err(|e| StorageFault::io(&marker, e))? {
         return Err(StorageFault::LogMissing {
             path: paths.log.clone(),
-            witness: mark,
+            witness: marker,
         });
     }
     for dir in [&paths.state, &paths.snapshots, &paths.databases] {
@@ -162,15 +162,15 @@ fn log_marker_path(paths: &Paths) -> PathBuf {
 }
 
 fn create_log_marker(paths: &Paths) -> Result<(), StorageFault> {
-    let mark = log_marker_path(paths);
-    let fault = |e| StorageFault::io(&mark, e);
-    if mark.try_exists().map_err(fault)? {
+    let marker = log_marker_path(paths);
+    let fault = |e| StorageFault::io(&marker, e);
+    if marker.try_exists().map_err(fault)? {
         return Ok(());
     }
-    fs::File::create(&mark)
+    fs::File::create(&marker)
         .and_then(|file| file.sync_all())
         .map_err(fault)?;
-    mark.parent().map_or(Ok(()), sync_dir).map_err(fault)
+    marker.parent().map_or(Ok(()), sync_dir).map_err(fault)
 }
 
 /// Deletes a disk machine's files and their directory.
@@ -208,7 +208,7 @@ fn finish_interrupted_removal(
     erase_files(&storage.paths, group, disk_machine)?;
     let dir = &storage.paths.snapshots;
     SnapshotStore::erase(dir, group).map_err(|e| StorageFault::io(dir, e))?;
-    if storage.found.lock().remove(&group).is_some() {
+    if storage.verified_states.lock().remove(&group).is_some() {
         let state = &storage.paths.state;
         storage
             .db
@@ -264,11 +264,11 @@ fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovere
             (Store::Pairs { state, machine }, rebuilt)
         }
         Backend::Files(disk_machine) => {
-            let found = LocalSnapshots {
+            let local = LocalSnapshots {
                 snapshots: Arc::clone(&snapshots),
                 damaged: rejected,
             };
-            let (resumed, rebuilt) = recovery.open_files(disk_machine, found)?;
+            let (resumed, rebuilt) = recovery.open_files(disk_machine, local)?;
             let driver = DiskMachineDriver::new(
                 group,
                 dir,
@@ -335,8 +335,8 @@ impl Recovery<'_> {
         if let (Some(why), Some(_)) = (&self.storage.recreated_because, last) {
             return Ok(Err(Unusable(why.clone())));
         }
-        let found = self.storage.found.lock().remove(&self.group);
-        let state = match found.map_or_else(|| self.storage.db.group(self.group), Ok) {
+        let verified = self.storage.verified_states.lock().remove(&self.group);
+        let state = match verified.map_or_else(|| self.storage.db.group(self.group), Ok) {
             Ok(state) => state,
             Err(why) => return Ok(Err(why)),
         };
@@ -387,9 +387,9 @@ impl Recovery<'_> {
             return Ok(Err(Unusable(format!("it ends at {at}, beyond the log"))));
         }
         Ok(match self.log.position(at.index)? {
-            Some(found) if found == at => Ok(()),
-            Some(found) => Err(Unusable(format!(
-                "it ends at {at}, where the log has {found}"
+            Some(in_log) if in_log == at => Ok(()),
+            Some(in_log) => Err(Unusable(format!(
+                "it ends at {at}, where the log has {in_log}"
             ))),
             None => Err(Unusable(format!("the log has no entry {at}"))),
         })

@@ -24,17 +24,17 @@ impl Recovery<'_> {
     pub(super) fn open_files(
         &self,
         disk_machine: &Arc<dyn DiskMachine>,
-        found: LocalSnapshots,
+        local: LocalSnapshots,
     ) -> Result<(ResumePoint, bool), StorageFault> {
         let log: Arc<dyn CommandLog> = Arc::new(self.log.clone());
         let why = match disk_machine.open(log)? {
             Err(why) => why,
-            Ok(resumed) => match self.reconcile(disk_machine, resumed, found.snapshots.newest())? {
+            Ok(resumed) => match self.reconcile(disk_machine, resumed, local.snapshots.newest())? {
                 Ok(resumed) => return Ok((resumed, false)),
                 Err(Unusable(why)) => why,
             },
         };
-        self.rebuild_files(disk_machine, &why, found)
+        self.rebuild_files(disk_machine, &why, local)
             .map(|resumed| (resumed, true))
     }
 
@@ -50,21 +50,21 @@ impl Recovery<'_> {
         // A locally built snapshot is never ahead of the machine. So either the node crashed while installing the
         // leader's snapshot, or the files are an older copy.
         if let Some(newest) = newest.filter(|s| s.header.at > resumed.at) {
-            let ahead = newest.resumed();
+            let snapshot_point = newest.resumed();
             let adopted = newest
                 .pairs()
-                .and_then(|manifest| disk_machine.adopt(&manifest, &ahead));
+                .and_then(|manifest| disk_machine.adopt(&manifest, &snapshot_point));
             if let Err(error) = adopted {
-                let at = ahead.at.map_or(0, |at| at.index);
+                let at = snapshot_point.at.map_or(0, |at| at.index);
                 let why = format!("it ends before the snapshot at {at}, which failed: {error}");
                 return Ok(Err(Unusable(why)));
             }
-            tracing::info!(group = %self.group, index = ahead.at.map_or(0, |at| at.index), "finished installing a leader's snapshot after a restart");
-            resumed = ahead;
+            tracing::info!(group = %self.group, index = snapshot_point.at.map_or(0, |at| at.index), "finished installing a leader's snapshot after a restart");
+            resumed = snapshot_point;
         }
         let (purged, last) = self.log.ends();
-        let check_log_continues = self.check_log_continues(resumed.at, purged, last, installed)?;
-        Ok(check_log_continues.map(|()| resumed))
+        let verdict = self.check_log_continues(resumed.at, purged, last, installed)?;
+        Ok(verdict.map(|()| resumed))
     }
 
     /// Rebuilds the machine from the newest intact snapshot, or from an empty state.
@@ -72,7 +72,7 @@ impl Recovery<'_> {
         &self,
         disk_machine: &Arc<dyn DiskMachine>,
         why: &str,
-        mut found: LocalSnapshots,
+        mut local: LocalSnapshots,
     ) -> Result<ResumePoint, StorageFault> {
         let group = self.group;
         let fault = |what: String| StorageFault::State { group, what };
@@ -80,7 +80,7 @@ impl Recovery<'_> {
         let reaches_log = |s: &SnapshotFile| {
             purged.is_none_or(|p| s.header.at.is_some_and(|at| at.index >= p.index))
         };
-        for snapshot in found.snapshots.kept().iter().filter(|s| reaches_log(s)) {
+        for snapshot in local.snapshots.kept().iter().filter(|s| reaches_log(s)) {
             let resumed = snapshot.resumed();
             let index = resumed.at.map_or(0, |at| at.index);
             tracing::warn!(group = %group, why, snapshot = index, "the state is rebuilt from snapshot and log");
@@ -91,9 +91,9 @@ impl Recovery<'_> {
                 Ok(()) => return Ok(resumed),
                 // Set it aside, or openraft would install it as the newest snapshot.
                 Err(error) if is_missing_or_corrupt(&error) => {
-                    found.snapshots.set_aside(snapshot, &error);
+                    local.snapshots.set_aside(snapshot, &error);
                     let what = format!("the snapshot at {index} is damaged: {error}");
-                    found.damaged.push(what);
+                    local.damaged.push(what);
                 }
                 Err(error) => return Err(fault(format!("it cannot be rebuilt: {error}"))),
             }
@@ -103,7 +103,7 @@ impl Recovery<'_> {
                 group,
                 why: why.to_owned(),
                 purged: purged.index,
-                damaged: found.damaged,
+                damaged: local.damaged,
             });
         }
         tracing::warn!(group = %group, why, "the state is rebuilt from the log");

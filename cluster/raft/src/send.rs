@@ -28,7 +28,7 @@ const INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The bytes that a slow receiver verifies, unpacks and installs per second.
 const INSTALL_BYTES_PER_SECOND: u64 = 4 << 20;
 /// The transfer is abandoned after this many failures without progress, and openraft starts another.
-const ATTEMPTS: u32 = 5;
+const FAILURES_MAX: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The transfer of one snapshot to one replica.
@@ -38,7 +38,7 @@ pub(super) struct SnapshotTransfer {
     snapshot: SnapshotFile,
 }
 
-fn failed(reason: impl ToString) -> StreamingError<Types> {
+fn network_error(reason: impl ToString) -> StreamingError<Types> {
     NetworkError::from_string(reason).into()
 }
 
@@ -83,8 +83,8 @@ fn open(
 }
 
 fn read(file: &File, id: SnapshotId, offset: u64) -> io::Result<Chunk> {
-    let left = usize::try_from(id.length.saturating_sub(offset)).unwrap_or(usize::MAX);
-    let mut bytes = vec![0; left.min(CHUNK_MAX_BYTES)];
+    let remaining = usize::try_from(id.length.saturating_sub(offset)).unwrap_or(usize::MAX);
+    let mut bytes = vec![0; remaining.min(CHUNK_MAX_BYTES)];
     file.read_exact_at(&mut bytes, offset)?;
     Ok(Chunk {
         id,
@@ -99,9 +99,9 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, StreamingError<Types>> {
     tokio::task::spawn_blocking(work)
         .await
-        .map_err(failed)?
+        .map_err(network_error)?
         // Report a network error, because a storage error would stop the group. The retry uses the newest snapshot.
-        .map_err(failed)
+        .map_err(network_error)
 }
 
 impl SnapshotTransfer {
@@ -164,16 +164,16 @@ impl SnapshotTransfer {
                 // The chunk was corrupt or out of order, so continue at the receiver's offset.
                 Ok(RaftResponse::Want(next)) => {
                     next_offset = Some(next);
-                    failed("a chunk was not accepted")
+                    network_error("a chunk was not accepted")
                 }
-                Ok(_) => failed("the receiver sent an unexpected response type"),
+                Ok(_) => network_error("the receiver sent an unexpected response type"),
                 Err(error) => {
                     next_offset = None;
                     error.into()
                 }
             };
             failures += 1;
-            if failures >= ATTEMPTS {
+            if failures >= FAILURES_MAX {
                 return Err(error);
             }
             tokio::time::sleep(RETRY_DELAY * failures).await;

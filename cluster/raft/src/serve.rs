@@ -84,9 +84,9 @@ impl Handler for GroupService {
 fn is_continuous(append: &Append) -> bool {
     let mut expected = append.prev.map_or(0, |at| at.index.saturating_add(1));
     append.entries.iter().all(|entry| {
-        let fits = entry.at.index == expected;
+        let is_next = entry.at.index == expected;
         expected = expected.saturating_add(1);
-        fits
+        is_next
     })
 }
 
@@ -170,7 +170,7 @@ impl Group {
                 tracing::info!(group = %self.inner.id, "disk space is available again: this replica accepts entries");
             }
         }
-        let (arrived, commit) = (Instant::now(), append.commit.map(|at| at.index));
+        let (arrived_at, commit) = (Instant::now(), append.commit.map(|at| at.index));
         let request = AppendEntriesRequest {
             vote: append.vote.into(),
             prev_log_id: append.prev.map(Into::into),
@@ -180,7 +180,7 @@ impl Group {
         let response = self.inner.raft.append_entries(request).await;
         let response = response.map_err(declined)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.inner.leader_contact.record(arrived, commit);
+            self.inner.leader_contact.record(arrived_at, commit);
         }
         Ok(RaftResponse::Append(match response {
             AppendEntriesResponse::Success => Appended::All,
@@ -193,11 +193,11 @@ impl Group {
     /// The response that ends a transfer early, if the sender is deposed or the snapshot is already applied.
     fn obsolete_snapshot_response(&self, vote: VoteRecord, id: SnapshotId) -> Option<RaftResponse> {
         let metrics = self.inner.raft.metrics();
-        let now = metrics.borrow_watched();
-        if now.vote > RaftVote::from(vote) {
-            return Some(RaftResponse::Snapshot(VoteRecord::from(&now.vote)));
+        let status = metrics.borrow_watched();
+        if status.vote > RaftVote::from(vote) {
+            return Some(RaftResponse::Snapshot(VoteRecord::from(&status.vote)));
         }
-        let applied = now.last_applied.as_ref().map(|at| Position::from(*at));
+        let applied = status.last_applied.as_ref().map(|at| Position::from(*at));
         (applied.is_some() && applied >= id.at).then_some(RaftResponse::Snapshot(vote))
     }
 
@@ -230,14 +230,14 @@ impl Group {
         let group = self.clone();
         let work = async move {
             let incoming = group.inner.incoming.clone();
-            let (verify, driver) = (incoming.clone(), group.inner.driver.clone());
+            let (receiver, driver) = (incoming.clone(), group.inner.driver.clone());
             let group_id = group.inner.id;
             let prepare = move || -> Result<SnapshotFile, ReceiveError> {
-                let file = verify.finish(id)?;
+                let file = receiver.finish(id)?;
                 match driver {
                     None => Ok(file),
                     Some(driver) => driver.unpack(file).map_err(|error| {
-                        verify.done();
+                        receiver.done();
                         tracing::warn!(group = %group_id, %error, "cannot unpack a received snapshot; the leader will resend it");
                         ReceiveError::Io(error)
                     }),

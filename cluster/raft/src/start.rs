@@ -113,12 +113,12 @@ impl Group {
             let labels = [id.to_string()];
             shared.metrics.rebuilds.with_label_values(&labels).inc();
         }
-        let failed = |what: String| OpenFault::Storage(StorageFault::Start { group: id, what });
+        let start_error = |what: String| OpenFault::Storage(StorageFault::Start { group: id, what });
         let pristine = recovered.log.is_pristine();
         if pristine && mode == StartMode::Bootstrap {
             initialize_log(recovered.log.clone(), node)
                 .await
-                .map_err(|e| failed(e.to_string()))?;
+                .map_err(|e| start_error(e.to_string()))?;
         }
         let (_, last) = recovered.log.ends();
         let history = History::new(&recovered);
@@ -159,7 +159,7 @@ impl Group {
         let log = recovered.log.clone();
         let raft = Raft::new(node.0, config, network, recovered.log, machine)
             .await
-            .map_err(|e| failed(e.to_string()))?;
+            .map_err(|e| start_error(e.to_string()))?;
         let disk = storage.paths.log.parent();
         let (metrics, label) = (&shared.metrics, id.to_string());
         let reads_confirmed = metrics.reads.with_label_values(&[label.as_str(), "ok"]);

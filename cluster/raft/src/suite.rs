@@ -46,20 +46,20 @@ impl StoreBuilder<Types, GroupLog, GroupMachine, (TempDir, Storage)> for Stores 
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let storage = Storage::open(&paths, NodeId(0), &metrics).unwrap();
         let backend = Backend::Pairs(Arc::new(NoCommands));
-        let found = recover(&storage, GroupId(3), &backend).unwrap();
+        let recovered = recover(&storage, GroupId(3), &backend).unwrap();
         let machine = GroupMachine {
             group: GroupId(3),
-            store: found.store,
-            snapshots: found.snapshots,
+            store: recovered.store,
+            snapshots: recovered.snapshots,
             snapshot_dir: PathBuf::from(dir.path()),
-            log: found.log.clone(),
+            log: recovered.log.clone(),
             published: Arc::<Published>::default(),
             acks: Arc::default(),
             halt: storage.log.halt().clone(),
             metrics,
         };
         // The suite purges entries that no snapshot covers.
-        Ok(((dir, storage), found.log.without_limit(), machine))
+        Ok(((dir, storage), recovered.log.without_limit(), machine))
     }
 }
 

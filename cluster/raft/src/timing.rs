@@ -55,12 +55,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_two_timings_are_safe_and_stable_together() {
+    fn election_timeouts_outlast_the_lease_and_the_slowest_heartbeat() {
         for millis in 0..2_000 {
             let timing = Timing::new(Duration::from_millis(millis));
-            let [least, most] = timing.election();
-            assert!(most >= LEASE && timing.silence() >= 2 * most);
-            assert!(HEARTBEAT_MAX < least + most);
+            let [election_min, election_max] = timing.election();
+            assert!(election_max >= LEASE && timing.silence() >= 2 * election_max);
+            assert!(HEARTBEAT_MAX < election_min + election_max);
         }
     }
 }

@@ -230,8 +230,8 @@ pub struct EntryRecord {
 impl EntryRecord {
     /// The approximate encoded size.
     pub fn size(&self) -> usize {
-        const FRAME: usize = 48;
-        FRAME
+        const OVERHEAD_BYTES: usize = 48;
+        OVERHEAD_BYTES
             + match &self.payload {
                 PayloadRecord::Blank => 0,
                 PayloadRecord::Command(command) => command.0.len(),

@@ -36,13 +36,13 @@ struct ObservedState {
 }
 
 impl ObservedState {
-    fn from_metrics(now: &RaftMetrics<Types>) -> Self {
+    fn from_metrics(status: &RaftMetrics<Types>) -> Self {
         Self {
-            leader: now.current_leader,
-            term: now.current_term,
-            members: now.membership_config.log_id().map(Position::from),
-            committed_members: now.committed_membership_config.log_id().map(Position::from),
-            stopped: now.running_state.is_err(),
+            leader: status.current_leader,
+            term: status.current_term,
+            members: status.membership_config.log_id().map(Position::from),
+            committed_members: status.committed_membership_config.log_id().map(Position::from),
+            stopped: status.running_state.is_err(),
         }
     }
 }
@@ -50,7 +50,7 @@ impl ObservedState {
 pub(super) struct Observer {
     metrics: Metrics,
     group: String,
-    seen: Option<ObservedState>,
+    observed: Option<ObservedState>,
     published: Arc<Published>,
     log: GroupLog,
     /// When the group was first seen in a committed joint configuration.
@@ -89,7 +89,7 @@ impl Observer {
         let mut observer = Self {
             metrics: group.inner.shared.metrics.clone(),
             group: group.inner.id.to_string(),
-            seen: None,
+            observed: None,
             published: Arc::clone(&group.inner.published),
             log,
             joint_since: None,
@@ -137,11 +137,11 @@ impl Observer {
     }
 
     /// Whether a joint consensus is stuck after its first entry, for example because its leader died.
-    fn is_stuck_in_joint_config(&mut self, now: &RaftMetrics<Types>) -> bool {
-        let members = &now.membership_config;
-        let is_joint = now.state == ServerState::Leader
+    fn is_stuck_in_joint_config(&mut self, status: &RaftMetrics<Types>) -> bool {
+        let members = &status.membership_config;
+        let is_joint = status.state == ServerState::Leader
             && members.get_joint_config().len() > 1
-            && members.log_id() == now.committed_membership_config.log_id();
+            && members.log_id() == status.committed_membership_config.log_id();
         let since = *self.joint_since.get_or_insert_with(Instant::now);
         if !is_joint {
             self.joint_since = None;
@@ -154,11 +154,11 @@ impl Observer {
 
     /// Purges the entries that both retained snapshots cover.
     async fn purge(&mut self, inner: &Inner) {
-        let PurgeLimit::Snapshot(Some(kept)) = self.log.purge_limit() else {
+        let PurgeLimit::Snapshot(Some(purge_limit)) = self.log.purge_limit() else {
             return;
         };
-        if kept.index > self.purged && inner.raft.trigger().purge_log(kept.index).await.is_ok() {
-            self.purged = kept.index;
+        if purge_limit.index > self.purged && inner.raft.trigger().purge_log(purge_limit.index).await.is_ok() {
+            self.purged = purge_limit.index;
         }
     }
 
@@ -168,7 +168,7 @@ impl Observer {
         }
     }
 
-    fn observe(&mut self, now: &RaftMetrics<Types>) -> bool {
+    fn observe(&mut self, status: &RaftMetrics<Types>) -> bool {
         let labels = [self.group.as_str()];
         let applied = *self.published.applied.borrow();
         let queued = self.published.queues.inspect(State::unfinished);
@@ -177,40 +177,40 @@ impl Observer {
             (&self.metrics.queued_entries, queued as u64),
             (
                 &self.metrics.last_log_index,
-                now.last_log_index.unwrap_or(0),
+                status.last_log_index.unwrap_or(0),
             ),
-            (&self.metrics.term, now.current_term),
+            (&self.metrics.term, status.current_term),
             (
                 &self.metrics.leading,
-                u64::from(now.state == ServerState::Leader),
+                u64::from(status.state == ServerState::Leader),
             ),
         ];
         for (gauge, value) in gauges {
             gauge.with_label_values(&labels).set(to_gauge(value));
         }
-        let seen = ObservedState::from_metrics(now);
-        if self.seen.as_ref() == Some(&seen) {
+        let observed = ObservedState::from_metrics(status);
+        if self.observed.as_ref() == Some(&observed) {
             return false;
         }
-        let before = self.seen.as_ref();
-        if let Err(fatal) = &now.running_state
+        let previous = self.observed.as_ref();
+        if let Err(fatal) = &status.running_state
             && (!matches!(fatal, Fatal::Stopped) || self.published.queues.has_failed())
             && !self.stopping.load(Ordering::Relaxed)
-            && before.is_none_or(|b| !b.stopped)
+            && previous.is_none_or(|b| !b.stopped)
         {
             tracing::error!(group = self.group, error = %fatal, "the group has stopped; the node must be restarted");
         }
-        if seen.leader.is_some() && before.is_none_or(|b| b.leader.is_none() || b.term != seen.term)
+        if observed.leader.is_some() && previous.is_none_or(|b| b.leader.is_none() || b.term != observed.term)
         {
             tracing::info!(
                 group = self.group,
-                leader = %NodeId(seen.leader.unwrap_or(0)),
-                term = seen.term,
+                leader = %NodeId(observed.leader.unwrap_or(0)),
+                term = observed.term,
                 "the group has a leader"
             );
             self.metrics.elections.with_label_values(&labels).inc();
         }
-        self.seen = Some(seen);
+        self.observed = Some(observed);
         true
     }
 }

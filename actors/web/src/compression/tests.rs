@@ -35,7 +35,7 @@ fn run(
     let streams = &mut Streams::default();
     let open = json!({ "id": 1, "format": format, "level": level });
     call(streams, "open", open, &[])?;
-    let mut whole = Vec::new();
+    let mut all_output = Vec::new();
     loop {
         let step = json!({ "id": 1, "finish": input.is_empty() });
         let result = call(streams, "step", step, &input[..chunk.min(input.len())]);
@@ -43,11 +43,11 @@ fn run(
         let result = result?;
         let (output, &[a, b, c, d, has_ended]) = result.split_last_chunk().unwrap();
         assert!(output.len() <= OUTPUT_MAX_BYTES + 8);
-        whole.extend(output);
+        all_output.extend(output);
         input = &input[u32::from_le_bytes([a, b, c, d]) as usize..];
         if has_ended == 1 {
             assert!(streams.0.is_empty());
-            return Ok((whole, input.len()));
+            return Ok((all_output, input.len()));
         }
     }
 }
@@ -63,7 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn any_chunking_round_trips_and_finds_the_end(
+    fn streams_round_trip_with_any_chunk_size(
         format in 0..3usize,
         level in 0..=9u32,
         block in vec(any::<u8>(), 0..300),
@@ -72,33 +72,33 @@ proptest! {
     ) {
         let (data, format) = (block.repeat(times), FORMATS[format]);
         let chunk = chunk.max(data.len() / 200);
-        let (packed, _) = run(format, Some(level), &data, chunk).unwrap();
-        let mut unpacked = Vec::new();
+        let (compressed, _) = run(format, Some(level), &data, chunk).unwrap();
+        let mut decompressed = Vec::new();
         match format {
-            "gzip" => GzDecoder::new(&packed[..]).read_to_end(&mut unpacked),
-            "deflate" => ZlibDecoder::new(&packed[..]).read_to_end(&mut unpacked),
-            _ => DeflateDecoder::new(&packed[..]).read_to_end(&mut unpacked),
+            "gzip" => GzDecoder::new(&compressed[..]).read_to_end(&mut decompressed),
+            "deflate" => ZlibDecoder::new(&compressed[..]).read_to_end(&mut decompressed),
+            _ => DeflateDecoder::new(&compressed[..]).read_to_end(&mut decompressed),
         }.unwrap();
-        prop_assert!(unpacked == data);
-        let with_junk = [&packed[..], b"junk"].concat();
+        prop_assert!(decompressed == data);
+        let with_junk = [&compressed[..], b"junk"].concat();
         prop_assert!(run(format, None, &with_junk, chunk) == Ok((data, 4)));
-        let error = run(format, None, &packed[..packed.len() - 1], chunk).unwrap_err();
+        let error = run(format, None, &compressed[..compressed.len() - 1], chunk).unwrap_err();
         prop_assert!(error.message.ends_with("truncated"), "{}", error);
     }
 
     #[test]
     fn flipped_bit_in_gzip_is_detected_or_harmless(at in 0..30usize, bit in 0..8u8, chunk in 1..40usize) {
-        let mut packed = named_gzip(3);
-        let at = at % packed.len();
-        packed[at] ^= 1u8 << bit;
-        if let Ok((output, _)) = run("gzip", None, &packed, chunk) {
+        let mut compressed = named_gzip(3);
+        let at = at % compressed.len();
+        compressed[at] ^= 1u8 << bit;
+        if let Ok((output, _)) = run("gzip", None, &compressed, chunk) {
             prop_assert_eq!(output, b"text");
         }
     }
 }
 
 #[test]
-fn a_gzip_header_has_a_limit() {
+fn oversized_gzip_header_is_rejected() {
     let output = run("gzip", None, &named_gzip(16_000), 7_000);
     assert_eq!(output, Ok((b"text".to_vec(), 0)));
     let error = run("gzip", None, &named_gzip(17_000), 7_000).unwrap_err();

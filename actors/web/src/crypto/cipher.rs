@@ -15,7 +15,7 @@ use serde::Deserialize;
 use super::{Base64, check_limit, failed, is_equal, unknown_algorithm, unsupported};
 use crate::call::{Error, Request};
 
-const BLOCK: usize = 16;
+const BLOCK_BYTES: usize = 16;
 /// AES-KW input is limited, because it needs twelve times as many block encryptions as other modes, all sequential.
 const WRAPPED_MAX_BYTES: u64 = 64 * 1024;
 
@@ -73,7 +73,7 @@ fn wrong_size<E>(_: E) -> Error {
     failed("the IV or counter must have 16 bytes")
 }
 
-fn not_decrypted<E>(_: E) -> Error {
+fn decryption_error<E>(_: E) -> Error {
     failed("decryption failed: the key or a parameter is wrong, or the data was changed")
 }
 
@@ -101,7 +101,7 @@ impl Job<'_> {
         let iv = Nonce::<IvSize>::try_from(self.options.iv.0.as_slice()).map_err(wrong_size)?;
         let additional = self.options.additional_data.0.as_slice();
         let seal = |data: &[u8]| {
-            let mut sealed = Vec::with_capacity(data.len() + BLOCK);
+            let mut sealed = Vec::with_capacity(data.len() + BLOCK_BYTES);
             sealed.extend_from_slice(data);
             let tag = cipher.encrypt_inout_detached(&iv, additional, sealed.as_mut_slice().into());
             let tag = tag.map_err(|_| failed("the data is too long"))?;
@@ -112,12 +112,12 @@ impl Job<'_> {
             return seal(self.data);
         }
         let length = self.data.len().checked_sub(tag_bytes);
-        let (encrypted, tag) = self.data.split_at(length.ok_or_else(|| not_decrypted(()))?);
+        let (encrypted, tag) = self.data.split_at(length.ok_or_else(|| decryption_error(()))?);
         if let Ok(tag) = aes_gcm::Tag::<U16>::try_from(tag) {
             let mut plain = encrypted.to_vec();
             cipher
                 .decrypt_inout_detached(&iv, additional, plain.as_mut_slice().into(), &tag)
-                .map_err(not_decrypted)?;
+                .map_err(decryption_error)?;
             return Ok(plain);
         }
         // Verify a truncated tag manually, because the library does not support all tag lengths. GCM is a stream
@@ -126,13 +126,13 @@ impl Job<'_> {
         plain.truncate(encrypted.len());
         match is_equal(&seal(&plain)?[encrypted.len()..], tag) {
             true => Ok(plain),
-            false => Err(not_decrypted(())),
+            false => Err(decryption_error(())),
         }
     }
 
     fn cbc<C: Aes>(&self) -> Result<Vec<u8>, Error> {
         let (iv, data) = (self.options.iv.0.as_slice(), self.data);
-        if self.options.unpadded && !data.len().is_multiple_of(BLOCK) {
+        if self.options.unpadded && !data.len().is_multiple_of(BLOCK_BYTES) {
             return Err(failed(
                 "data without padding must be a multiple of 16 bytes",
             ));
@@ -149,7 +149,7 @@ impl Job<'_> {
             true => cipher.decrypt_padded_vec::<NoPadding>(data),
             false => cipher.decrypt_padded_vec::<Pkcs7>(data),
         };
-        plain.map_err(not_decrypted)
+        plain.map_err(decryption_error)
     }
 
     fn ctr<C: Aes>(&self) -> Result<Vec<u8>, Error> {
@@ -159,14 +159,14 @@ impl Job<'_> {
             bits @ 1..=128 => u128::MAX >> (128 - bits),
             _ => return Err(failed("the counter's length must be from 1 to 128 bits")),
         };
-        if self.data.len().div_ceil(BLOCK).saturating_sub(1) as u128 > mask {
+        if self.data.len().div_ceil(BLOCK_BYTES).saturating_sub(1) as u128 > mask {
             return Err(failed("the counter is too short for this much data"));
         }
         // The counter wraps around within its bits, and leaves the rest of the block as it is.
-        let blocks_before = usize::try_from(mask - (first & mask)).unwrap_or(usize::MAX);
-        let bytes_before = blocks_before.saturating_add(1).saturating_mul(BLOCK);
+        let blocks_before_wrap = usize::try_from(mask - (first & mask)).unwrap_or(usize::MAX);
+        let bytes_before_wrap = blocks_before_wrap.saturating_add(1).saturating_mul(BLOCK_BYTES);
         let mut output = self.data.to_vec();
-        let (before, after) = output.split_at_mut(bytes_before.min(self.data.len()));
+        let (before, after) = output.split_at_mut(bytes_before_wrap.min(self.data.len()));
         for (counter, part) in [(first, before), (first & !mask, after)] {
             ctr::Ctr128BE::<C>::new_from_slices(self.key, &counter.to_be_bytes())
                 .map_err(wrong_size)?
@@ -190,7 +190,7 @@ impl Job<'_> {
             (None, Direction::Encrypt) => Err(failed(
                 "AES-KW wraps 16, 24, 32 or more bytes, in steps of 8",
             )),
-            (None, Direction::Decrypt) => Err(not_decrypted(())),
+            (None, Direction::Decrypt) => Err(decryption_error(())),
         }
     }
 }

@@ -55,27 +55,27 @@ fn algorithm(name: &str) -> Result<Algorithm, Error> {
 /// An unknown algorithm, or a key that does not fit it.
 pub fn sign(name: &str, key: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {
     let random = SystemRandom::new();
-    let rejected = |why| failed(format!("the key cannot be used: {why}"));
-    let not_signed = |_| failed("signing failed");
+    let key_error = |why| failed(format!("the key cannot be used: {why}"));
+    let signing_error = |_| failed("signing failed");
     match algorithm(name)? {
         Algorithm::Hmac(hash) => Ok(hmac::sign(&hmac::Key::new(hash, key), data)
             .as_ref()
             .to_vec()),
         _ if key.len() > KEY_MAX_BYTES => Err(failed("the key is too long")),
         Algorithm::Ecdsa(curve, _) => {
-            let pair = EcdsaKeyPair::from_pkcs8(curve, key, &random).map_err(rejected)?;
-            let signature = pair.sign(&random, data).map_err(not_signed)?;
+            let pair = EcdsaKeyPair::from_pkcs8(curve, key, &random).map_err(key_error)?;
+            let signature = pair.sign(&random, data).map_err(signing_error)?;
             Ok(signature.as_ref().to_vec())
         }
         Algorithm::Ed25519 => {
-            let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(key).map_err(rejected)?;
+            let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(key).map_err(key_error)?;
             Ok(pair.sign(data).as_ref().to_vec())
         }
         Algorithm::Rsa(padding, _) => {
-            let pair = RsaKeyPair::from_pkcs8(key).map_err(rejected)?;
+            let pair = RsaKeyPair::from_pkcs8(key).map_err(key_error)?;
             let mut signature = vec![0; pair.public().modulus_len()];
             let signed = pair.sign(padding, &random, data, &mut signature);
-            signed.map(|()| signature).map_err(not_signed)
+            signed.map(|()| signature).map_err(signing_error)
         }
     }
 }
@@ -97,11 +97,11 @@ pub(super) fn sign_deterministically(
 /// # Errors
 /// An unknown algorithm.
 pub fn verify(name: &str, key: &[u8], data: &[u8], signature: &[u8]) -> Result<bool, Error> {
-    let by = |algorithm| UnparsedPublicKey::new(algorithm, key).verify(data, signature);
+    let verify_with = |algorithm| UnparsedPublicKey::new(algorithm, key).verify(data, signature);
     let verified = match algorithm(name)? {
         Algorithm::Hmac(hash) => hmac::verify(&hmac::Key::new(hash, key), data, signature),
-        Algorithm::Ecdsa(_, algorithm) | Algorithm::Rsa(_, algorithm) => by(algorithm),
-        Algorithm::Ed25519 => by(&signature::ED25519),
+        Algorithm::Ecdsa(_, algorithm) | Algorithm::Rsa(_, algorithm) => verify_with(algorithm),
+        Algorithm::Ed25519 => verify_with(&signature::ED25519),
     };
     Ok(verified.is_ok())
 }

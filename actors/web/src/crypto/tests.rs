@@ -92,7 +92,7 @@ fn aes_matches_the_test_vectors() {
 }
 
 #[test]
-fn the_counter_wraps_within_its_bits_and_never_repeats() {
+fn aes_ctr_counter_wraps_around_but_is_never_reused() {
     let stream = |last: &str, bytes: usize| {
         let iv = base64(&("ab".repeat(15) + last));
         let options = json!({"name": "AES-CTR", "iv": iv, "counterLength": 1});
@@ -168,7 +168,7 @@ fn password_hash_limits_allow_owasp_parameters_and_appear_in_errors() {
         assert!(check(&options).is_ok(), "{options}");
     }
     assert_eq!(check(&scrypt(16384, 16, 1)).unwrap().memory() >> 20, 32);
-    for (options, words) in [
+    for (options, expected_message) in [
         (pbkdf2("SHA-256", 1 << 31, 32), "limit is 3000000"),
         (pbkdf2("SHA-256", 600_000, 4096), "limit is 3000000"),
         (pbkdf2("SHA-256", 1, 5000), "limit is 4096"),
@@ -181,6 +181,6 @@ fn password_hash_limits_allow_owasp_parameters_and_appear_in_errors() {
         (json!({"bcrypt": {"cost": 31}}), "limit is 14"),
     ] {
         let error = check(&options).err().unwrap();
-        assert!(error.message.contains(words), "{options}: {error}");
+        assert!(error.message.contains(expected_message), "{options}: {error}");
     }
 }

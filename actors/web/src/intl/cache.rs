@@ -30,13 +30,13 @@ pub(super) fn cached<Options: DeserializeOwned, Formatter: 'static>(
     if request.options.len() > OPTIONS_MAX_BYTES {
         return Err(Error::range_error("the options are too long"));
     }
-    let found = RECENT.with_borrow_mut(|recent| {
-        let fits =
+    let hit = RECENT.with_borrow_mut(|recent| {
+        let is_match =
             |entry: &Entry| *entry.options == *request.options && entry.formatter.is::<Formatter>();
-        let at = recent.iter().position(fits)?;
+        let at = recent.iter().position(is_match)?;
         recent.remove(at)
     });
-    let entry = match found {
+    let entry = match hit {
         Some(entry) => entry,
         None => Entry {
             options: request.options.into(),

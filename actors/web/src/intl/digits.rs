@@ -46,29 +46,29 @@ pub(super) struct Digits {
 
 impl Digits {
     pub(super) fn round(&self, mut number: Decimal) -> Result<Decimal, Error> {
-        let by_fraction = -i16::from(self.maximum_fraction_digits.unwrap_or(3));
+        let fraction_position = -i16::from(self.maximum_fraction_digits.unwrap_or(3));
         let last_significant =
             |number: &Decimal, digits: u8| number.nonzero_magnitude_start() + 1 - i16::from(digits);
-        let by_significant = self
+        let significant_position = self
             .maximum_significant_digits
             .map(|digits| last_significant(&number, digits));
-        let by_significant =
-            by_significant.filter(|position| match self.rounding_priority.as_str() {
-                "morePrecision" => *position <= by_fraction,
-                "lessPrecision" => *position > by_fraction,
+        let significant_position =
+            significant_position.filter(|position| match self.rounding_priority.as_str() {
+                "morePrecision" => *position <= fraction_position,
+                "lessPrecision" => *position > fraction_position,
                 _ => true,
             });
         let (zeros, increment) = self.increment()?;
-        let position = by_significant.unwrap_or(by_fraction + zeros);
+        let position = significant_position.unwrap_or(fraction_position + zeros);
         number.round_with_mode_and_increment(position, self.mode(), increment);
         number.trim_start();
         number.trim_end();
         number.pad_start(self.minimum_integer_digits.into());
-        let last = match by_significant {
+        let pad_position = match significant_position {
             Some(_) => last_significant(&number, self.minimum_significant_digits),
             None => -i16::from(self.minimum_fraction_digits),
         };
-        number.pad_end(last.min(0));
+        number.pad_end(pad_position.min(0));
         if self.trailing_zero_display == "stripIfInteger" {
             number.trim_end_if_integer();
         }

@@ -44,8 +44,8 @@ pub(super) fn describe(tag: &str) -> Result<Vec<u8>, Error> {
     expander.minimize(&mut minimal);
     // Every language with data has its own names for weekdays. Others fall back to the root locale.
     let weekdays = load::<DatetimeNamesWeekdayV1>(&Baked, &locale, WIDE);
-    let is_own =
-        weekdays.is_ok_and(|found| found.metadata.locale.is_none_or(|used| !used.is_unknown()));
+    let has_locale_data =
+        weekdays.is_ok_and(|response| response.metadata.locale.is_none_or(|resolved| !resolved.is_unknown()));
     let week = WeekInformation::try_new((&locale).into()).map_err(unsupported)?;
     let mut weekend: Vec<u8> = week.weekend().map(|day| day as u8).collect();
     weekend.sort_unstable();
@@ -55,6 +55,6 @@ pub(super) fn describe(tag: &str) -> Result<Vec<u8>, Error> {
         "maximal": maximal.to_string(),
         "minimal": minimal.to_string(),
         "week": {"firstDay": week.first_weekday as u8, "weekend": weekend},
-        "supported": is_own && !locale.id.language.is_unknown(),
+        "supported": has_locale_data && !locale.id.language.is_unknown(),
     }))
 }

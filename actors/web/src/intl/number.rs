@@ -55,9 +55,9 @@ impl Symbols {
         let system = system
             .as_ref()
             .and_then(|system| DataMarkerAttributes::try_from_str(system.as_str()).ok());
-        let with = |system| load::<DecimalSymbolsV1>(&Decimals, locale, system);
+        let load_symbols = |system| load::<DecimalSymbolsV1>(&Decimals, locale, system);
         let symbols =
-            with(system.unwrap_or_default()).or_else(|_| with(DataMarkerAttributes::empty()));
+            load_symbols(system.unwrap_or_default()).or_else(|_| load_symbols(DataMarkerAttributes::empty()));
         let mut symbols = symbols.map_err(unsupported)?.payload;
         if options.use_grouping == "always" {
             // Override the minimum here, because `GroupingStrategy::Always` still follows the locale's minimum.
@@ -148,7 +148,7 @@ fn add_currency(
         load::<CurrencySymbolsV1>(&Dimensions, locale, attributes).ok()
     });
     let code = currency.iso_code();
-    let (symbol, starts, ends) = match symbol.as_ref().map(|symbol| symbol.payload.get()) {
+    let (symbol, starts_with_letter, ends_with_letter) = match symbol.as_ref().map(|symbol| symbol.payload.get()) {
         Some(symbol) => (
             symbol.as_str(),
             symbol.starts_with_letter(),
@@ -161,12 +161,12 @@ fn add_currency(
     let patterns = patterns.payload.get();
     let (unsigned, signed) = match options.currency_sign.as_str() {
         "accounting" => (
-            patterns.get_positive_accounting(starts, ends),
-            patterns.get_negative_accounting(starts, ends),
+            patterns.get_positive_accounting(starts_with_letter, ends_with_letter),
+            patterns.get_negative_accounting(starts_with_letter, ends_with_letter),
         ),
         _ => (
-            patterns.get_positive(starts, ends),
-            patterns.get_negative(starts, ends),
+            patterns.get_positive(starts_with_letter, ends_with_letter),
+            patterns.get_negative(starts_with_letter, ends_with_letter),
         ),
     };
     let fractions = DataProvider::<CurrencyFractionsV1>::load(&Dimensions, DataRequest::default())?;

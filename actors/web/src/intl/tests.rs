@@ -70,13 +70,13 @@ proptest! {
         locale in "(en|ar|ja|th|und|[a-z]{2,3})(-[A-Z]{2})?(-u-(nu-arab|hc-h11|kn|co-phonebk))?",
         number in "-?[0-9]{0,25}(\\.[0-9]{0,25})?(e[-+]?[0-9]{1,6})?",
         pattern in "[GyMLdEcahHKmsSzOvB' .]{0,12}",
-        most in any::<u8>(),
+        max_digits in any::<u8>(),
         increment in 0..30_u16,
     ) {
         let options = json!({
             "locale": locale, "timeZone": "Asia/Kolkata", "pattern": pattern, "compactDisplay": "long",
             "style": "long", "unit": "day", "currency": "EUR",
-            "digits": {"maximumSignificantDigits": most, "roundingIncrement": increment},
+            "digits": {"maximumSignificantDigits": max_digits, "roundingIncrement": increment},
         });
         for name in ["formatDate", "numberPattern", "formatNumber", "sortKey", "plural", "formatRelativeTime"] {
             let _ = run(name, &options, &number);

@@ -31,19 +31,19 @@ struct Options {
 
 /// The sort key of the text in `first`. Comparing keys by code point gives the locale's collation order.
 pub(super) fn sort_key(request: &Request<'_>) -> Result<Vec<u8>, Error> {
-    let collator = cached(request, |given: Options| {
+    let collator = cached(request, |requested: Options| {
         let mut options = CollatorOptions::default();
-        options.strength = Some(match given.sensitivity.as_str() {
+        options.strength = Some(match requested.sensitivity.as_str() {
             "base" | "case" => Strength::Primary,
             "accent" => Strength::Secondary,
             _ => Strength::Tertiary,
         });
-        options.case_level = (given.sensitivity == "case").then_some(CaseLevel::On);
-        options.alternate_handling = given.ignore_punctuation.map(|ignores| match ignores {
+        options.case_level = (requested.sensitivity == "case").then_some(CaseLevel::On);
+        options.alternate_handling = requested.ignore_punctuation.map(|ignores| match ignores {
             true => AlternateHandling::Shifted,
             false => AlternateHandling::NonIgnorable,
         });
-        Collator::try_new(locale::parse(&given.locale)?.into(), options).map_err(unsupported)
+        Collator::try_new(locale::parse(&requested.locale)?.into(), options).map_err(unsupported)
     })?;
     let mut key = Vec::<u8>::new();
     let Ok(()) = collator.write_sort_key_utf8_to(request.first, &mut key);
@@ -77,19 +77,19 @@ pub(super) fn plural(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     })?;
     let (rules, rounding) = &*formatter;
     let number = rounding.round(digits::parse(request.first)?)?;
-    let all: Vec<&str> = rules.categories().map(category_name).collect();
-    json(&(category_name(rules.category_for(&number)), all))
+    let categories: Vec<&str> = rules.categories().map(category_name).collect();
+    json(&(category_name(rules.category_for(&number)), categories))
 }
 
 /// The parts of "in 3 days" for the number in `first`.
 pub(super) fn relative_time(request: &Request<'_>) -> Result<Vec<u8>, Error> {
-    let formatter = cached(request, |given: Options| {
-        let preferences = locale::parse(&given.locale)?.into();
+    let formatter = cached(request, |requested: Options| {
+        let preferences = locale::parse(&requested.locale)?.into();
         let mut options = RelativeTimeFormatterOptions::default();
-        options.numeric = (given.numeric == "auto").then_some(Numeric::Auto);
+        options.numeric = (requested.numeric == "auto").then_some(Numeric::Auto);
         macro_rules! create {
             ($($unit:literal: $long:ident $short:ident $narrow:ident,)*) => {
-                match (given.unit.as_str(), given.style.as_str()) {
+                match (requested.unit.as_str(), requested.style.as_str()) {
                     $(
                         ($unit, "long") => RelativeTimeFormatter::$long(preferences, options),
                         ($unit, "short") => RelativeTimeFormatter::$short(preferences, options),
@@ -117,14 +117,14 @@ pub(super) fn relative_time(request: &Request<'_>) -> Result<Vec<u8>, Error> {
 
 /// The parts of "a, b, and c" for the JSON array in `first`.
 pub(super) fn list(request: &Request<'_>) -> Result<Vec<u8>, Error> {
-    let formatter = cached(request, |given: Options| {
-        let preferences = locale::parse(&given.locale)?.into();
-        let options = ListFormatterOptions::default().with_length(match given.style.as_str() {
+    let formatter = cached(request, |requested: Options| {
+        let preferences = locale::parse(&requested.locale)?.into();
+        let options = ListFormatterOptions::default().with_length(match requested.style.as_str() {
             "short" => ListLength::Short,
             "narrow" => ListLength::Narrow,
             _ => ListLength::Wide,
         });
-        let formatter = match given.r#type.as_str() {
+        let formatter = match requested.r#type.as_str() {
             "disjunction" => ListFormatter::try_new_or(preferences, options),
             "unit" => ListFormatter::try_new_unit(preferences, options),
             _ => ListFormatter::try_new_and(preferences, options),

@@ -72,7 +72,7 @@ pub(super) fn compile(request: &Request<'_>) -> Result<Vec<u8>, Error> {
         pattern.hash,
     ];
     let components =
-        components.map(|one| (one.pattern_string, one.regexp_string, one.group_name_list));
+        components.map(|component| (component.pattern_string, component.regexp_string, component.group_name_list));
     json(&(pattern.has_regexp_groups, components))
 }
 

@@ -54,9 +54,9 @@ proptest! {
         name in one_of("protocol|username|password|hostname|port|pathname|search|hash"),
         part in joined(SYNTAX),
     ) {
-        let whole = format!("{start}{rest}");
-        let init = json!({ name: part, "baseURL": whole });
-        let results = [pattern(json!(whole), true), pattern(init.clone(), false), run("patternInput", init)];
+        let full_url = format!("{start}{rest}");
+        let init = json!({ name: part, "baseURL": full_url });
+        let results = [pattern(json!(full_url), true), pattern(init.clone(), false), run("patternInput", init)];
         for error in results.into_iter().filter_map(Result::err) {
             prop_assert!(!error.message.ends_with("cannot be processed"));
         }
@@ -64,7 +64,7 @@ proptest! {
 }
 
 #[test]
-fn hosts_patterns_and_their_inputs_are_limited() {
+fn oversized_hosts_patterns_and_inputs_are_rejected() {
     assert!(host(&"a".repeat(HOST_MAX_BYTES)).is_some());
     assert!(host(&"a".repeat(HOST_MAX_BYTES + 1)).is_none());
     let error = pattern(json!({ "pathname": "*".repeat(5000) }), true).unwrap_err();
@@ -74,7 +74,7 @@ fn hosts_patterns_and_their_inputs_are_limited() {
 }
 
 #[test]
-fn the_host_compiles_no_regular_expression() {
+fn url_pattern_regexes_are_returned_without_being_compiled() {
     // The `regex` crate would reject the lookahead.
     let pathname = |is_special| {
         let compiled = pattern(json!(r"((?=h)\w+)://h?q"), is_special).unwrap();

@@ -10,6 +10,6 @@ use std::time::Duration;
 
 use orama_tests::setting;
 
-fn length() -> Duration {
+fn duration() -> Duration {
     Duration::from_secs(setting("CLUSTER_SECONDS", setting("MANY_NODES_SECONDS", 2)))
 }

@@ -21,7 +21,7 @@ const ROUNDS: usize = 3;
 /// The goal for the median latency.
 const LATENCY_GOAL: Duration = Duration::from_millis(5);
 /// Messages in the throughput measurement.
-const QUEUED: usize = 5_000;
+const BACKLOG_MESSAGES: usize = 5_000;
 const BATCH: usize = 100;
 
 pub(crate) async fn section() -> anyhow::Result<String> {
@@ -37,8 +37,8 @@ async fn deploy_triggered_echo(cluster: &Cluster, namespace: &str) -> anyhow::Re
     let topic = json!({"topic": "job"});
     let path = "/v1/functions/echo/triggers";
     tenant.json(Method::POST, path, &topic).await.expect(201);
-    let all = (0..cluster.len()).map(|i| cluster.node(i).client_for(&tenant));
-    Ok(all.collect())
+    let clients = (0..cluster.len()).map(|i| cluster.node(i).client_for(&tenant));
+    Ok(clients.collect())
 }
 
 /// Measures the time from a publish to the start of its function, compared with a single-row insert.
@@ -52,7 +52,7 @@ async fn latency(cluster: &Cluster) -> anyhow::Result<String> {
             .await
             .done();
         let body = json!({"topic": "job", "data_base64": STANDARD.encode(b"{\"job\": 17}")});
-        let (mut published, mut rows) = (Vec::new(), Vec::new());
+        let (mut published, mut insert_times) = (Vec::new(), Vec::new());
         for n in 0..MESSAGES {
             published.push(Timestamp::now().0);
             let tenant = &tenants[n % tenants.len()];
@@ -64,19 +64,19 @@ async fn latency(cluster: &Cluster) -> anyhow::Result<String> {
                 .exec("INSERT INTO t VALUES ('{\"job\": 17}')", Vec::new())
                 .await
                 .done();
-            rows.push(u64::try_from(started_at.elapsed().as_nanos())?);
+            insert_times.push(u64::try_from(started_at.elapsed().as_nanos())?);
         }
         let start_times = start_times(&tenants[0], MESSAGES).await?;
         let delays = published
             .iter()
             .zip(start_times)
             .map(|(at, start)| start.saturating_sub(*at) * 1_000);
-        let (delays, rows) = (Latencies::new(delays.collect()), Latencies::new(rows));
+        let (delays, insert_times) = (Latencies::new(delays.collect()), Latencies::new(insert_times));
         let row = [
             delays.percentile(0.5),
             delays.percentile(0.99),
-            rows.percentile(0.5),
-            rows.percentile(0.99),
+            insert_times.percentile(0.5),
+            insert_times.percentile(0.99),
         ];
         for (column, value) in columns.iter_mut().zip(row) {
             column.push(value.as_secs_f64());
@@ -122,7 +122,7 @@ async fn throughput(cluster: &Cluster) -> anyhow::Result<String> {
     let message = json!({"topic": "job", "data_base64": STANDARD.encode(b"{}")});
     let batch = json!({"messages": vec![message; BATCH]});
     let started_at = Instant::now();
-    for n in 0..QUEUED / BATCH {
+    for n in 0..BACKLOG_MESSAGES / BATCH {
         let tenant = &tenants[n % tenants.len()];
         let path = "/v1/pubsub/publish-batch";
         tenant.json(Method::POST, path, &batch).await.expect(200);
@@ -141,20 +141,20 @@ async fn throughput(cluster: &Cluster) -> anyhow::Result<String> {
         }
         handled
     };
-    while handled().await < (QUEUED + ROUNDS * MESSAGES) as f64 {
+    while handled().await < (BACKLOG_MESSAGES + ROUNDS * MESSAGES) as f64 {
         ensure!(
             started_at.elapsed() < Duration::from_secs(300),
             "the queue is not emptied"
         );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let all = started_at.elapsed();
+    let total_time = started_at.elapsed();
     Ok(format!(
         "## Event throughput\n\n\
-         {QUEUED} messages are published to three nodes in batches of {BATCH}, and each triggers an echo.\n\n\
+         {BACKLOG_MESSAGES} messages are published to three nodes in batches of {BATCH}, and each triggers an echo.\n\n\
          | All published after | All handled after | Events/s |\n|---|---|---|\n| {} | {} | **{:.0}** |\n",
         format_duration(published),
-        format_duration(all),
-        QUEUED as f64 / all.as_secs_f64()
+        format_duration(total_time),
+        BACKLOG_MESSAGES as f64 / total_time.as_secs_f64()
     ))
 }

@@ -39,22 +39,22 @@ async fn measure() -> anyhow::Result<String> {
     let client = reqwest::Client::builder().no_proxy().build()?;
     fetch_directly(&client, &url).await?;
 
-    let (mut direct, mut guests) = (Vec::new(), Vec::new());
+    let (mut direct, mut via_guest) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         direct.push(fetch_directly(&client, &url).await?.as_secs_f64());
-        guests.push(fetch_through_guest(&engine, &guest).await?.as_secs_f64());
+        via_guest.push(fetch_through_guest(&engine, &guest).await?.as_secs_f64());
     }
-    let (direct, guests) = (median(direct), median(guests));
-    let row = |seconds: f64| format_duration(Duration::from_secs_f64(seconds.max(0.0)));
+    let (direct, via_guest) = (median(direct), median(via_guest));
+    let format_seconds = |seconds: f64| format_duration(Duration::from_secs_f64(seconds.max(0.0)));
     Ok(format!(
         "## Outbound HTTP\n\n\
          Sequential GETs of 15 bytes from a loopback server, on one connection. Medians of {ROUNDS} rounds of \
          {REQUESTS} requests.\n\n| Client | Time per request |\n|---|---|\n| The HTTP library alone | {} |\n\
          | `http_fetch` | {} |\n| Overhead | **{}** |\n\n{}",
-        row(direct),
-        row(guests),
-        row(guests - direct),
-        goal("overhead under 50 µs", guests - direct < 50e-6),
+        format_seconds(direct),
+        format_seconds(via_guest),
+        format_seconds(via_guest - direct),
+        goal("overhead under 50 µs", via_guest - direct < 50e-6),
     ))
 }
 
@@ -62,7 +62,7 @@ async fn fetch_directly(client: &reqwest::Client, url: &str) -> anyhow::Result<D
     let started_at = Instant::now();
     for _ in 0..REQUESTS {
         let body = client.get(url).send().await?.bytes().await?;
-        ensure!(body.len() == 15, "another answer: {body:?}");
+        ensure!(body.len() == 15, "unexpected body: {body:?}");
     }
     Ok(started_at.elapsed() / REQUESTS)
 }

@@ -39,8 +39,8 @@ pub(crate) async fn generate(address: &str, path: &str, seconds: &str) -> anyhow
         Ok(credential) => load::Request::post(path, &credential, BODY),
         Err(_) => load::Request::get(path),
     };
-    let length = Duration::from_secs_f64(seconds.parse()?);
-    let measured = load::measure(address.parse()?, &request, CONNECTIONS, length).await?;
+    let duration = Duration::from_secs_f64(seconds.parse()?);
+    let measured = load::measure(address.parse()?, &request, CONNECTIONS, duration).await?;
     let nanos = |fraction| measured.latencies.percentile(fraction).as_nanos();
     println!("{} {} {}", measured.per_second, nanos(0.5), nanos(0.99));
     Ok(())

@@ -51,12 +51,12 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 
 async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
     let rounds = setting("JAVASCRIPT_ROUNDS", 3);
-    let length = Duration::from_secs(setting("JAVASCRIPT_SECONDS", 1));
+    let duration = Duration::from_secs(setting("JAVASCRIPT_SECONDS", 1));
     let mut table = format!(
         "## JavaScript\n\n\
          One node and one workerd process run the same code on {CONNECTIONS} keep-alive connections. Medians of \
          {rounds} rounds of {} s.\n\n| Function | Requests/s | workerd | Ratio |\n|---|---|---|---|\n",
-        length.as_secs()
+        duration.as_secs()
     );
     let mut goals = String::new();
     for (name, source, baseline) in [
@@ -72,11 +72,11 @@ async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
         let to_workerd = Request::send("POST", "/", None, BODY);
         let (mut rates, mut baseline_rates, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..rounds {
-            let baseline = load::measure(workerd.addr, &to_workerd, CONNECTIONS, length).await?;
-            let ours = load::measure(node.addr(), &to_node, CONNECTIONS, length).await?;
-            rates.push(ours.per_second);
+            let baseline = load::measure(workerd.addr, &to_workerd, CONNECTIONS, duration).await?;
+            let measured = load::measure(node.addr(), &to_node, CONNECTIONS, duration).await?;
+            rates.push(measured.per_second);
             baseline_rates.push(baseline.per_second);
-            ratios.push(ours.per_second / baseline.per_second);
+            ratios.push(measured.per_second / baseline.per_second);
         }
         let [rate, baseline, ratio] = [rates, baseline_rates, ratios].map(median);
         writeln!(
@@ -100,22 +100,22 @@ async fn many_scripts(node: &Node, first_deploy: &str) -> anyhow::Result<String>
     let call = async |n: u64| {
         let started_at = Instant::now();
         let reply = tenant.invoke(&format!("f{n}"), BODY).await;
-        ensure!(reply.body == BODY, "f{n} answered {reply:?}");
+        ensure!(reply.body == BODY, "f{n} returned {reply:?}");
         Ok(started_at.elapsed().as_secs_f64())
     };
-    let (mut deploys, mut firsts, mut seconds, mut rounds) = (vec![], vec![], vec![], vec![]);
+    let (mut deploys, mut first_calls, mut second_calls, mut rounds) = (vec![], vec![], vec![], vec![]);
     for n in 0..count {
         let module = guests::script(&format!("export const n = {n};\n{ECHO}"));
         let started_at = Instant::now();
         tenant.deploy(Deploy::new(&format!("f{n}"), &module)).await;
         deploys.push(started_at.elapsed().as_secs_f64());
-        firsts.push(call(n).await?);
-        seconds.push(call(n).await?);
+        first_calls.push(call(n).await?);
+        second_calls.push(call(n).await?);
     }
     for n in 0..count {
         rounds.push(call(n).await?);
     }
-    let times = [deploys, firsts, seconds, rounds].map(median);
+    let times = [deploys, first_calls, second_calls, rounds].map(median);
     let [deploy, first, second, round] =
         times.map(|time| format_duration(Duration::from_secs_f64(time)));
     let (memory, disk) = (
@@ -143,8 +143,8 @@ fn disk_bytes(dir: &Path) -> std::io::Result<u64> {
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
         bytes += match entry.metadata() {
-            Ok(found) if found.is_dir() => disk_bytes(&entry.path())?,
-            Ok(found) => found.blocks() * 512,
+            Ok(metadata) if metadata.is_dir() => disk_bytes(&entry.path())?,
+            Ok(metadata) => metadata.blocks() * 512,
             // The node has removed it meanwhile.
             Err(_) => 0,
         };

@@ -35,7 +35,7 @@ const JAVASCRIPT: &str = r#"export default {
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = setting("LANGUAGES_ROUNDS", 3);
-    let length = Duration::from_secs(setting("LANGUAGES_SECONDS", 1));
+    let duration = Duration::from_secs(setting("LANGUAGES_SECONDS", 1));
     let mut modules = vec![
         ("C echo".to_owned(), guests::c("echo")),
         ("Go without the SDK".to_owned(), guests::go("spec_minimal")),
@@ -74,23 +74,23 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          with the latencies of the last round.\n\n\
          | Function | Start | Requests/s | p50 | p99 | Ratio to workerd |\n|---|---|---|---|---|---|\n",
         workerd.version,
-        length.as_secs()
+        duration.as_secs()
     );
-    let script = Request::send("POST", "/", None, BODY);
+    let workerd_request = Request::send("POST", "/", None, BODY);
     let mut row = async |name: &str, start: &str, request: Request| {
-        let (mut rates, mut ratios, mut last) = (Vec::new(), Vec::new(), String::new());
+        let (mut rates, mut ratios, mut last_columns) = (Vec::new(), Vec::new(), String::new());
         for _ in 0..rounds {
-            let baseline = load::measure(workerd.addr, &script, CONNECTIONS, length).await?;
-            let ours = load::measure(node.addr(), &request, CONNECTIONS, length).await?;
-            rates.push(ours.per_second);
-            ratios.push(ours.per_second / baseline.per_second);
-            last = ours.columns();
+            let baseline = load::measure(workerd.addr, &workerd_request, CONNECTIONS, duration).await?;
+            let measured = load::measure(node.addr(), &request, CONNECTIONS, duration).await?;
+            rates.push(measured.per_second);
+            ratios.push(measured.per_second / baseline.per_second);
+            last_columns = measured.columns();
         }
-        let tails = last.split_once(" | ").map_or("", |(_, tails)| tails);
+        let latency_columns = last_columns.split_once(" | ").map_or("", |(_, latency_columns)| latency_columns);
         let (rate, ratio) = (median(rates), median(ratios));
         writeln!(
             table,
-            "| {name} | {start} | {rate:.0} | {tails} | **{ratio:.2}** |"
+            "| {name} | {start} | {rate:.0} | {latency_columns} | **{ratio:.2}** |"
         )?;
         anyhow::Ok(ratio)
     };
@@ -103,11 +103,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             let start = compiled::wait_for_snapshot(&tenant, &function, invoke).await?;
             let path = format!("/v1/functions/{function}/invoke");
             let ratio = row(name, &start, Request::post(&path, &tenant.credential, BODY)).await?;
-            for (language, least) in [(GO, 1.0), (TINYGO, 1.5)] {
+            for (language, min_ratio) in [(GO, 1.0), (TINYGO, 1.5)] {
                 if snapshot && name == language {
                     goals += &goal(
-                        &format!("{name} at least {least:.1} of workerd"),
-                        ratio >= least,
+                        &format!("{name} at least {min_ratio:.1} of workerd"),
+                        ratio >= min_ratio,
                     );
                 }
             }
@@ -131,7 +131,7 @@ fn in_process(modules: &[(String, Vec<u8>)]) -> anyhow::Result<String> {
     );
     let mut goals = String::new();
     for (name, module) in modules {
-        let p50 = |begin| anyhow::Ok(calls(module, BODY, begin, CALLS)?.percentile(0.5));
+        let p50 = |mode| anyhow::Ok(calls(module, BODY, mode, CALLS)?.percentile(0.5));
         let Ok(snapshot) = p50(StartMode::Snapshot) else {
             writeln!(text, "| {name} | | no snapshot | |")?;
             continue;
@@ -144,11 +144,11 @@ fn in_process(modules: &[(String, Vec<u8>)]) -> anyhow::Result<String> {
             format_duration(plain),
             format_duration(snapshot)
         )?;
-        for (language, least) in [(GO, 5.0), (TINYGO, 6.0)] {
+        for (language, min_ratio) in [(GO, 5.0), (TINYGO, 6.0)] {
             if name == language {
                 goals += &goal(
-                    &format!("{name} at least {least} times faster"),
-                    speedup >= least,
+                    &format!("{name} at least {min_ratio} times faster"),
+                    speedup >= min_ratio,
                 );
             }
         }

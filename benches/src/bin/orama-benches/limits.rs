@@ -68,14 +68,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          | Load goes to | Sent per second | Admitted: mean | Lowest | Highest |\n|---|---|---|---|---|\n",
         flood.per_second
     );
-    let mut is_within = true;
+    let mut is_within_tolerance = true;
     for (name, spread) in SPREADS {
         tokio::time::sleep(Duration::from_secs(3)).await;
         let (sent, mut admitted) = flood.run(spread).await?;
         admitted.sort_unstable();
         let (lowest, highest) = (admitted[0], admitted[admitted.len() - 1]);
         let mean = admitted.iter().sum::<u64>() / seconds;
-        is_within &= (270..=330).contains(&mean);
+        is_within_tolerance &= (270..=330).contains(&mean);
         writeln!(
             text,
             "| {name} | {} | **{mean}** | {lowest} | {highest} |",
@@ -101,7 +101,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         format_duration(Duration::from_secs_f64(flooded)),
         flooded / quiet
     )?;
-    text += &goal("270 to 330 admitted per second on average", is_within);
+    text += &goal("270 to 330 admitted per second on average", is_within_tolerance);
     text += &goal(
         "another tenant's p99 within twice its quiet value",
         flooded <= 2.0 * quiet,

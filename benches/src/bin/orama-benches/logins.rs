@@ -14,7 +14,7 @@ const PASSWORD_IN_BASE64: &str = "Y29ycmVjdCBob3JzZQ==";
 const USERS: [usize; 2] = [1, 32];
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = Duration::from_secs(setting("LOGINS_SECONDS", 3));
+    let duration = Duration::from_secs(setting("LOGINS_SECONDS", 3));
     let node = Node::start().await;
     let (shop, other) = (node.tenant("shop").await, node.tenant("other").await);
     shop.deploy(Deploy::new("login", &guest(&stored_hash(&shop).await?)))
@@ -23,18 +23,18 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let login = Request::post("/v1/functions/login/invoke", &shop.credential, b"");
     let echo = Request::post("/v1/functions/echo/invoke", &other.credential, b"{}");
 
-    let alone = measure(node.addr(), &echo, 1, length).await?;
+    let alone = measure(node.addr(), &echo, 1, duration).await?;
     let mut text = format!(
         "## Logins\n\nA login verifies a password with Argon2id and signs a JWT. Meanwhile, one client of another \
-         namespace invokes an echo on the same node. Each row takes {length:?}.\n\n\
+         namespace invokes an echo on the same node. Each row takes {duration:?}.\n\n\
          | Concurrent logins | Logins/s | p50 | p99 | Echoes/s | p50 | p99 |\n|---|---|---|---|---|---|---|\n\
          | 0 | | | | {} |\n",
         alone.columns()
     );
     for users in USERS {
         let (logins, echoes) = tokio::try_join!(
-            measure(node.addr(), &login, users, length),
-            measure(node.addr(), &echo, 1, length),
+            measure(node.addr(), &login, users, duration),
+            measure(node.addr(), &echo, 1, duration),
         )?;
         text += &format!(
             "| {users} | {} | {} |\n",

@@ -8,6 +8,6 @@ use std::time::Duration;
 
 use orama_tests::setting;
 
-fn length() -> Duration {
+fn duration() -> Duration {
     Duration::from_secs(setting("PUBSUB_SECONDS", setting("MESSAGES_SECONDS", 1)))
 }

@@ -22,7 +22,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     for (name, reads) in FUNCTIONS {
         tenant.deploy(Deploy::new(name, &echo(reads))).await;
         let reply = tenant.invoke(name, BODY).await;
-        ensure!(reply.output() == BODY, "the echo answered {reply:?}");
+        ensure!(reply.output() == BODY, "the echo returned {reply:?}");
         let path = format!("/v1/invoke/bench/{name}/items/7?colour=red");
         requests.push(Request::post(&path, &tenant.credential, BODY));
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use orama_tests::setting;
 
-fn length() -> Duration {
+fn duration() -> Duration {
     Duration::from_secs(setting("SCALING_SECONDS", 3))
 }
 

@@ -23,13 +23,13 @@ const CONNECTIONS: usize = 32;
 
 struct Rounds {
     count: u64,
-    length: Duration,
+    duration: Duration,
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = Rounds {
         count: setting("SHOP_ROUNDS", 3).max(1),
-        length: Duration::from_millis(setting("SHOP_MILLIS", 700)),
+        duration: Duration::from_millis(setting("SHOP_MILLIS", 700)),
     };
     let functions = servers::functions()?;
     let (workerd, node) = (servers::workerd().await?, servers::node().await?);
@@ -46,7 +46,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          linearizable.\n\n\
          Each route is requested on {CONNECTIONS} keep-alive connections, and every response body is checked. \
          Medians of {} interleaved rounds of {:?}, after one round to warm up. Ratios are computed per round.\n",
-        workerd.version, node.version, rounds.count, rounds.length
+        workerd.version, node.version, rounds.count, rounds.duration
     );
     let sizes = std::env::var("SHOP_NODES").unwrap_or_else(|_| "1,3".into());
     for size in sizes.split(',') {
@@ -105,7 +105,7 @@ async fn measure(
     for round in 0..=rounds.count {
         for (server, server_rounds) in servers.iter().zip(&mut all) {
             let request = route.request(&server.prefix);
-            let measured = load::spread(&server.addrs, &request, CONNECTIONS, rounds.length).await;
+            let measured = load::spread(&server.addrs, &request, CONNECTIONS, rounds.duration).await;
             let measured = measured.with_context(|| format!("{}: {}", server.name, route.name))?;
             if round > 0 {
                 server_rounds.push(measured);
@@ -142,9 +142,9 @@ fn throughput(servers: &[Server], results: &[(Route, Measurements)]) -> anyhow::
             )?;
             // Goals apply only to a single node, because the baselines are single processes.
             if server.has_goals && server.addrs.len() == 1 {
-                let (name, least) = (server.name, route.goal);
-                let text = format!("{}, {name}, at least {least} of workerd", route.name);
-                goals += &goal(&text, workerd_ratio >= least);
+                let (name, min_ratio) = (server.name, route.goal);
+                let text = format!("{}, {name}, at least {min_ratio} of workerd", route.name);
+                goals += &goal(&text, workerd_ratio >= min_ratio);
             }
         }
         writeln!(table, " {:.0} | {:.0} |", rate(workerd), rate(node))?;

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 pub(crate) const VALUE_BYTES: usize = 100;
 
 /// How long each figure is measured.
-pub(crate) fn length() -> Duration {
+pub(crate) fn duration() -> Duration {
     Duration::from_secs(setting("SQL_SECONDS", 2).max(1))
 }
 

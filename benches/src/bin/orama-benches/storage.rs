@@ -120,7 +120,7 @@ async fn transfers(tenant: &Tenant, count: usize) -> anyhow::Result<String> {
             while let Some(chunk) = chunks.next().await {
                 bytes += chunk?.len();
             }
-            ensure!(bytes == FILE_BYTES, "{bytes} bytes came");
+            ensure!(bytes == FILE_BYTES, "{bytes} bytes were downloaded");
             rates.push(rate(started_at));
         }
     }

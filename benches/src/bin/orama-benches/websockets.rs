@@ -50,7 +50,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         .await?;
     drop(open);
     let bare = BaselineServer::start()?;
-    let (floor, open) = memory_per_socket(bare.process.id(), &bare.echo, STATELESS_SOCKETS).await?;
+    let (baseline_kib, open) = memory_per_socket(bare.process.id(), &bare.echo, STATELESS_SOCKETS).await?;
     drop(open);
     Ok(format!(
         "{text}\n## Idle WebSockets\n\n\
@@ -58,7 +58,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          | Server | Connections | Memory per connection |\n|---|---|---|\n\
          | Function | {STATELESS_SOCKETS} | **{plain:.1} KiB** |\n\
          | `ws_persistent` function | {PERSISTENT_SOCKETS} | **{persistent:.1} KiB** |\n\
-         | actix-ws | {STATELESS_SOCKETS} | {floor:.1} KiB |\n\n{}",
+         | actix-ws | {STATELESS_SOCKETS} | {baseline_kib:.1} KiB |\n\n{}",
         goal("under 20 KiB without `ws_persistent`", plain < 20.0),
     ))
 }
@@ -81,11 +81,11 @@ impl EchoNode {
             .deploy(persistent.metadata("ws_persistent", json!(true)))
             .await;
         tenant.deploy(Deploy::new("plain", &guests::echo())).await;
-        let at = |function: &str| {
+        let exchange_for = |function: &str| {
             let path = format!("/v1/functions/{function}/ws?api_key={}", tenant.credential);
             echo(cluster.node(0).addr(), &path, FRAME_BYTES)
         };
-        let (plain, persistent) = (at("plain"), at("persistent"));
+        let (plain, persistent) = (exchange_for("plain"), exchange_for("persistent"));
         Self {
             cluster,
             plain,
@@ -204,8 +204,8 @@ async fn memory_per_socket(
     let before = resident_kib(process)?;
     let mut open = Vec::new();
     while open.len() < count {
-        let more = (0..100).map(|_| exchange.open());
-        open.extend(try_join_all(more).await?);
+        let batch = (0..100).map(|_| exchange.open());
+        open.extend(try_join_all(batch).await?);
     }
     Ok(((resident_kib(process)? - before) / count as f64, open))
 }

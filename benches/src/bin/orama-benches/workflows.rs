@@ -73,8 +73,8 @@ impl WorkflowNode {
         while self.has_runs("running").await {
             sleep(Duration::from_millis(500)).await;
         }
-        let has_ended = self.has_runs("failed").await;
-        ensure!(!has_ended && self.has_runs("sleeping").await, "runs failed");
+        let has_failed_runs = self.has_runs("failed").await;
+        ensure!(!has_failed_runs && self.has_runs("sleeping").await, "runs failed");
         Ok(())
     }
 
@@ -119,7 +119,7 @@ impl WorkflowNode {
             request.send().await?.error_for_status()?;
             self.start_run(input).await?;
         }
-        let (database, started_at, mut kinds) = (
+        let (database, started_at, mut latencies_by_kind) = (
             Database::for_tenant(&self.tenant),
             Instant::now(),
             Vec::new(),
@@ -136,9 +136,9 @@ impl WorkflowNode {
             };
             let nanos = |row: &Value| Some(row["millis"].as_u64()? * 1_000_000);
             let nanos: Option<Vec<u64>> = rows.iter().map(nanos).collect();
-            kinds.push(Latencies::new(nanos.context("a timer woke early")?));
+            latencies_by_kind.push(Latencies::new(nanos.context("a timer woke early")?));
         }
-        Ok(kinds)
+        Ok(latencies_by_kind)
     }
 
     fn cpu_seconds(&self) -> anyhow::Result<f64> {
@@ -168,13 +168,13 @@ async fn idle(
     when: &str,
     nodes: [(&WorkflowNode, u64); 2],
 ) -> anyhow::Result<(f64, f64)> {
-    let length = Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1));
-    sleep(length / 2).await;
+    let duration = Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1));
+    sleep(duration / 2).await;
     let before = [nodes[0].0.cpu_seconds()?, nodes[1].0.cpu_seconds()?];
-    sleep(length).await;
+    sleep(duration).await;
     let mut costs = Vec::new();
     for ((node, runs), before) in nodes.into_iter().zip(before) {
-        let cpu = 100.0 * (node.cpu_seconds()? - before) / length.as_secs_f64();
+        let cpu = 100.0 * (node.cpu_seconds()? - before) / duration.as_secs_f64();
         let (memory, size) = (node.anonymous_memory()?, node.database_size().await?);
         writeln!(
             text,
@@ -244,8 +244,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     );
     empty.time("do").await?;
     full.time("do").await?;
-    let plain = sleeping.min(PLAIN_MAX);
-    empty.warm_caches(plain).await?;
+    let plain_invocations = sleeping.min(PLAIN_MAX);
+    empty.warm_caches(plain_invocations).await?;
     let started_at = Instant::now();
     full.fill(sleeping).await?;
     let rate = sleeping as f64 / started_at.elapsed().as_secs_f64();
@@ -253,7 +253,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut text = format!(
         "## Workflows\n\n\
          Two single nodes have the same JavaScript function, with `reuse: true`. On one of them, {CLIENTS} clients \
-         start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. The other one serves {plain} \
+         start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. The other one serves {plain_invocations} \
          invocations that write two rows, since any traffic fills caches. A burst also leaves memory in the \
          allocator, so both nodes are measured again after a restart and one more run.\n\n\
          | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Files of the database |\n\
@@ -277,11 +277,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         WAKE_INTERVAL.as_millis()
     )?;
     let (names, mut max_lateness) = (["Sleeping run", "Delayed invocation"], Duration::ZERO);
-    for (name, late) in names.into_iter().zip(full.lateness().await?) {
+    for (name, lateness) in names.into_iter().zip(full.lateness().await?) {
         let [p50, p99, max] =
-            [0.5, 0.99, 1.0].map(|fraction| format_duration(late.percentile(fraction)));
+            [0.5, 0.99, 1.0].map(|fraction| format_duration(lateness.percentile(fraction)));
         writeln!(text, "| {name} | {p50} | {p99} | {max} |")?;
-        max_lateness = max_lateness.max(late.percentile(1.0));
+        max_lateness = max_lateness.max(lateness.percentile(1.0));
     }
 
     let mut times = [Vec::new(), Vec::new(), Vec::new()];

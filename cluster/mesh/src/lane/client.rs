@@ -44,7 +44,7 @@ pub struct Client {
 
 #[derive(Default)]
 struct Calls {
-    next: u64,
+    next_id: u64,
     pending: HashMap<u64, Pending>,
     closed: bool,
 }
@@ -93,8 +93,8 @@ impl Client {
             service: service as u8,
             timeout_ms: millis(deadline - now),
         };
-        if let Err((full, body)) = self.outbox.try_push(head, body) {
-            let pushed = match full {
+        if let Err((error, body)) = self.outbox.try_push(head, body) {
+            let pushed = match error {
                 PushError::Closed => Err(PushError::Closed),
                 PushError::Full => timeout_at(deadline.into(), self.outbox.push(head, body))
                     .await
@@ -133,8 +133,8 @@ impl Client {
             return Err(Failure::Busy);
         }
         let (sender, response) = oneshot::channel();
-        let id = calls.next;
-        calls.next += 1;
+        let id = calls.next_id;
+        calls.next_id += 1;
         calls.pending.insert(
             id,
             Pending {

@@ -169,9 +169,9 @@ impl Server {
                 return Err(FrameError::Unexpected("a request with a duplicate id"));
             }
             // An idle lane accepts a body of any valid size.
-            let full = running.calls.len() >= slot_count(self.lane)
+            let is_full = running.calls.len() >= slot_count(self.lane)
                 || (running.bytes > 0 && running.bytes + bytes > self.lane.bytes_max());
-            if full || running.closed {
+            if is_full || running.closed {
                 return Ok(false);
             }
         }

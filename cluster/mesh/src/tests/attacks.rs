@@ -18,7 +18,7 @@ use super::*;
 struct Member {
     lanes: Vec<(Lane, Stream)>,
     /// The streams on which the victim sends its requests.
-    theirs: Vec<(Lane, Stream)>,
+    inbound_lanes: Vec<(Lane, Stream)>,
     /// Done when the connection has ended.
     ended: tokio::task::JoinHandle<()>,
 }
@@ -44,17 +44,17 @@ async fn join(victim: &Node) -> Member {
             SwarmEvent::ConnectionClosed { .. }
         ) {}
     });
-    let (mut lanes, mut theirs) = (Vec::new(), Vec::new());
-    while lanes.len() + theirs.len() < 8 {
+    let (mut lanes, mut inbound_lanes) = (Vec::new(), Vec::new());
+    while lanes.len() + inbound_lanes.len() < 8 {
         match streams.recv().await.unwrap() {
             Opened::Stream(lane, Direction::Outbound, stream) => lanes.push((lane, stream)),
-            Opened::Stream(lane, Direction::Inbound, stream) => theirs.push((lane, stream)),
+            Opened::Stream(lane, Direction::Inbound, stream) => inbound_lanes.push((lane, stream)),
             Opened::Rejected(lane) => panic!("{lane:?}"),
         }
     }
     Member {
         lanes,
-        theirs,
+        inbound_lanes,
         ended,
     }
 }
@@ -86,8 +86,8 @@ impl Member {
             .unwrap();
         assert_eq!(response, [4, 0, 0, 0, 1, 1, 0, 0]);
         // The victim's own hello is its first call on its lane.
-        let theirs = self.theirs.iter_mut();
-        let (_, heartbeat) = theirs
+        let inbound_lanes = self.inbound_lanes.iter_mut();
+        let (_, heartbeat) = inbound_lanes
             .into_iter()
             .find(|(lane, _)| *lane == Lane::Heartbeat)
             .unwrap();
@@ -151,7 +151,7 @@ async fn unauthenticated_connections_are_closed_without_data() {
 async fn protocol_violation_closes_the_link() {
     let (a, b) = pair().await;
     b.mesh.serve(Service::Invoke, echo());
-    let twice = [
+    let duplicate_requests = [
         request(7, Service::Invoke, b"x"),
         request(7, Service::Invoke, b"x"),
     ]
@@ -164,7 +164,7 @@ async fn protocol_violation_closes_the_link() {
         ("frame_malformed", Lane::Consensus, &[3, 0, 0, 0, 2, 2, 0]),
         ("frame_malformed", Lane::Calls, &[0, 0, 0, 0]),
         ("frame_unexpected", Lane::Calls, &[4, 0, 0, 0, 1, 1, 0, 0]),
-        ("frame_unexpected", Lane::Calls, &twice),
+        ("frame_unexpected", Lane::Calls, &duplicate_requests),
         ("greeting_malformed", Lane::Heartbeat, &mut message),
     ];
     // Block the calls, so that the first request is still running when its duplicate arrives.
@@ -198,7 +198,7 @@ async fn calls_before_the_hello_are_rejected() {
     assert_eq!(response, [4, 0, 0, 0, 1, 1, 1, 2]);
     // The link is closed when the handshake times out.
     member.until_disconnected().await;
-    b.until_metrics("it", |metrics| metrics.closed_links("not_introduced") == 1)
+    b.until_metrics("the handshake timeout", |metrics| metrics.closed_links("not_introduced") == 1)
         .await;
 }
 
@@ -206,24 +206,24 @@ async fn calls_before_the_hello_are_rejected() {
 async fn peer_that_stops_reading_is_throttled_and_disconnected() {
     let (a, b) = pair().await;
     let running = Arc::new(AtomicUsize::new(0));
-    let most = Arc::new(AtomicUsize::new(0));
-    let (now, peak) = (Arc::clone(&running), Arc::clone(&most));
+    let peak_running = Arc::new(AtomicUsize::new(0));
+    let (in_flight, peak) = (Arc::clone(&running), Arc::clone(&peak_running));
     b.mesh.serve(
         Service::Invoke,
         Arc::new(Serve(move |_| {
-            let (now, peak) = (Arc::clone(&now), Arc::clone(&peak));
+            let (in_flight, peak) = (Arc::clone(&in_flight), Arc::clone(&peak));
             async move {
-                peak.fetch_max(now.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
+                peak.fetch_max(in_flight.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
                 tokio::task::yield_now().await;
-                now.fetch_sub(1, Ordering::Relaxed);
+                in_flight.fetch_sub(1, Ordering::Relaxed);
                 Ok(vec![7; 60 << 10].into())
             }
         })),
     );
     let mut member = join(&b).await;
     member.handshake().await;
-    let from = b.mesh.shared.links.connections(None);
-    let link = from.iter().find(|link| link.node != a.id).unwrap();
+    let links = b.mesh.shared.links.connections(None);
+    let link = links.iter().find(|link| link.node != a.id).unwrap();
     let write = async {
         for id in 0..10_000 {
             let frame = request(id, Service::Invoke, &[1; 100]);
@@ -246,7 +246,7 @@ async fn peer_that_stops_reading_is_throttled_and_disconnected() {
     };
     assert!(["stalled", "silent"].contains(&end.reason), "{end:?}");
     let slots = Lane::Heartbeat.in_flight_max() * 2;
-    assert!(most.load(Ordering::Relaxed) <= slots, "{most:?}");
+    assert!(peak_running.load(Ordering::Relaxed) <= slots, "{peak_running:?}");
     a.call(&b, Lane::Heartbeat, "x").await.unwrap();
     assert!(a.mesh.linked(b.id));
 }

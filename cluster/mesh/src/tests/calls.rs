@@ -108,7 +108,7 @@ async fn a_dropped_call_stops_its_handler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deadline_ends_call_and_handler() {
+async fn expired_deadline_fails_the_call_and_cancels_its_handler() {
     let (a, b) = pair().await;
     let gate = Gate::serve(&b.mesh);
     let deadline = Instant::now() + Duration::from_millis(200);
@@ -133,21 +133,21 @@ async fn a_deadline_ends_call_and_handler() {
 async fn calls_beyond_the_lane_limit_are_rejected_as_busy() {
     let (a, b) = pair().await;
     let gate = Gate::serve(&b.mesh);
-    let (most, more) = (Lane::Bulk.in_flight_max(), 3);
-    let calls = (0..most + more).map(|_| a.call(&b, Lane::Bulk, "x"));
+    let (slots, excess) = (Lane::Bulk.in_flight_max(), 3);
+    let calls = (0..slots + excess).map(|_| a.call(&b, Lane::Bulk, "x"));
     let calls = futures::future::join_all(calls);
     let release = async {
-        for _ in 0..most {
+        for _ in 0..slots {
             assert_eq!(gate.next().await, "began");
         }
-        for _ in 0..most {
+        for _ in 0..slots {
             gate.go.notify_one();
             assert_eq!(gate.next().await, "done");
         }
     };
     let (results, ()) = tokio::join!(calls, release);
-    let taken = results.iter().filter(|result| result.is_ok()).count();
-    assert_eq!(taken, most);
+    let accepted = results.iter().filter(|result| result.is_ok()).count();
+    assert_eq!(accepted, slots);
     for rejected in results.into_iter().filter_map(Result::err) {
         assert_eq!(rejected, CallError::Busy(b.id));
     }

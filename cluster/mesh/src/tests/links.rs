@@ -26,9 +26,9 @@ async fn nodes_that_share_any_secret_connect() {
     let both = [format!("{OLD},{NEW}"), format!("{NEW},{OLD}")];
     let old = [OLD, &both[0], &both[1]];
     let new = [NEW, &both[0], &both[1]];
-    for known in [old, new] {
-        for (i, left) in known.iter().enumerate() {
-            for right in &known[i..] {
+    for secrets in [old, new] {
+        for (i, left) in secrets.iter().enumerate() {
+            for right in &secrets[i..] {
                 let (a, b) = (start_with(left).await, start_with(right).await);
                 let found = find(&a, &b).await.unwrap();
                 assert_eq!(found.id, b.id);
@@ -51,7 +51,7 @@ async fn wrong_secret_fails_admission_on_both_sides() {
         metrics.admissions("refused") == 1
     })
     .await;
-    b.until_metrics("the secret", |metrics| {
+    b.until_metrics("the wrong secret", |metrics| {
         metrics.admissions("wrong_secret") == 1
     })
     .await;
@@ -171,7 +171,7 @@ async fn duplicate_links_are_closed_without_losing_calls() {
     b.linked(&a).await;
     let first = a.mesh.shared.links.best(b.id).unwrap();
     let call = a.call(&b, Lane::Calls, "x");
-    let more = async {
+    let add_duplicates = async {
         assert_eq!(gate.next().await, "began");
         // Create duplicate links, as when both sides dial at once.
         for (from, to) in [(&b, &a), (&a, &b)] {
@@ -194,9 +194,9 @@ async fn duplicate_links_are_closed_without_losing_calls() {
         .await
         .unwrap();
         // Idle duplicates are closed, but a link stays open while it has a call.
-        let few = |node: &Node| node.mesh.shared.links.connections(None).len() <= 2;
+        let has_at_most_two_links = |node: &Node| node.mesh.shared.links.connections(None).len() <= 2;
         timeout(TEST_TIMEOUT, async {
-            while !few(&a) || !few(&b) {
+            while !has_at_most_two_links(&a) || !has_at_most_two_links(&b) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         })
@@ -204,16 +204,16 @@ async fn duplicate_links_are_closed_without_losing_calls() {
         .unwrap();
         assert!(!first.has_ended());
         gate.go.notify_one();
-        let alone = |node: &Node| node.mesh.shared.links.connections(None).len() == 1;
+        let has_one_link = |node: &Node| node.mesh.shared.links.connections(None).len() == 1;
         timeout(TEST_TIMEOUT, async {
-            while !alone(&a) || !alone(&b) {
+            while !has_one_link(&a) || !has_one_link(&b) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         })
         .await
         .unwrap();
     };
-    let (response, ()) = tokio::join!(call, more);
+    let (response, ()) = tokio::join!(call, add_duplicates);
     assert_eq!(response.unwrap(), "x");
     assert!(a.mesh.linked(b.id) && b.mesh.linked(a.id));
     assert!(first.has_ended());

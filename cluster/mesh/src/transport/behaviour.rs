@@ -117,8 +117,8 @@ impl NetworkBehaviour for Lanes {
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
         let from = ip_of(remote);
-        let same = self.pending.values().filter(|other| **other == from);
-        if self.pending.len() >= PENDING_MAX || same.count() >= PENDING_PER_ADDRESS {
+        let from_same_ip = self.pending.values().filter(|other| **other == from);
+        if self.pending.len() >= PENDING_MAX || from_same_ip.count() >= PENDING_PER_ADDRESS {
             return Err(ConnectionDenied::new(TooManyConnections));
         }
         self.pending.insert(connection, from);

@@ -36,7 +36,7 @@ pub(super) fn build(
     secrets: &ClusterSecrets,
     metrics: &Metrics,
 ) -> Result<Swarm<MeshBehaviour>, String> {
-    let own = pair.public().to_peer_id();
+    let own_id = pair.public().to_peer_id();
     let config = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE_TIMEOUT)
         .with_max_negotiating_inbound_streams(STREAMS_MAX);
@@ -46,7 +46,7 @@ pub(super) fn build(
             lanes: Lanes::new(),
             gossip: gossip::behaviour()?,
         },
-        own,
+        own_id,
         config,
     ))
 }
@@ -56,8 +56,8 @@ fn boxed(
     secrets: &ClusterSecrets,
     metrics: &Metrics,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, noise::Error> {
-    let own = pair.public().to_peer_id();
-    let admission = Admission::new(noise::Config::new(pair)?, own, secrets, metrics.clone());
+    let own_id = pair.public().to_peer_id();
+    let admission = Admission::new(noise::Config::new(pair)?, own_id, secrets, metrics.clone());
     let mut muxer = yamux::Config::default();
     muxer.set_max_num_streams(STREAMS_MAX);
     Ok(
@@ -73,16 +73,16 @@ fn boxed(
 
 /// The message of an error's root cause.
 pub(super) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut at = error;
+    let mut current = error;
     loop {
         // Unwrap an `io::Error` explicitly, because its `source` skips the wrapped error.
-        let inner = at
+        let inner = current
             .downcast_ref::<std::io::Error>()
             .and_then(|io| io.get_ref())
             .map(|inner| inner as &(dyn std::error::Error + 'static));
-        match inner.or_else(|| at.source()) {
-            Some(next) => at = next,
-            None => return at.to_string(),
+        match inner.or_else(|| current.source()) {
+            Some(next) => current = next,
+            None => return current.to_string(),
         }
     }
 }

@@ -288,7 +288,7 @@ impl Driver {
             }
             return;
         }
-        let dialled = dial.is_some();
+        let is_outbound = dial.is_some();
         if let Some((expected, response)) = &dial {
             // Close the connection if the caller has given up, or if it reached a different node that is already
             // connected. An address can pass from one node to another.
@@ -316,7 +316,7 @@ impl Driver {
             streams,
             Arc::clone(&self.shared),
         ));
-        if dialled {
+        if is_outbound {
             self.shared.metrics.dial("connected");
         }
         if let Some((_, response)) = dial {

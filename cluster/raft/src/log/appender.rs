@@ -50,7 +50,7 @@ pub(super) struct Appender {
     cleaner: Cleaner,
     frame: Vec<u8>,
     /// Where in the frame each operation begins.
-    starts: Vec<usize>,
+    op_offsets: Vec<usize>,
     /// Whether a failure to remove a segment has been logged.
     removal_failure_logged: bool,
 }
@@ -72,49 +72,49 @@ impl Appender {
             files.list()
         };
         let numbers = list().map_err(|e| StorageFault::io(files.path(1), e))?;
-        let found = scan::scan(&*files, &numbers)?;
-        for number in &found.leftovers {
+        let scanned = scan::scan(&*files, &numbers)?;
+        for number in &scanned.leftovers {
             let removed = files.remove(*number);
             removed.map_err(|e| StorageFault::io(files.path(*number), e))?;
         }
-        let path = files.path(found.number);
-        let mut appender = Self::resume(files, sizes, &found);
+        let path = files.path(scanned.number);
+        let mut appender = Self::resume(files, sizes, &scanned);
         appender
-            .repair_tail(&found)
+            .repair_tail(&scanned)
             .map_err(|e| StorageFault::io(path, e))?;
-        let index = Arc::new(Mutex::new(found.index));
+        let index = Arc::new(Mutex::new(scanned.index));
         appender.index = Arc::clone(&index);
         Ok((index, appender))
     }
 
-    fn resume(files: Arc<dyn Files>, sizes: Sizes, found: &ScanResult) -> Self {
+    fn resume(files: Arc<dyn Files>, sizes: Sizes, scanned: &ScanResult) -> Self {
         Self {
             files,
             sizes,
-            index: Arc::new(Mutex::new(Index::new(found.number))),
-            log: found.log,
-            number: found.number,
-            file: Arc::clone(&found.file),
-            size: found.size,
-            at: found.at,
-            seq: found.seq,
-            chain: found.chain,
-            floor: found.floor.max(found.index.base()),
-            next: match &found.spare {
+            index: Arc::new(Mutex::new(Index::new(scanned.number))),
+            log: scanned.log,
+            number: scanned.number,
+            file: Arc::clone(&scanned.file),
+            size: scanned.size,
+            at: scanned.at,
+            seq: scanned.seq,
+            chain: scanned.chain,
+            floor: scanned.floor.max(scanned.index.base()),
+            next: match &scanned.spare {
                 Some((file, size)) => NextSegment::Ready(Arc::clone(file), *size),
                 None => NextSegment::Missing,
             },
             cleaner: Cleaner::default(),
             frame: Vec::new(),
-            starts: Vec::new(),
+            op_offsets: Vec::new(),
             removal_failure_logged: false,
         }
     }
 
     /// Zeroes a torn write and rewrites the last frame. After a killed process or a failed fsync, that frame may exist
     /// only in the page cache.
-    fn repair_tail(&mut self, found: &ScanResult) -> io::Result<()> {
-        if let Some(torn) = &found.torn {
+    fn repair_tail(&mut self, scanned: &ScanResult) -> io::Result<()> {
+        if let Some(torn) = &scanned.torn {
             tracing::warn!(
                 path = %self.files.path(self.number).display(),
                 offset = torn.start,
@@ -125,10 +125,10 @@ impl Appender {
             self.file.write_at(torn.start, &zeros)?;
             self.file.sync()?;
         }
-        if found.closed {
+        if scanned.closed {
             return self.write_mark(Tag::Open);
         }
-        if let Some(last) = &found.last {
+        if let Some(last) = &scanned.last {
             let file = match last.segment == self.number {
                 true => Arc::clone(&self.file),
                 false => self.files.open(last.segment)?,
@@ -152,9 +152,9 @@ impl Appender {
         let limit = self.sizes.step.max(bytes);
         self.cleaner
             .gather(&self.index, self.number, &self.sizes, limit, &mut frame);
-        self.starts.clear();
+        self.op_offsets.clear();
         for op in ops {
-            self.starts.push(frame.len());
+            self.op_offsets.push(frame.len());
             op.encode(&mut frame);
         }
         let written = self.write(&mut frame);
@@ -171,7 +171,7 @@ impl Appender {
                 length: length as u32,
             };
             self.cleaner.apply(&mut index, locate);
-            for (op, &start) in ops.iter().zip(&self.starts) {
+            for (op, &start) in ops.iter().zip(&self.op_offsets) {
                 entries += op.apply(&mut index, start, locate);
             }
         }
@@ -262,17 +262,17 @@ impl Appender {
     }
 
     /// Switches to the next segment, which is created before the current segment is sealed.
-    fn roll(&mut self, need: u64) -> io::Result<()> {
+    fn roll(&mut self, needed_bytes: u64) -> io::Result<()> {
         let number = self.number.checked_add(1).ok_or(io::ErrorKind::Other)?;
-        let ahead = match std::mem::replace(&mut self.next, NextSegment::Missing) {
+        let preallocated = match std::mem::replace(&mut self.next, NextSegment::Missing) {
             NextSegment::Ready(file, size) => Some((file, size)),
             NextSegment::Creating(thread) => thread.join().ok().and_then(Result::ok),
             NextSegment::Missing | NextSegment::Failed => None,
         };
-        let ahead = ahead.filter(|(_, size)| need + RESERVE + SECTOR as u64 <= *size);
-        let (file, size) = match ahead {
+        let preallocated = preallocated.filter(|(_, size)| needed_bytes + RESERVE + SECTOR as u64 <= *size);
+        let (file, size) = match preallocated {
             Some(ready) => ready,
-            None => create_segment(&*self.files, &self.sizes, number, need, self.log)?,
+            None => create_segment(&*self.files, &self.sizes, number, needed_bytes, self.log)?,
         };
         self.write_mark(Tag::Seal)?;
         self.index.lock().add_segment(Arc::clone(&file), size);
@@ -325,10 +325,10 @@ fn create_segment(
     files: &dyn Files,
     sizes: &Sizes,
     number: u32,
-    need: u64,
+    needed_bytes: u64,
     log: u64,
 ) -> CreatedSegment {
-    let size = sizes.segment_size(number, need);
+    let size = sizes.segment_size(number, needed_bytes);
     let head = Head { number, size, log };
     Ok((files.create(number, size, &head.encode())?, size))
 }

@@ -39,7 +39,7 @@ pub(super) struct Cleaner {
     pub(super) vacate_below: u32,
     /// The segment that is being emptied.
     target: u32,
-    work: VecDeque<Item>,
+    to_move: VecDeque<Item>,
     /// The records copied into the current frame, with their offsets.
     moved: Vec<(usize, Moved)>,
     /// Set when a live record cannot be read. Compaction then stops, and the log keeps growing.
@@ -64,20 +64,20 @@ impl Cleaner {
         let mut reads = Vec::new();
         {
             let index = index.lock();
-            if self.work.is_empty() {
+            if self.to_move.is_empty() {
                 self.plan(&index, current, sizes);
             }
             let mut remaining = limit;
             while remaining > 0
                 && frame.len() < end
-                && let Some(item) = self.work.pop_front()
+                && let Some(item) = self.to_move.pop_front()
             {
                 match item {
                     Item::Mark(group, mark) => self.mark(&index, group, mark, frame),
                     Item::Entry(group, at) => {
                         let location = index.groups.get(&group).and_then(|g| g.entry(at));
-                        let alive = location.filter(|p| p.segment == self.target);
-                        if let (Some(location), Some(segment)) = (alive, index.segment(self.target))
+                        let live_location = location.filter(|p| p.segment == self.target);
+                        if let (Some(location), Some(segment)) = (live_location, index.segment(self.target))
                         {
                             remaining = remaining.saturating_sub(location.length as usize);
                             reads.push((group, at, location, Arc::clone(&segment.file)));
@@ -104,43 +104,43 @@ impl Cleaner {
 
     fn plan(&mut self, index: &Index, current: u32, sizes: &Sizes) {
         let oldest = index.first_live_segment(current);
-        let allowed = index.live().saturating_mul(2).saturating_add(sizes.slack);
-        if oldest == current || (index.disk() <= allowed && oldest >= self.vacate_below) {
+        let disk_limit = index.live().saturating_mul(2).saturating_add(sizes.slack);
+        if oldest == current || (index.disk() <= disk_limit && oldest >= self.vacate_below) {
             return;
         }
         self.target = oldest;
-        for (group, found) in &index.groups {
+        for (group, group_index) in &index.groups {
             for mark in [Mark::Vote, Mark::Purged, Mark::Committed] {
-                if found.mark(mark).is_some_and(|p| p.segment == oldest) {
-                    self.work.push_back(Item::Mark(*group, mark));
+                if group_index.mark(mark).is_some_and(|p| p.segment == oldest) {
+                    self.to_move.push_back(Item::Mark(*group, mark));
                 }
             }
-            for (at, location) in (found.first..).zip(&found.entries) {
+            for (at, location) in (group_index.first..).zip(&group_index.entries) {
                 if location.segment == oldest {
-                    self.work.push_back(Item::Entry(*group, at));
+                    self.to_move.push_back(Item::Entry(*group, at));
                 }
             }
         }
     }
 
     fn mark(&mut self, index: &Index, group: GroupId, mark: Mark, frame: &mut Vec<u8>) {
-        let Some(found) = index.groups.get(&group) else {
+        let Some(group_index) = index.groups.get(&group) else {
             return;
         };
-        if found.mark(mark).is_none_or(|p| p.segment != self.target) {
+        if group_index.mark(mark).is_none_or(|p| p.segment != self.target) {
             return;
         }
         let start = frame.len();
         let moved = match mark {
-            Mark::Vote => found.vote.map(|(vote, _)| {
+            Mark::Vote => group_index.vote.map(|(vote, _)| {
                 record::put_vote(frame, group, vote);
                 Moved::Vote(group, vote)
             }),
-            Mark::Purged => found.purged.map(|(at, _)| {
+            Mark::Purged => group_index.purged.map(|(at, _)| {
                 record::put_position(frame, Tag::Purged, group, at);
                 Moved::Purged(group, at)
             }),
-            Mark::Committed => found.committed.map(|(at, _)| {
+            Mark::Committed => group_index.committed.map(|(at, _)| {
                 record::put_position(frame, Tag::Committed, group, at);
                 Moved::Committed(group, at)
             }),
@@ -155,15 +155,15 @@ impl Cleaner {
         location: impl Fn(usize, usize) -> RecordLocation,
     ) {
         for (start, moved) in self.moved.drain(..) {
-            let here = location(start, record::HEAD);
+            let new_location = location(start, record::HEAD);
             match moved {
                 Moved::Entry(group, at, old) => {
                     let to = location(start, old.length as usize);
                     index.move_entry(group, at, old, to);
                 }
-                Moved::Vote(group, vote) => index.set_vote(group, vote, here),
-                Moved::Purged(group, at) => index.purge(group, at, here),
-                Moved::Committed(group, at) => index.set_committed(group, at, here),
+                Moved::Vote(group, vote) => index.set_vote(group, vote, new_location),
+                Moved::Purged(group, at) => index.purge(group, at, new_location),
+                Moved::Committed(group, at) => index.set_committed(group, at, new_location),
             }
         }
     }
@@ -178,9 +178,9 @@ fn read(
 ) -> io::Result<Vec<u8>> {
     let mut raw = vec![0; at.length as usize];
     file.read_at(u64::from(at.offset), &mut raw)?;
-    let (found, _) =
+    let (parsed, _) =
         record::parse(&raw).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
-    if found.group != group || found.at.index != index {
+    if parsed.group != group || parsed.at.index != index {
         let message = "found a different record at its offset";
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }

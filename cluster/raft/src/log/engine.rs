@@ -107,8 +107,8 @@ impl Engine {
     /// Whether the log has no vote, purge mark or entry of the group.
     pub(super) fn is_pristine(&self, group: GroupId) -> bool {
         let index = self.index.lock();
-        index.groups.get(&group).is_none_or(|found| {
-            found.vote.is_none() && found.purged.is_none() && found.entries.is_empty()
+        index.groups.get(&group).is_none_or(|group_index| {
+            group_index.vote.is_none() && group_index.purged.is_none() && group_index.entries.is_empty()
         })
     }
 
@@ -116,15 +116,15 @@ impl Engine {
     pub(super) fn tail(&self, group: GroupId) -> Result<Tail, StorageFault> {
         let (vote, purged, committed, first, end) = {
             let index = self.index.lock();
-            let Some(found) = index.groups.get(&group) else {
+            let Some(group_index) = index.groups.get(&group) else {
                 return Ok(Tail::default());
             };
             (
-                found.vote.map(|(vote, _)| vote),
-                found.purged.map(|(at, _)| at),
-                found.committed.map(|(at, _)| at),
-                found.first,
-                found.end(),
+                group_index.vote.map(|(vote, _)| vote),
+                group_index.purged.map(|(at, _)| at),
+                group_index.committed.map(|(at, _)| at),
+                group_index.first,
+                group_index.end(),
             )
         };
         if purged.is_none() && first > 0 {
@@ -177,12 +177,12 @@ impl Engine {
                     .split_at_checked(length as usize)
                     .ok_or_else(|| damaged(index, "it is truncated".into()))?;
                 rest = after;
-                let (found, _) = record::parse(raw).map_err(|e| damaged(index, e.to_string()))?;
-                if found.group != group || found.at.index != index {
-                    let what = format!("it is entry {} of group {}", found.at.index, found.group);
+                let (parsed, _) = record::parse(raw).map_err(|e| damaged(index, e.to_string()))?;
+                if parsed.group != group || parsed.at.index != index {
+                    let what = format!("it is entry {} of group {}", parsed.at.index, parsed.group);
                     return Err(damaged(index, what));
                 }
-                let entry = found.entry().map_err(|e| damaged(index, e.to_string()))?;
+                let entry = parsed.entry().map_err(|e| damaged(index, e.to_string()))?;
                 if !visit(entry, raw.len()) {
                     return Ok(());
                 }
@@ -195,10 +195,10 @@ impl Engine {
     /// The first entries of a range that can be read at once.
     fn run(&self, group: GroupId, from: u64, to: u64) -> Option<Run> {
         let index = self.index.lock();
-        let found = index.groups.get(&group)?;
-        let from = from.max(found.first);
-        let to = to.min(found.end());
-        let first = found.entry(from).filter(|_| from < to)?;
+        let group_index = index.groups.get(&group)?;
+        let from = from.max(group_index.first);
+        let to = to.min(group_index.end());
+        let first = group_index.entry(from).filter(|_| from < to)?;
         let mut run = Run {
             file: Arc::clone(&index.segment(first.segment)?.file),
             segment: first.segment,
@@ -211,14 +211,14 @@ impl Engine {
                 segment,
                 offset,
                 length,
-            }) = found.entry(at)
+            }) = group_index.entry(at)
             else {
                 break;
             };
-            let adjoins = segment == run.segment
+            let is_adjacent = segment == run.segment
                 && usize::try_from(offset).ok() == (run.offset as usize).checked_add(run.bytes);
             let fits = run.entries.is_empty() || run.bytes + length as usize <= READ_BYTES;
-            if !adjoins || !fits {
+            if !is_adjacent || !fits {
                 break;
             }
             run.entries.push((at, length));

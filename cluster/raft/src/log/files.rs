@@ -15,7 +15,7 @@ use orama_sql::disk::{make_dir, sync_dir};
 /// Bytes of zeros per write and fsync. It is small, so that preallocation does not delay the log's own fsyncs.
 const ZERO_FILL_BYTES: usize = 1 << 20;
 const SUFFIX: &str = ".log";
-const UNFINISHED: &str = ".new";
+const UNFINISHED_SUFFIX: &str = ".new";
 
 /// An open segment. Reads and writes are positional.
 pub(super) trait SegmentFile: Send + Sync {
@@ -69,16 +69,16 @@ impl Directory {
             sync_dir(parent).map_err(|e| StorageFault::io(parent, e))?;
         }
         let lock = take_lock(path)?;
-        let unfinished = || -> io::Result<()> {
+        let remove_unfinished = || -> io::Result<()> {
             for entry in fs::read_dir(path)? {
                 let entry = entry?;
-                if entry.file_name().to_string_lossy().ends_with(UNFINISHED) {
+                if entry.file_name().to_string_lossy().ends_with(UNFINISHED_SUFFIX) {
                     fs::remove_file(entry.path())?;
                 }
             }
             Ok(())
         };
-        unfinished().map_err(|e| StorageFault::io(path, e))?;
+        remove_unfinished().map_err(|e| StorageFault::io(path, e))?;
         Ok(Self {
             path: path.to_owned(),
             _lock: lock,
@@ -135,12 +135,12 @@ pub fn segments(dir: &Path) -> io::Result<Vec<u32>> {
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(e) => return Err(e),
     };
-    let mut found = Vec::new();
+    let mut numbers = Vec::new();
     for entry in entries {
-        found.extend(number(&entry?.file_name().to_string_lossy()));
+        numbers.extend(number(&entry?.file_name().to_string_lossy()));
     }
-    found.sort_unstable();
-    Ok(found)
+    numbers.sort_unstable();
+    Ok(numbers)
 }
 
 impl Files for Directory {
@@ -154,7 +154,7 @@ impl Files for Directory {
 
     fn create(&self, number: u32, size: u64, head: &[u8]) -> io::Result<Arc<dyn SegmentFile>> {
         let name = self.path(number);
-        let new = name.with_extension(&UNFINISHED[1..]);
+        let new = name.with_extension(&UNFINISHED_SUFFIX[1..]);
         let create = || -> io::Result<File> {
             let mut file = OpenOptions::new()
                 .read(true)
@@ -165,14 +165,14 @@ impl Files for Directory {
                 .open(&new)?;
             file.write_all(head)?;
             let zeros = vec![0; ZERO_FILL_BYTES];
-            let mut left = size.saturating_sub(head.len() as u64);
-            while left > 0 {
-                let step = usize::try_from(left)
+            let mut remaining = size.saturating_sub(head.len() as u64);
+            while remaining > 0 {
+                let step = usize::try_from(remaining)
                     .unwrap_or(ZERO_FILL_BYTES)
                     .min(ZERO_FILL_BYTES);
                 file.write_all(&zeros[..step])?;
                 file.sync_data()?;
-                left -= step as u64;
+                remaining -= step as u64;
             }
             file.sync_all()?;
             fs::rename(&new, &name)?;

@@ -13,25 +13,25 @@ const GROUP: GroupId = GroupId(300);
 
 /// Decodes a record and encodes it again according to its tag.
 fn reencode(bytes: &[u8]) -> Vec<u8> {
-    let (found, length) = record::parse(bytes).unwrap();
-    assert_eq!((length, found.check()), (bytes.len(), Ok(())));
+    let (parsed, length) = record::parse(bytes).unwrap();
+    assert_eq!((length, parsed.check()), (bytes.len(), Ok(())));
     let mut out = Vec::new();
-    match found.tag {
+    match parsed.tag {
         Tag::Entry => {
-            record::put_entry(&mut out, found.group, &found.entry().unwrap()).unwrap();
+            record::put_entry(&mut out, parsed.group, &parsed.entry().unwrap()).unwrap();
         }
         Tag::Moved => {
             let mut entry = Vec::new();
-            record::put_entry(&mut entry, found.group, &found.entry().unwrap()).unwrap();
+            record::put_entry(&mut entry, parsed.group, &parsed.entry().unwrap()).unwrap();
             record::put_moved(&mut out, &entry);
         }
-        Tag::Vote => record::put_vote(&mut out, found.group, found.vote()),
+        Tag::Vote => record::put_vote(&mut out, parsed.group, parsed.vote()),
         Tag::Purged | Tag::Committed => {
-            record::put_position(&mut out, found.tag, found.group, found.at);
+            record::put_position(&mut out, parsed.tag, parsed.group, parsed.at);
         }
-        Tag::Truncate => record::put_truncate(&mut out, found.group, found.at.index),
+        Tag::Truncate => record::put_truncate(&mut out, parsed.group, parsed.at.index),
         Tag::Erase | Tag::Seal | Tag::Close | Tag::Open => {
-            record::put_bare(&mut out, found.tag, found.group);
+            record::put_bare(&mut out, parsed.tag, parsed.group);
         }
     }
     out
@@ -100,15 +100,15 @@ fn golden_sectors_of_the_log() {
         prev: 5,
     };
     golden.holds("frame", &write(position, b"records"), |bytes| {
-        let found = frame::Head::parse(bytes, 77).unwrap();
-        assert!(found.verify(bytes) && !found.is_torn(bytes));
+        let parsed = frame::Head::parse(bytes, 77).unwrap();
+        assert!(parsed.verify(bytes) && !parsed.is_torn(bytes));
         let position = frame::FramePosition {
             log: 77,
-            segment: found.segment,
-            floor: found.floor,
-            seq: found.seq,
-            prev: found.prev,
+            segment: parsed.segment,
+            floor: parsed.floor,
+            seq: parsed.seq,
+            prev: parsed.prev,
         };
-        write(position, &bytes[frame::HEAD..found.length])
+        write(position, &bytes[frame::HEAD..parsed.length])
     });
 }

@@ -140,12 +140,12 @@ impl Index {
     }
 
     /// Adds a replayed group and counts its live bytes.
-    pub(super) fn adopt(&mut self, group: GroupId, found: GroupIndex) {
-        for location in found.locations() {
-            count(&mut self.segments, self.base, location, true);
+    pub(super) fn adopt(&mut self, group: GroupId, group_index: GroupIndex) {
+        for location in group_index.locations() {
+            adjust_live_bytes(&mut self.segments, self.base, location, true);
             self.live += u64::from(location.length);
         }
-        self.groups.insert(group, found);
+        self.groups.insert(group, group_index);
     }
 
     fn edit(&mut self, group: GroupId) -> (&mut GroupIndex, LiveBytes<'_>) {
@@ -224,7 +224,7 @@ impl Index {
     pub(super) fn erase(&mut self, group: GroupId) {
         if let Some(removed) = self.groups.remove(&group) {
             for location in removed.locations() {
-                count(&mut self.segments, self.base, location, false);
+                adjust_live_bytes(&mut self.segments, self.base, location, false);
                 self.live -= u64::from(location.length);
             }
         }
@@ -239,7 +239,7 @@ fn truncate_entries(state: &mut GroupIndex, counter: &mut LiveBytes<'_>, from: u
     }
 }
 
-fn count(segments: &mut VecDeque<Segment>, base: u32, location: RecordLocation, add: bool) {
+fn adjust_live_bytes(segments: &mut VecDeque<Segment>, base: u32, location: RecordLocation, add: bool) {
     let nth = location.segment.checked_sub(base).unwrap_or(u32::MAX);
     if let Some(segment) = segments.get_mut(nth as usize) {
         let length = u64::from(location.length);
@@ -259,11 +259,11 @@ struct LiveBytes<'a> {
 
 impl LiveBytes<'_> {
     fn add(&mut self, location: RecordLocation) {
-        count(self.segments, self.base, location, true);
+        adjust_live_bytes(self.segments, self.base, location, true);
         *self.live += u64::from(location.length);
     }
     fn remove(&mut self, location: RecordLocation) {
-        count(self.segments, self.base, location, false);
+        adjust_live_bytes(self.segments, self.base, location, false);
         *self.live = self.live.saturating_sub(u64::from(location.length));
     }
     fn replace(&mut self, old: Option<RecordLocation>, new: RecordLocation) {

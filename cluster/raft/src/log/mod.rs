@@ -117,8 +117,8 @@ impl RaftLog {
     /// Durably erases a group. Its existing handles reject further writes, and [`RaftLog::group`] then starts a new
     /// log.
     pub async fn erase(&self, group: GroupId) -> io::Result<()> {
-        let held = self.groups.lock().get(&group).cloned();
-        if let Some(log) = held {
+        let open_log = self.groups.lock().get(&group).cloned();
+        if let Some(log) = open_log {
             log.retire();
         }
         self.write(Op::Erase { group }).await?;
@@ -154,9 +154,9 @@ impl RaftLog {
             op,
             done: Done::Reply(reply),
         };
-        let ended = || io::Error::from(io::ErrorKind::BrokenPipe);
-        self.queue.send(request).await.map_err(|_| ended())?;
-        response.await.map_err(|_| ended())?
+        let writer_stopped = || io::Error::from(io::ErrorKind::BrokenPipe);
+        self.queue.send(request).await.map_err(|_| writer_stopped())?;
+        response.await.map_err(|_| writer_stopped())?
     }
 
     /// Writes deferred records and the close marker, and waits for the writer to stop. The directory can then be opened

@@ -290,9 +290,9 @@ mod tests {
         };
         let mut bytes = Vec::new();
         put_entry(&mut bytes, GroupId(4), &entry).unwrap();
-        let (found, length) = parse(&bytes).unwrap();
-        assert_eq!((found.group, length), (GroupId(4), bytes.len()));
-        assert_eq!(found.entry().unwrap(), entry);
+        let (parsed, length) = parse(&bytes).unwrap();
+        assert_eq!((parsed.group, length), (GroupId(4), bytes.len()));
+        assert_eq!(parsed.entry().unwrap(), entry);
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
@@ -310,9 +310,9 @@ mod tests {
             vote.committed = committed;
             let mut bytes = Vec::new();
             put_vote(&mut bytes, GroupId(1), (&vote).into());
-            let found = parse(&bytes).unwrap().0;
-            assert_eq!(RaftVote::from(found.vote()), vote);
-            assert!(found.entry().is_err());
+            let parsed = parse(&bytes).unwrap().0;
+            assert_eq!(RaftVote::from(parsed.vote()), vote);
+            assert!(parsed.entry().is_err());
         }
         let blank = RaftEntry {
             log_id: AT.into(),
@@ -321,8 +321,8 @@ mod tests {
         let (mut bytes, mut moved) = (Vec::new(), Vec::new());
         put_entry(&mut bytes, GroupId(1), &blank).unwrap();
         put_moved(&mut moved, &bytes);
-        let found = parse(&moved).unwrap().0;
-        assert_eq!(found.tag, Tag::Moved);
-        assert_eq!(found.entry().unwrap(), blank);
+        let parsed = parse(&moved).unwrap().0;
+        assert_eq!(parsed.tag, Tag::Moved);
+        assert_eq!(parsed.entry().unwrap(), blank);
     }
 }

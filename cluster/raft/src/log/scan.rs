@@ -149,9 +149,9 @@ impl Scan<'_> {
         let head = Head::parse(&bytes).map_err(|what| self.fault(number, what))?;
         let size = bytes.len() as u64;
         let log = *self.log.get_or_insert(head.log);
-        let foreign = head.number != number || head.log != log;
-        if foreign || size != head.size || !bytes.len().is_multiple_of(SECTOR) {
-            let what = match foreign {
+        let is_foreign = head.number != number || head.log != log;
+        if is_foreign || size != head.size || !bytes.len().is_multiple_of(SECTOR) {
+            let what = match is_foreign {
                 true => "the segment has the wrong number or belongs to another log".to_owned(),
                 false => format!("it has {size} bytes instead of {}", head.size),
             };
@@ -208,10 +208,10 @@ impl Scan<'_> {
         let Some(head) = frame::Head::parse(rest, log) else {
             return Err(self.at(number, offset, "a frame header is corrupt"));
         };
-        let follows = self
+        let follows_previous = self
             .previous
             .is_none_or(|(seq, chain)| head.seq == seq + 1 && head.prev == chain);
-        if head.segment != number || !follows {
+        if head.segment != number || !follows_previous {
             return Err(self.at(
                 number,
                 offset,
@@ -245,9 +245,9 @@ impl Scan<'_> {
         self.closed = false;
         while at < frame.len() {
             let location = offset + at as u64;
-            let found = record::parse(frame.get(at..).unwrap_or_default());
-            let (record, length) = found
-                .and_then(|found| found.0.check().map(|()| found))
+            let parsed = record::parse(frame.get(at..).unwrap_or_default());
+            let (record, length) = parsed
+                .and_then(|parsed| parsed.0.check().map(|()| parsed))
                 .map_err(|e| self.at(number, location, &format!("a record: {e}")))?;
             self.sealed |= record.tag == Tag::Seal;
             self.closed |= record.tag == Tag::Close;
@@ -281,10 +281,10 @@ impl Scan<'_> {
             return reject("a frame's checksum does not match, and more data follows");
         }
         let mut sectors = inside.chunks(SECTOR).skip(1);
-        let later = |head: frame::Head| {
+        let is_later_frame = |head: frame::Head| {
             head.segment == number && self.previous.is_none_or(|(seq, _)| head.seq > seq + 1)
         };
-        if sectors.any(|sector| frame::Head::parse(sector, log).is_some_and(later)) {
+        if sectors.any(|sector| frame::Head::parse(sector, log).is_some_and(is_later_frame)) {
             return reject("a frame is missing, and more data follows");
         }
         Ok(())
@@ -301,8 +301,8 @@ impl Scan<'_> {
             what: "it is empty".into(),
         };
         // The last segment is a spare unless the previous segment is sealed.
-        let with_frames = segments.iter().rposition(|s| s.frames > 0);
-        let current = match with_frames {
+        let last_with_frames = segments.iter().rposition(|s| s.frames > 0);
+        let current = match last_with_frames {
             None => 0,
             Some(nth) if segments.get(nth).is_some_and(|s| s.sealed) => nth + 1,
             Some(nth) => nth,
@@ -315,8 +315,8 @@ impl Scan<'_> {
             ));
         }
         let base = segments.first().map_or(0, |s| s.number);
-        let lost = base > 1 && base > self.floor;
-        if lost {
+        let is_segment_missing = base > 1 && base > self.floor;
+        if is_segment_missing {
             return Err(self.fault(base - 1, "it is missing"));
         }
         if segments.len() > current + 2 {
@@ -330,24 +330,24 @@ impl Scan<'_> {
         for segment in &segments {
             index.add_segment(Arc::clone(&segment.file), segment.size);
         }
-        let written = segments.pop().ok_or_else(empty_error)?;
-        for (group, found) in self.replay.finish()? {
-            index.adopt(group, found);
+        let active = segments.pop().ok_or_else(empty_error)?;
+        for (group, group_index) in self.replay.finish()? {
+            index.adopt(group, group_index);
         }
         let (seq, chain) = self.previous.unwrap_or((0, 0));
         Ok(ScanResult {
             log: self.log.ok_or_else(empty_error)?,
             index,
-            number: written.number,
-            file: written.file,
-            size: written.size,
-            at: written.end,
+            number: active.number,
+            file: active.file,
+            size: active.size,
+            at: active.end,
             seq,
             chain,
             floor: self.floor,
             last: self.last,
             closed: self.closed,
-            torn: written.torn,
+            torn: active.torn,
             spare,
             leftovers: numbers.iter().copied().filter(|n| *n < base).collect(),
         })

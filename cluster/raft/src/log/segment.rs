@@ -42,11 +42,11 @@ impl Default for Sizes {
 }
 
 impl Sizes {
-    /// The size of a segment that must hold `need` bytes of frames.
-    pub(super) fn segment_size(&self, number: u32, need: u64) -> u64 {
-        let doubled = number.saturating_sub(1).min(32);
-        let usual = self.first.saturating_mul(1 << doubled).min(self.largest);
-        usual.max(need + RESERVE + SECTOR as u64)
+    /// The size of a segment that must hold `needed_bytes` of frames.
+    pub(super) fn segment_size(&self, number: u32, needed_bytes: u64) -> u64 {
+        let doublings = number.saturating_sub(1).min(32);
+        let usual = self.first.saturating_mul(1 << doublings).min(self.largest);
+        usual.max(needed_bytes + RESERVE + SECTOR as u64)
     }
 }
 
@@ -75,13 +75,13 @@ impl Head {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, &'static str> {
-        let words = || {
+        let split_checksum = || {
             Some((
                 bytes.get(..CHECKSUM_OFFSET)?,
                 u64_at(bytes, CHECKSUM_OFFSET)?,
             ))
         };
-        let (covered, sum) = words().ok_or("it is shorter than a segment header")?;
+        let (covered, sum) = split_checksum().ok_or("it is shorter than a segment header")?;
         if !covered.starts_with(MAGIC) || xxh3_64(covered) != sum {
             return Err("the segment header is corrupt");
         }

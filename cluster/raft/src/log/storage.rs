@@ -125,7 +125,7 @@ impl GroupLog {
         let mut out = Vec::new();
         let mut total_bytes = 0;
         let mut gap = None;
-        let mut full = false;
+        let mut is_full = false;
         let disk = slice.disk.clone();
         self.engine
             .visit(self.group, disk.start, disk.end, |entry, size| {
@@ -136,7 +136,7 @@ impl GroupLog {
                     return false;
                 }
                 if !out.is_empty() && total_bytes + size > bytes {
-                    full = true;
+                    is_full = true;
                     return false;
                 }
                 total_bytes += size;
@@ -151,7 +151,7 @@ impl GroupLog {
             let next = out.last().map_or(expected.start, |e| e.log_id.index + 1);
             if first > expected.start {
                 gap = Some(expected.start);
-            } else if !full && next < expected.end {
+            } else if !is_full && next < expected.end {
                 gap = Some(next);
             }
         }
@@ -162,7 +162,7 @@ impl GroupLog {
                 what: "it is missing".into(),
             });
         }
-        if !full {
+        if !is_full {
             for (entry, size) in slice.recent {
                 if !out.is_empty() && total_bytes + size > bytes {
                     break;
@@ -417,7 +417,7 @@ impl RaftLogStorage<Types> for GroupLog {
         let requested = Position::from(upto);
         let upto = match *self.limit.lock() {
             PurgeLimit::Unlimited => Some(requested),
-            PurgeLimit::Snapshot(kept) => kept.map(|at| {
+            PurgeLimit::Snapshot(snapshot_position) => snapshot_position.map(|at| {
                 if at.index < requested.index {
                     at
                 } else {

@@ -131,7 +131,7 @@ impl Tail {
         let recent: Vec<_> = self
             .recent
             .range((Bound::Included(from), Bound::Excluded(to)))
-            .map(|(_, held)| held.clone())
+            .map(|(_, cached)| cached.clone())
             .collect();
         let end = recent.first().map_or(to, |(entry, _)| entry.log_id.index);
         Slice {

@@ -15,7 +15,7 @@ use crate::fault::StorageFault;
 use crate::types::{Position, RaftEntry};
 
 /// How many entries are read at once in search of the newest command.
-const STEP: u64 = 64;
+const SEARCH_BATCH_ENTRIES: u64 = 64;
 
 /// A read-only log.
 pub struct LogView(Engine);
@@ -57,16 +57,16 @@ impl LogView {
         let first = purged.map_or(0, |at| at.index.saturating_add(1));
         let mut end = last.map_or(0, |at| at.index.saturating_add(1));
         while end > first {
-            let from = end.saturating_sub(STEP).max(first);
-            let mut found = None;
+            let from = end.saturating_sub(SEARCH_BATCH_ENTRIES).max(first);
+            let mut newest = None;
             self.0.visit(group, from, end, |entry, _| {
                 if let EntryPayload::Normal(command) = entry.payload {
-                    found = Some(command.0);
+                    newest = Some(command.0);
                 }
                 true
             })?;
-            if found.is_some() {
-                return Ok(found);
+            if newest.is_some() {
+                return Ok(newest);
             }
             end = from;
         }

@@ -91,7 +91,7 @@ struct Writer {
     metrics: Metrics,
     /// The first failure. Writing stops then, because the file's contents after the last acknowledged commit are
     /// unknown.
-    broken: Option<io::Error>,
+    failure: Option<io::Error>,
     ops: Vec<Op>,
     waiting: Vec<Done>,
     /// The number of entries in the current batch that callers are waiting for.
@@ -110,7 +110,7 @@ impl Writer {
     }
 
     fn commit(&mut self) -> io::Result<()> {
-        let result = match &self.broken {
+        let result = match &self.failure {
             Some(error) => Err(clone_error(error)),
             None => {
                 let start = Instant::now();
@@ -125,11 +125,11 @@ impl Writer {
             }
         };
         if let Err(error) = &result
-            && self.broken.is_none()
+            && self.failure.is_none()
         {
             tracing::error!(error = %error, "the Raft log cannot be written; stopping all Raft groups on this node");
             self.halt.set_io(error);
-            self.broken = Some(clone_error(error));
+            self.failure = Some(clone_error(error));
         }
         self.average_awaited += (self.awaited as f64 - self.average_awaited) / 8.0;
         self.ops.clear();
@@ -191,7 +191,7 @@ impl Writer {
             true => Ok(()),
             false => self.commit(),
         };
-        let healthy = self.broken.is_none();
+        let healthy = self.failure.is_none();
         written.and(catch_panic(|| self.appender.close(healthy)))
     }
 }
@@ -207,7 +207,7 @@ pub(super) fn start(
         appender,
         halt,
         metrics,
-        broken: None,
+        failure: None,
         ops: Vec::new(),
         waiting: Vec::new(),
         awaited: 0,

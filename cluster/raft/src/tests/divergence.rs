@@ -14,13 +14,13 @@ async fn divergence_check_ignores_a_deposed_leader_of_the_same_term() {
     .await;
     let term = node.group.view().term;
     let compare = |leader| {
-        let theirs = Position {
+        let leader_position = Position {
             term,
             leader,
             index,
         };
         let vote = VoteRecord::new(term, leader, true);
-        node.group.compare_positions(vote, [theirs].into_iter())
+        node.group.compare_positions(vote, [leader_position].into_iter())
     };
     assert!(compare(1).await.is_ok());
     assert!(node.group.divergence().is_none());

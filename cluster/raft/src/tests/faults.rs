@@ -43,7 +43,7 @@ async fn writes_continue_after_the_leader_dies() {
     let restarted = Node::start_in(dir, &net, NodeId(1), StartMode::Wait, 1000).await;
     assert_eq!(restarted.get("after").await.unwrap(), b"1");
     nodes.push(restarted);
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,7 +87,7 @@ async fn isolated_leader_fails_reads_and_reports_writes_as_unknown() {
         matches!(pending_write, Err(ProposeFault::Unknown(_))),
         "{pending_write:?}"
     );
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 /// In a group of three, a voter and the leader form a quorum, so the voter's read needs no heartbeat round. The
@@ -107,19 +107,19 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     let rounds = || nodes[1].counter_value("orama_raft_read_rounds_total", "");
     let before = rounds();
     assert_eq!(nodes[1].get("a").await.unwrap(), b"old");
-    assert!(rounds() - before < 1.5, "it took another round");
+    assert!(rounds() - before < 1.5, "the fallback needed a second round");
     // Drop all Raft messages, so that heartbeat rounds fail.
     net.rule(|packet| match packet.service {
         Service::Raft => CallOutcome::Lost,
         _ => CallOutcome::Arrives,
     });
-    let at_once = || Instant::now() + Duration::from_secs(1);
-    let (theirs, own) = tokio::join!(
-        nodes[1].group.confirm(at_once()),
-        nodes[0].group.confirm(at_once())
+    let short_deadline = || Instant::now() + Duration::from_secs(1);
+    let (follower_read, leader_read) = tokio::join!(
+        nodes[1].group.confirm(short_deadline()),
+        nodes[0].group.confirm(short_deadline())
     );
-    assert!(theirs.is_ok(), "{theirs:?}");
-    assert!(matches!(own, Err(ReadFault::NoLeader)), "{own:?}");
+    assert!(follower_read.is_ok(), "{follower_read:?}");
+    assert!(matches!(leader_read, Err(ReadFault::NoLeader)), "{leader_read:?}");
 
     let before = nodes[1].group.vouch(NodeId(1)).await;
     assert!(before.is_some());
@@ -134,7 +134,7 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     assert_eq!(nodes[1].group.vouch(NodeId(1)).await, None);
     // Either of the others may lead now, and the one that does not may hear of it a moment later.
     let deadline = deadline_in(10);
-    let (from, now) = loop {
+    let (from, new_vote) = loop {
         let pairs = [(&nodes[1], &nodes[2]), (&nodes[2], &nodes[1])];
         if let Some((leader, follower)) = pairs.into_iter().find(|(a, _)| leader_of([*a]).is_some())
             && let Some(vote) = follower.group.vouch(leader.id).await
@@ -144,7 +144,7 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
         assert!(Instant::now() < deadline, "no node follows a new leader");
         tokio::time::sleep(Duration::from_millis(10)).await;
     };
-    let response = nodes[0].group.serve_vouched_index(from, now);
+    let response = nodes[0].group.serve_vouched_index(from, new_vote);
     let response = tokio::time::timeout(Duration::from_secs(1), response).await;
     assert!(
         !matches!(response, Ok(GroupResponse::ReadIndex(_))),
@@ -177,7 +177,7 @@ async fn proposal_with_a_lost_response_is_not_retried() {
     );
     assert_eq!(requests.load(Ordering::Acquire), 1);
     net.clear_rule();
-    assert_eq!(nodes[2].get("a").await.unwrap(), b"1", "it had happened");
+    assert_eq!(nodes[2].get("a").await.unwrap(), b"1", "the write was committed");
 
     // A request that was never sent fails with `NoLeader`, not with an unknown outcome.
     net.stop(NodeId(1));
@@ -209,7 +209,7 @@ async fn replicas_stay_consistent_under_asymmetric_partitions() {
     for node in &nodes {
         assert_eq!(node.get("k19").await.unwrap(), b"x");
     }
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     // The leader can send but not receive. It pauses its heartbeats, so that the followers elect a new leader.
     let leader = leader_of(&nodes).unwrap().id;
     let others: Vec<&Node> = nodes.iter().filter(|n| n.id != leader).collect();
@@ -219,7 +219,7 @@ async fn replicas_stay_consistent_under_asymmetric_partitions() {
     set_with_retries(others[0], "b", "1").await;
     assert_eq!(others[1].get("b").await.unwrap(), b"1");
     net.heal();
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -251,7 +251,7 @@ async fn acknowledged_writes_survive_20_percent_message_loss() {
             assert_eq!(node.get(key).await.unwrap(), b"x", "{key}");
         }
     }
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -296,21 +296,21 @@ async fn spoofed_and_malformed_messages_are_declined() {
 async fn heartbeats_and_votes_have_a_lane_of_their_own() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
-    let wrong = Arc::new(AtomicU64::new(0));
-    let counter = Arc::clone(&wrong);
+    let misrouted = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&misrouted);
     net.rule(move |packet| {
-        let fits = match packet.lane {
+        let is_expected_lane = match packet.lane {
             Lane::Heartbeat => packet.service == Service::Raft && packet.body.len() < 1000,
             Lane::Consensus => packet.service == Service::Raft && packet.from == NodeId(1),
             Lane::Calls => packet.service == Service::Group,
             Lane::Bulk => false,
         };
-        counter.fetch_add(u64::from(!fits), Ordering::AcqRel);
+        counter.fetch_add(u64::from(!is_expected_lane), Ordering::AcqRel);
         CallOutcome::Arrives
     });
     for n in 0..10 {
         nodes[n % 3].set("a", &"x".repeat(2000)).await.unwrap();
     }
     nodes[1].get("a").await.unwrap();
-    assert_eq!(wrong.load(Ordering::Acquire), 0);
+    assert_eq!(misrouted.load(Ordering::Acquire), 0);
 }

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Bytes in front of a command that only the leader fills.
-pub(super) const STAMP: usize = 8;
+pub(super) const STAMP_BYTES: usize = 8;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Live {
@@ -39,7 +39,7 @@ pub(super) struct FileMachine {
     pub(super) panics: AtomicBool,
     pub(super) stamps: AtomicU64,
     /// Counts replayed entries that were already applied.
-    pub(super) known: AtomicU64,
+    pub(super) duplicates: AtomicU64,
     pub(super) rebuilds: AtomicU64,
     /// The size that `save_bytes` reports.
     pub(super) size: AtomicU64,
@@ -62,8 +62,8 @@ fn other(e: impl ToString) -> io::Error {
     io::Error::other(e.to_string())
 }
 
-fn damaged(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+fn damaged(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message.to_owned())
 }
 
 fn encode(live: &Live) -> io::Result<Vec<u8>> {
@@ -84,7 +84,7 @@ impl FileMachine {
             fails: Mutex::default(),
             panics: AtomicBool::new(false),
             stamps: AtomicU64::new(0),
-            known: AtomicU64::new(0),
+            duplicates: AtomicU64::new(0),
             rebuilds: AtomicU64::new(0),
             size: AtomicU64::new(1024),
             gate: Mutex::default(),
@@ -196,7 +196,7 @@ impl DiskMachine for FileMachine {
 
     /// A key that starts with a digit belongs to the queue of that number.
     fn route(&self, command: &[u8]) -> Route {
-        let digit = command.get(STAMP).filter(|byte| byte.is_ascii_digit());
+        let digit = command.get(STAMP_BYTES).filter(|byte| byte.is_ascii_digit());
         Route::Queue(QueueKey(digit.map_or(0, |digit| u64::from(digit - b'0'))))
     }
 
@@ -220,9 +220,9 @@ impl DiskMachine for FileMachine {
             let mark = live.marks.get(&queue).copied().unwrap_or(0);
             live.marks.insert(queue, mark.max(entry.at.index));
             if entry.at.index <= mark && mark > 0 {
-                self.known.fetch_add(1, Ordering::AcqRel);
+                self.duplicates.fetch_add(1, Ordering::AcqRel);
             } else if let Some(command) = entry.command {
-                let (stamp, text) = command.split_at_checked(STAMP).ok_or(damaged("short"))?;
+                let (stamp, text) = command.split_at_checked(STAMP_BYTES).ok_or(damaged("short"))?;
                 let stamp = u64::from_be_bytes(stamp.try_into().map_err(other)?);
                 let text = String::from_utf8(text.to_vec()).map_err(other)?;
                 let (key, value) = text.split_once('=').ok_or(damaged("no key"))?;
@@ -255,11 +255,11 @@ impl DiskMachine for FileMachine {
     }
 
     fn retain_snapshots(&self, manifests: &[Manifest]) -> io::Result<()> {
-        let named = |path: &PathBuf| {
+        let is_referenced = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             manifests.iter().flatten().any(|(key, _)| key == name)
         };
-        let unreferenced = self.copies().into_iter().filter(|path| !named(path));
+        let unreferenced = self.copies().into_iter().filter(|path| !is_referenced(path));
         for path in unreferenced {
             fs::remove_file(path)?;
         }
@@ -303,7 +303,7 @@ impl DiskMachine for FileMachine {
 
     fn stamp(&self, command: &mut Vec<u8>) -> Result<(), String> {
         let stamp = self.stamps.fetch_add(1, Ordering::AcqRel) + 1;
-        if let Some(prefix) = command.get_mut(..STAMP) {
+        if let Some(prefix) = command.get_mut(..STAMP_BYTES) {
             prefix.copy_from_slice(&stamp.to_be_bytes());
         }
         Ok(())

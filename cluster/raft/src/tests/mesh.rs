@@ -12,7 +12,7 @@ struct MeshNode {
     _dir: TempDir,
 }
 
-async fn start(name: &str, begin: StartMode) -> MeshNode {
+async fn start(name: &str, mode: StartMode) -> MeshNode {
     let registry = prometheus::Registry::new();
     let options = MeshOptions {
         key: NodeKey::generate().unwrap(),
@@ -31,7 +31,7 @@ async fn start(name: &str, begin: StartMode) -> MeshNode {
         .unwrap();
     let registers = Arc::<Registers>::default();
     let group = groups
-        .start(GROUP, pairs(&registers), &group_options(), begin)
+        .start(GROUP, pairs(&registers), &group_options(), mode)
         .await
         .unwrap();
     MeshNode {
@@ -98,9 +98,9 @@ async fn three_nodes_on_loopback_batch_fsyncs_and_fail_over() {
     futures::future::join_all(writers).await;
     let took = start.elapsed();
     let after = histogram(&nodes[0].registry, "orama_raft_log_batch_entries");
-    let share = (after.0 - before.0) / (after.1 - before.1) as f64;
-    println!("1024 writes of 256 clients in {took:?}, {share:.1} entries per sync");
-    assert!(share > 5.0, "{share} entries per sync");
+    let entries_per_sync = (after.0 - before.0) / (after.1 - before.1) as f64;
+    println!("1024 writes of 256 clients in {took:?}, {entries_per_sync:.1} entries per sync");
+    assert!(entries_per_sync > 5.0, "{entries_per_sync} entries per sync");
     for node in &nodes {
         node.group.confirm(deadline_in(10)).await.unwrap();
         assert_eq!(node.registers.len(), 1024);

@@ -54,8 +54,8 @@ impl Machine for Registers {
         Ok(())
     }
     fn apply(&self, command: &[u8]) -> Result<Applied, String> {
-        let cut = command.iter().position(|b| *b == b'=').ok_or("no key")?;
-        let (key, value) = (command[..cut].to_vec(), command[cut + 1..].to_vec());
+        let separator = command.iter().position(|b| *b == b'=').ok_or("no key")?;
+        let (key, value) = (command[..separator].to_vec(), command[separator + 1..].to_vec());
         let old = self.0.lock().insert(key.clone(), value.clone());
         Ok(Applied {
             reply: old.unwrap_or_default(),
@@ -137,16 +137,16 @@ impl Node {
         }
     }
 
-    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: StartMode, snapshot_every: u64) -> Self {
+    async fn start(net: &Arc<FakeNetwork>, id: u64, mode: StartMode, snapshot_every: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self::start_in(dir, net, NodeId(id), begin, snapshot_every).await
+        Self::start_in(dir, net, NodeId(id), mode, snapshot_every).await
     }
 
     async fn start_in(
         dir: TempDir,
         net: &Arc<FakeNetwork>,
         id: NodeId,
-        begin: StartMode,
+        mode: StartMode,
         snapshot_every: u64,
     ) -> Self {
         let registry = prometheus::Registry::new();
@@ -163,7 +163,7 @@ impl Node {
         serve(net, id, &groups);
         let registers = Arc::<Registers>::default();
         let group = groups
-            .start(GROUP, pairs(&registers), &options(snapshot_every), begin)
+            .start(GROUP, pairs(&registers), &options(snapshot_every), mode)
             .await
             .unwrap();
         Self {
@@ -208,10 +208,10 @@ impl Node {
 }
 
 /// Waits for a condition.
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+async fn until(description: &str, mut condition: impl FnMut() -> bool) {
     let deadline = deadline_in(TIMEOUT_SECS);
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what}");
+    while !condition() {
+        assert!(Instant::now() < deadline, "{description}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -243,9 +243,9 @@ fn leader_of<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<&'a Node> 
         .find(|n| n.group.view().leader == Some(n.id))
 }
 
-async fn same_state(nodes: &[Node]) {
+async fn assert_same_state(nodes: &[Node]) {
     let index = nodes.iter().map(|n| n.group.applied_index()).max().unwrap();
-    until("all have applied everything", || {
+    until("all replicas catch up", || {
         nodes.iter().all(|n| n.group.applied_index() >= index)
     })
     .await;

@@ -23,7 +23,7 @@ async fn every_node_writes_and_reads_its_own_writes() {
     let large = vec![b'='; 1 + (1 << 20)];
     let rejected = nodes[1].group.propose(large).await;
     assert!(matches!(rejected, Err(ProposeFault::TooLarge(_))));
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -41,7 +41,7 @@ async fn concurrent_reads_share_read_index_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_moves_on_request_and_writes_follow() {
+async fn writes_reach_the_new_leader_after_a_leadership_transfer() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
     let mut views = nodes[0].group.views();
@@ -81,7 +81,7 @@ async fn replaced_voter_can_delete_its_data_and_rejoin() {
     assert_eq!(
         view.learners,
         BTreeSet::from([NodeId(3)]),
-        "it stays as a learner"
+        "the replaced voter becomes a learner"
     );
     assert!(!view.changing);
     leader.remove_learner(NodeId(3)).await.unwrap();
@@ -96,12 +96,12 @@ async fn replaced_voter_can_delete_its_data_and_rejoin() {
     assert!(removed.groups.get(GROUP).is_none());
     assert!(removed.groups.is_pristine(GROUP).unwrap());
     let dir = removed.stop().await;
-    let again = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 1000).await;
-    assert_eq!(again.registers.len(), 0);
+    let rejoined = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 1000).await;
+    assert_eq!(rejoined.registers.len(), 0);
     admit(&nodes[0], NodeId(3)).await;
-    assert_eq!(again.get("k7").await.unwrap(), b"x");
-    nodes.push(again);
-    same_state(&nodes).await;
+    assert_eq!(rejoined.get("k7").await.unwrap(), b"x");
+    nodes.push(rejoined);
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -111,7 +111,7 @@ async fn all_nodes_restart_and_nothing_is_lost() {
     for n in 0..90 {
         nodes[n % 3].set(&format!("k{n}"), "x").await.unwrap();
     }
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     let mut dirs = Vec::new();
     for node in nodes.drain(..) {
         dirs.push((node.id, node.stop().await));
@@ -124,7 +124,7 @@ async fn all_nodes_restart_and_nothing_is_lost() {
         assert_eq!(node.registers.len(), 90);
     }
     nodes[2].set("after", "1").await.unwrap();
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -191,11 +191,11 @@ async fn leader_completes_an_interrupted_membership_change() {
         let members = members.borrow_watched();
         members.membership_config.get_joint_config().len() > 1
     };
-    let mut fewer = true;
+    let mut should_shrink = true;
     // The caller drives both steps of a joint consensus, so cancel it between them.
     while !is_joint() {
-        let voters = (1..=if fewer { 2 } else { 3 }).map(NodeId).collect();
-        fewer = !fewer;
+        let voters = (1..=if should_shrink { 2 } else { 3 }).map(NodeId).collect();
+        should_shrink = !should_shrink;
         let group = leader.clone();
         let change = tokio::spawn(async move { group.set_voters(voters).await });
         while !is_joint() && !change.is_finished() {
@@ -206,8 +206,8 @@ async fn leader_completes_an_interrupted_membership_change() {
         // A second step that was already submitted still completes.
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    until("the change is ended", || !leader.view().changing).await;
-    assert_eq!(leader.view().voters.len(), if fewer { 3 } else { 2 });
+    until("the membership change completes", || !leader.view().changing).await;
+    assert_eq!(leader.view().voters.len(), if should_shrink { 3 } else { 2 });
     leader
         .set_voters((1..=3).map(NodeId).collect())
         .await

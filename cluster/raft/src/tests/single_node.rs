@@ -26,7 +26,7 @@ async fn read_fast_path_is_disabled_before_a_member_is_added() {
     let written = first.set("a", "old").await.unwrap();
     assert!(confirms_at_once(first));
     assert_eq!(first.group.applied_alone(None), Some(written.index));
-    assert!(!confirms_at_once(&nodes[1]), "it is no member yet");
+    assert!(!confirms_at_once(&nodes[1]), "node 2 is not a member yet");
 
     let mut adding = Box::pin(first.group.add_learner(NodeId(2)));
     assert!(futures::poll!(&mut adding).is_pending());
@@ -39,7 +39,7 @@ async fn read_fast_path_is_disabled_before_a_member_is_added() {
     }
     let voters = (1..=3).map(NodeId).collect();
     first.group.set_voters(voters).await.unwrap();
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     net.isolate(first.id);
     until("another node leads", || leader_of(&nodes[1..]).is_some()).await;
     nodes[1].set("a", "new").await.unwrap();

@@ -12,10 +12,10 @@ async fn write_until_purged(leader: &Node, value: &str) {
         leader.set(&format!("k{}", n % 12), value).await.unwrap();
     }
     let metrics = leader.group.inner.raft.metrics();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while metrics.borrow_watched().purged.is_none_or(|p| p.index < 20) {
         assert!(
-            begun.elapsed() < Duration::from_secs(60),
+            started_at.elapsed() < Duration::from_secs(60),
             "the log is never purged"
         );
         leader.set("more", value).await.unwrap();
@@ -43,7 +43,7 @@ async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
     nodes.push(Node::start(&net, 2, StartMode::Wait, 15).await);
     admit(&nodes[0], NodeId(2)).await;
     net.clear_rule();
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     assert!(bulk.load(Ordering::Acquire) > 10);
     let received = nodes[1].counter_value("orama_raft_snapshot_bytes_total", "received");
     let sent = nodes[0].counter_value("orama_raft_snapshot_bytes_total", "sent");
@@ -56,14 +56,14 @@ async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
     // The node can restart from the installed snapshot.
     let node = nodes.remove(1);
     let dir = node.stop().await;
-    let left = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
+    let remaining_files = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
     assert!(
-        left.flatten()
+        remaining_files.flatten()
             .all(|e| e.path().extension().is_some_and(|x| x == "snap"))
     );
     nodes.push(Node::start_in(dir, &net, NodeId(2), StartMode::Wait, 15).await);
     nodes[1].set("after", "1").await.unwrap();
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,12 +76,12 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
     let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     assert_eq!(restarted.get("k3").await.unwrap(), b"away");
     nodes.push(restarted);
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     // The state, snapshot and log are still consistent after a restart.
     let dir = nodes.remove(2).stop().await;
     nodes.push(Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await);
     nodes[2].set("b", "1").await.unwrap();
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,9 +91,9 @@ async fn follower_one_snapshot_behind_catches_up_from_the_log() {
     while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 1.0 {
         nodes[0].set("a", "1").await.unwrap();
     }
-    same_state(&nodes).await;
-    let away = nodes.pop().unwrap();
-    let dir = away.stop().await;
+    assert_same_state(&nodes).await;
+    let offline = nodes.pop().unwrap();
+    let dir = offline.stop().await;
     nodes[0].set("b", "2").await.unwrap();
     while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 2.0 {
         nodes[0].set("a", "2").await.unwrap();
@@ -105,7 +105,7 @@ async fn follower_one_snapshot_behind_catches_up_from_the_log() {
         0.0
     );
     nodes.push(restarted);
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -128,13 +128,13 @@ async fn a_snapshot_that_cannot_be_written_does_not_stop_the_group() {
     let mut n = 0;
     while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 1.0 {
         n += 1;
-        assert!(n < 500, "no snapshot is made again");
+        assert!(n < 500, "snapshots did not resume");
         nodes[0].set("more", "x").await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_died_between_installing_and_purging_starts_again() {
+async fn node_restarts_after_a_crash_between_snapshot_install_and_log_purge() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 3, 15).await;
     let dir = nodes.remove(2).stop().await;
@@ -163,14 +163,14 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
     for n in 0..20 {
         nodes[n % 3].set(&format!("n{n}"), "x").await.unwrap();
     }
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     let dir = nodes.remove(2).stop().await;
     let restarted = Node::start_in(dir, &net, NodeId(3), StartMode::Wait, 15).await;
     assert_eq!(restarted.get("n19").await.unwrap(), b"x");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_follower() {
+async fn lagging_follower_catches_up_from_the_log_after_an_erasure() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 1, 1000).await;
     let no_op = set("no-op", "");
@@ -178,14 +178,14 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
     admit(&nodes[0], NodeId(2)).await;
     nodes[0].set("a", "deletedvalue").await.unwrap();
     let index = nodes[0].set("a", "").await.unwrap().index;
-    let has_all = || nodes[0].group.view().caught_up(NodeId(2), 0);
+    let is_caught_up = || nodes[0].group.view().caught_up(NodeId(2), 0);
     until("the leader's metrics have the entry", || {
         let metrics = nodes[0].group.inner.raft.metrics();
         let last = metrics.borrow_watched().last_log_index;
         last == Some(index)
     })
     .await;
-    until("the learner has acknowledged it", has_all).await;
+    until("the learner has acknowledged it", is_caught_up).await;
     let dir = nodes.remove(1).stop().await;
 
     let Node { group, groups, .. } = &nodes[0];
@@ -204,7 +204,7 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
     assert!(!has_value());
 
     nodes.push(Node::start_in(dir, &net, NodeId(2), StartMode::Wait, 1000).await);
-    same_state(&nodes).await;
+    assert_same_state(&nodes).await;
     let received = nodes[1].counter_value("orama_raft_snapshot_bytes_total", "received");
-    assert!(received < 1.0, "it was sent a snapshot");
+    assert!(received < 1.0, "the follower needed a snapshot");
 }

@@ -29,7 +29,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     }
     let entry_node = tenant.invoke("echo", "[0]").await;
     let entry_node = entry_node.header("x-orama-node").to_owned();
-    let (local, excluded) = measure(&tenant, &entry_node, super::length()).await?;
+    let (local, excluded) = measure(&tenant, &entry_node, super::duration()).await?;
     ensure!(
         excluded.len() * 100 <= local.len(),
         "an idle node forwarded {} of {}",
@@ -52,7 +52,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     }
     let remaining = SLEEP_TIME
         .saturating_sub(started_at.elapsed() + Duration::from_secs(2))
-        .min(super::length());
+        .min(super::duration());
     let (excluded, forwarded) = measure(&tenant, &entry_node, remaining).await?;
     ensure!(!forwarded.is_empty(), "nothing was forwarded");
     busy.abort_all();
@@ -94,11 +94,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 async fn measure(
     tenant: &Tenant,
     entry_node: &str,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<(Latencies, Latencies)> {
     let (mut local, mut forwarded) = (Vec::new(), Vec::new());
     let started_at = Instant::now();
-    while started_at.elapsed() < length {
+    while started_at.elapsed() < duration {
         let sent = Instant::now();
         let reply = tenant.invoke("echo", "[1]").await;
         let nanos = u64::try_from(sent.elapsed().as_nanos()).context("a latency")?;

@@ -51,11 +51,11 @@ async fn idle(groups: u32) -> anyhow::Result<(f64, f64, f64)> {
     let cluster = start_cluster(3, &["--data-groups", &groups.to_string()]).await;
     // Wait for the initial elections and snapshots to finish.
     tokio::time::sleep(Duration::from_secs(5)).await;
-    let length = super::length() * 2;
+    let duration = super::duration() * 2;
     let before = cost(&cluster).await?;
-    tokio::time::sleep(length).await;
+    tokio::time::sleep(duration).await;
     let after = cost(&cluster).await?;
-    let seconds = length.as_secs_f64();
+    let seconds = duration.as_secs_f64();
     Ok((
         after.resident as f64,
         (after.cpu_seconds - before.cpu_seconds) / seconds,

@@ -19,7 +19,7 @@ const VALUE_BYTES: usize = 100;
 async fn register_writes(
     cluster: &Cluster,
     clients: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Measurement> {
     let groups = cluster.data_groups(0).await;
     let token = cluster.node(0).admin_token().to_owned();
@@ -30,13 +30,13 @@ async fn register_writes(
         let path = format!("/v1/admin/cluster/groups/{group}/registers/c{client}");
         let request = Request::send("PUT", &path, Some(&token), body.as_bytes());
         let to = cluster.node(client % cluster.len()).addr();
-        tasks.spawn(async move { measure(to, &request, 1, length).await });
+        tasks.spawn(async move { measure(to, &request, 1, duration).await });
     }
     combine(tasks).await
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = super::length();
+    let duration = super::duration();
     let mut text = format!(
         "## Raft writes\n\n\
          Clients write values of {VALUE_BYTES} bytes to registers in the data groups, over HTTP to three nodes, for {} \
@@ -44,28 +44,28 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          with fdatasync.\n\n\
          | Clients | Disk syncs/s | Writes/s | p50 | p99 | Entries per fsync | etcd | p50 | p99 | Ratio to etcd \
          |\n|---|---|---|---|---|---|---|---|---|---|\n",
-        length.as_secs()
+        duration.as_secs()
     );
     let mut rows = Vec::new();
     {
         let cluster = start_cluster(3, &[]).await;
         for clients in CLIENTS {
-            let disk = tokio::task::spawn_blocking(move || {
-                baseline::fdatasync_rate(VALUE_BYTES, length / 4)
+            let disk_sync_rate = tokio::task::spawn_blocking(move || {
+                baseline::fdatasync_rate(VALUE_BYTES, duration / 4)
             })
             .await??;
-            register_writes(&cluster, clients, length / 4).await?;
+            register_writes(&cluster, clients, duration / 4).await?;
             let before = raft_log_counts(&cluster).await;
-            let measured = register_writes(&cluster, clients, length).await?;
+            let measured = register_writes(&cluster, clients, duration).await?;
             let after = raft_log_counts(&cluster).await;
             let per_sync = (after.1 - before.1) / (after.0 - before.0).max(1.0);
-            rows.push((clients, disk, measured, per_sync));
+            rows.push((clients, disk_sync_rate, measured, per_sync));
         }
     }
     // Start etcd only after the cluster has stopped, so that they do not compete for CPU and disk.
     let etcd = Etcd::start().await?;
     let mut goals = String::new();
-    for (clients, disk, measured, per_sync) in rows {
+    for (clients, disk_sync_rate, measured, per_sync) in rows {
         if clients == 256 {
             goals += &goal(
                 "at least 20 entries per fsync with 256 clients",
@@ -74,16 +74,16 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         }
         write!(
             text,
-            "| {clients} | {disk:.0} | {} | {per_sync:.1} |",
+            "| {clients} | {disk_sync_rate:.0} | {} | {per_sync:.1} |",
             measured.columns(),
         )?;
         match &etcd {
             Some(etcd) => {
-                etcd.puts(clients, VALUE_BYTES, length / 4).await?;
-                let etcd_puts = etcd.puts(clients, VALUE_BYTES, length).await?;
+                etcd.puts(clients, VALUE_BYTES, duration / 4).await?;
+                let etcd_puts = etcd.puts(clients, VALUE_BYTES, duration).await?;
                 if clients >= 64 {
-                    let ahead = measured.per_second > etcd_puts.per_second;
-                    goals += &goal(&format!("faster than etcd with {clients} clients"), ahead);
+                    let is_faster = measured.per_second > etcd_puts.per_second;
+                    goals += &goal(&format!("faster than etcd with {clients} clients"), is_faster);
                 }
                 writeln!(
                     text,

@@ -43,10 +43,10 @@ fn measure() -> anyhow::Result<String> {
     let echo = guests::echo();
     let (mut ratios, mut micros) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let ours = calls(&echo, BODY, StartMode::Initialize, CALLS)?.percentile(0.5);
-        let bare = plain_wasmtime_calls(&echo, BODY, CALLS)?.percentile(0.5);
-        micros.push(ours.as_secs_f64() * 1e6);
-        ratios.push(ours.as_secs_f64() / bare.as_secs_f64());
+        let orama_p50 = calls(&echo, BODY, StartMode::Initialize, CALLS)?.percentile(0.5);
+        let wasmtime_p50 = plain_wasmtime_calls(&echo, BODY, CALLS)?.percentile(0.5);
+        micros.push(orama_p50.as_secs_f64() * 1e6);
+        ratios.push(orama_p50.as_secs_f64() / wasmtime_p50.as_secs_f64());
     }
     let (ratio, micros) = (median(ratios), median(micros));
     text.push('\n');

@@ -28,7 +28,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         for (name, module) in &modules {
             tenant.deploy(Deploy::new(name, module)).await;
             let reply = tenant.invoke(name, BODY).await;
-            ensure!(reply.output() == BODY, "{name} answered {reply:?}");
+            ensure!(reply.output() == BODY, "{name} returned {reply:?}");
         }
         tenants.push(tenant);
     }

@@ -35,7 +35,7 @@ pub(crate) async fn node(namespace: &str) -> anyhow::Result<(Node, Tenant)> {
     let tenant = node.tenant(namespace).await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let reply = tenant.invoke("echo", BODY).await;
-    ensure!(reply.output() == BODY, "the echo answered {reply:?}");
+    ensure!(reply.output() == BODY, "the echo returned {reply:?}");
     Ok((node, tenant))
 }
 
@@ -58,7 +58,7 @@ pub(crate) async fn generator(
     );
     let stdout = String::from_utf8(output.stdout)?;
     let mut words = stdout.split_whitespace();
-    let mut next = || words.next().context("the generator said too little");
+    let mut next = || words.next().context("the output of the generator is incomplete");
     Ok(Run {
         per_second: next()?.parse()?,
         p50: Duration::from_nanos(next()?.parse()?),

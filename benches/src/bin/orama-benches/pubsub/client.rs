@@ -116,7 +116,7 @@ impl Server {
                 Some(_) => writer.forget(),
             }
         }
-        let publisher = publisher.ok_or_else(|| anyhow::anyhow!("a crowd of nobody"))?;
+        let publisher = publisher.ok_or_else(|| anyhow::anyhow!("at least one subscriber is needed"))?;
         Ok(Subscribers {
             publisher,
             message: self.message().repeat(BATCH as usize),

@@ -28,7 +28,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          the next successful write is measured. Under load, each node has {SUBSCRIBERS} subscribers and one \
          publisher at full speed. Spurious elections are counted for {} s before each kill.\n\n\
          | Pub/sub load | Median | Maximum | Spurious elections | Messages/s |\n|---|---|---|---|---|\n",
-        super::length().as_secs()
+        super::duration().as_secs()
     );
     for loaded in [false, true] {
         let (mut times, mut elections, mut rates) = (Vec::new(), 0.0, Vec::new());
@@ -44,7 +44,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             }
             let before = (term(&cluster).await, published(&cluster).await);
             let started_at = Instant::now();
-            tokio::time::sleep(super::length()).await;
+            tokio::time::sleep(super::duration()).await;
             let published = published(&cluster).await - before.1;
             rates.push(published / started_at.elapsed().as_secs_f64());
             elections += term(&cluster).await - before.0;

@@ -17,7 +17,7 @@ const ROUNDS: usize = 3;
 pub(crate) async fn section() -> anyhow::Result<String> {
     let node = Node::builder().env("ORAMA_LOG", "warn").start().await;
     let tenant = node.tenant("bench").await;
-    let ours = Server::Orama(node.addr(), tenant.credential.clone());
+    let orama = Server::Orama(node.addr(), tenant.credential.clone());
     let nats = Nats::start().await?;
     let baseline = nats.as_ref().map(|nats| Server::Nats(nats.addr));
     let mut text = format!(
@@ -34,7 +34,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     for fan_out in FAN_OUTS {
         let (mut orama_rate, mut nats_rate) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            orama_rate.push(rate(&ours, fan_out).await?);
+            orama_rate.push(rate(&orama, fan_out).await?);
             if let Some(baseline) = &baseline {
                 nats_rate.push(rate(baseline, fan_out).await?);
             }
@@ -65,12 +65,12 @@ async fn rate(server: &Server, fan_out: usize) -> anyhow::Result<f64> {
     let mut sent = 0;
     // Warm up first.
     let mut started_at = Instant::now();
-    while started_at.elapsed() < super::length() / 4 {
+    while started_at.elapsed() < super::duration() / 4 {
         subscribers.publish(&mut sent).await?;
     }
     let before = subscribers.deliveries();
     started_at = Instant::now();
-    while started_at.elapsed() < super::length() {
+    while started_at.elapsed() < super::duration() {
         subscribers.publish(&mut sent).await?;
     }
     let deliveries = subscribers.deliveries() - before;

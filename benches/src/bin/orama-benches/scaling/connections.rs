@@ -26,18 +26,18 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             LimitedCluster::start(&[20; 4], &["--rebalance-connections", setting]).await?;
         let echo = Deploy::new("echo", &guests::echo());
         cluster.tenant.deploy(echo).await;
-        let (done, moved) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let (completed, reconnects) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let mut clients = JoinSet::<anyhow::Result<()>>::new();
         for _ in 0..32 {
             let (nodes, request) = (cluster.addresses(), invocation(&cluster.tenant, "echo"));
-            let (done, moved) = (Arc::clone(&done), Arc::clone(&moved));
+            let (completed, reconnects) = (Arc::clone(&completed), Arc::clone(&reconnects));
             clients.spawn(async move {
                 let mut connection = Connection::open(nodes[0]).await?;
                 loop {
                     connection.exchange(&request).await?;
-                    done.fetch_add(1, Ordering::Relaxed);
+                    completed.fetch_add(1, Ordering::Relaxed);
                     if connection.is_closed() {
-                        let turn = moved.fetch_add(1, Ordering::Relaxed);
+                        let turn = reconnects.fetch_add(1, Ordering::Relaxed);
                         connection = Connection::open(nodes[turn % nodes.len()]).await?;
                     }
                 }
@@ -46,10 +46,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         write!(text, "| {setting} |")?;
         for _ in 0..5 {
             tokio::time::sleep(STEP).await;
-            let count = done.swap(0, Ordering::Relaxed);
+            let count = completed.swap(0, Ordering::Relaxed);
             write!(text, " {:.0} |", count as f64 / STEP.as_secs_f64())?;
         }
-        writeln!(text, " {} |", moved.load(Ordering::Relaxed))?;
+        writeln!(text, " {} |", reconnects.load(Ordering::Relaxed))?;
         if let Some(failed) = clients.try_join_next() {
             failed??;
         }

@@ -12,16 +12,16 @@ use tokio::task::JoinSet;
 
 use super::limited_cluster::{LimitedCluster, calibrate};
 use super::throughput::closed_loop;
-use super::{full, length};
+use super::{full, duration};
 
 const QUOTAS: [u64; 4] = [35; 4];
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let speed = calibrate().await;
-    let length = 3 * length();
+    let duration = 3 * duration();
     let mut text = format!(
         "## Overload and load shedding\n\n\
-         Four nodes with 35 % of a core each receive three times their peak throughput for {length:?}, at a fixed \
+         Four nodes with 35 % of a core each receive three times their peak throughput for {duration:?}, at a fixed \
          arrival rate. The peak is the mean of closed-loop runs before and after.\n\n\
          | CPU time | `--shed-above` | Entry nodes | Peak/s | Successful/s | Ratio | p99 of successful | \
          Rejected/s |\n|---|---|---|---|---|---|---|---|\n"
@@ -35,14 +35,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         // Warm up until the workers have the module, so that no load is shed while the peak is measured.
         closed_loop(&nodes, &request, nodes.len(), Duration::ZERO).await?;
         let connections = if millis > 10 { 8 } else { 32 };
-        for entries in [1, nodes.len()]
+        for entry_nodes in [1, nodes.len()]
             .into_iter()
             .filter(|count| full() || *count > 1)
         {
-            let nodes = &nodes[..entries];
-            let peak = async || closed_loop(nodes, &request, connections, length / 3).await;
+            let nodes = &nodes[..entry_nodes];
+            let peak = async || closed_loop(nodes, &request, connections, duration / 3).await;
             let before = peak().await?.per_second;
-            let (done, rejected) = open_loop(nodes, &request, 3.0 * before, length).await?;
+            let (successes, rejected) = open_loop(nodes, &request, 3.0 * before, duration).await?;
             // Wait until the nodes have cancelled the invocations of the disconnected clients.
             for node in 0..QUOTAS.len() {
                 while cluster
@@ -57,13 +57,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             }
             // Average the peaks before and after, because the speed of a shared machine drifts.
             let peak = (before + peak().await?.per_second) / 2.0;
-            let per_second = |count: usize| count as f64 / length.as_secs_f64();
-            worst = worst.min(per_second(done.len()) / peak);
+            let per_second = |count: usize| count as f64 / duration.as_secs_f64();
+            worst = worst.min(per_second(successes.len()) / peak);
             let row = format!(
-                "| {millis} ms | {shed_above} | {entries} | {peak:.1} | {:.1} | {:.2} | {} | {:.1} |",
-                per_second(done.len()),
-                per_second(done.len()) / peak,
-                format_duration(done.percentile(0.99)),
+                "| {millis} ms | {shed_above} | {entry_nodes} | {peak:.1} | {:.1} | {:.2} | {} | {:.1} |",
+                per_second(successes.len()),
+                per_second(successes.len()) / peak,
+                format_duration(successes.percentile(0.99)),
                 per_second(rejected),
             );
             eprintln!("{row}");
@@ -75,18 +75,18 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// Returns the latencies of the successful responses and the number of rejections within `length`.
+/// Returns the latencies of the successful responses and the number of rejections within `duration`.
 async fn open_loop(
     nodes: &[SocketAddr],
     request: &Request,
     per_second: f64,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<(Latencies, usize)> {
     let mut idle: Vec<Vec<Connection>> = nodes.iter().map(|_| Vec::new()).collect();
     let (mut nanos, mut rejected) = (Vec::new(), 0);
     let mut requests = JoinSet::new();
     let started_at = tokio::time::Instant::now();
-    for number in 0..(per_second * length.as_secs_f64()) as usize {
+    for number in 0..(per_second * duration.as_secs_f64()) as usize {
         tokio::time::sleep_until(started_at + Duration::from_secs_f64(number as f64 / per_second))
             .await;
         while let Some(ended) = requests.try_join_next() {
@@ -101,13 +101,13 @@ async fn open_loop(
         let node = number % nodes.len();
         let (address, connection, request) = (nodes[node], idle[node].pop(), request.clone());
         requests.spawn(async move {
-            let sent = Instant::now();
+            let sent_at = Instant::now();
             let mut connection = match connection {
                 Some(connection) => connection,
                 None => Connection::open(address).await?,
             };
             let status = connection.status_of(&request).await?;
-            anyhow::Ok((node, connection, status, sent.elapsed()))
+            anyhow::Ok((node, connection, status, sent_at.elapsed()))
         });
     }
     requests.shutdown().await;

@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::limited_cluster::{LimitedCluster, Speed, calibrate, invocation};
-use super::{full, length};
+use super::{full, duration};
 
 /// Name, CPU time in microseconds, waiting time in milliseconds, connections.
 type Function = (&'static str, u64, u64, usize);
@@ -44,7 +44,7 @@ pub(crate) async fn sizes() -> anyhow::Result<String> {
         only => only == value,
     };
     let mut goals = String::new();
-    for (count, least) in [(1, None), (2, None), (4, Some(0.8)), (8, Some(0.7))] {
+    for (count, min_ratio) in [(1, None), (2, None), (4, Some(0.8)), (8, Some(0.7))] {
         if !is_selected("SCALING_NODES", count, count != 2) {
             continue;
         }
@@ -58,10 +58,10 @@ pub(crate) async fn sizes() -> anyhow::Result<String> {
             worst = worst.min(ratio);
             writeln!(text, "| {count} | {row}")?;
         }
-        if let Some(least) = least {
+        if let Some(min_ratio) = min_ratio {
             goals += &goal(
-                &format!("every ratio at least {least} with {count} nodes (lowest: {worst:.2})"),
-                worst >= least,
+                &format!("every ratio at least {min_ratio} with {count} nodes (lowest: {worst:.2})"),
+                worst >= min_ratio,
             );
         }
     }
@@ -99,11 +99,11 @@ async fn row(
     let name = format!("f{micros}");
     let request = cluster.deploy(&name, speed, micros, wait_ms).await;
     // Measure slow functions for longer, to get enough samples.
-    let length = length() * if micros > 10_000 { 3 } else { 1 };
+    let duration = duration() * if micros > 10_000 { 3 } else { 1 };
     // Measure the single entry node first, while the workers have not loaded the function.
-    let entry = closed_loop(&spread[..1], &request, connections, length).await?;
-    let spread = closed_loop(spread, &request, connections, length).await?;
-    let count = spread.per_second * (length + WARM_UP).as_secs_f64();
+    let entry = closed_loop(&spread[..1], &request, connections, duration).await?;
+    let spread = closed_loop(spread, &request, connections, duration).await?;
+    let count = spread.per_second * (duration + WARM_UP).as_secs_f64();
     let (events, echo) = backlog(cluster, &name, count as usize).await?;
     let p99 = |measured: &Measurement| format_duration(measured.latencies.percentile(0.99));
     let row = format!(
@@ -120,25 +120,25 @@ async fn row(
     Ok((row, entry.per_second.min(events) / spread.per_second))
 }
 
-/// Repeats a request on connections spread over the nodes, and measures for `length` after a warm-up.
+/// Repeats a request on connections spread over the nodes, and measures for `duration` after a warm-up.
 pub(crate) async fn closed_loop(
     nodes: &[SocketAddr],
     request: &Request,
     connections: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Measurement> {
     let from = Instant::now() + WARM_UP;
-    let window = from..from + length;
+    let window = from..from + duration;
     let mut clients = JoinSet::new();
     for &node in nodes.iter().cycle().take(connections) {
         let (request, window) = (request.clone(), window.clone());
         clients.spawn(async move {
             let (mut connection, mut nanos) = (Connection::open(node).await?, Vec::new());
             while Instant::now() < window.end {
-                let sent = Instant::now();
+                let sent_at = Instant::now();
                 connection.exchange(&request).await?;
                 if window.contains(&Instant::now()) {
-                    nanos.push(sent.elapsed().as_nanos() as u64);
+                    nanos.push(sent_at.elapsed().as_nanos() as u64);
                 }
             }
             anyhow::Ok(nanos)
@@ -147,7 +147,7 @@ pub(crate) async fn closed_loop(
     let all: anyhow::Result<Vec<_>> = clients.join_all().await.into_iter().collect();
     let latencies = Latencies::new(all?.concat());
     Ok(Measurement {
-        per_second: latencies.len() as f64 / length.as_secs_f64(),
+        per_second: latencies.len() as f64 / duration.as_secs_f64(),
         latencies,
     })
 }
@@ -166,7 +166,7 @@ async fn backlog(
     );
     tenant.json(Method::POST, &path, &topic).await.expect(201);
     let handled = async || member.metric("orama_events_total").await;
-    let last = handled().await + count as f64;
+    let final_count = handled().await + count as f64;
     let message = json!({"topic": function, "data_base64": "e30="});
     let publish = async {
         for batch in vec![message; count].chunks(100) {
@@ -176,25 +176,25 @@ async fn backlog(
     };
     cluster.with_fast_member(publish).await?;
     let first = (Instant::now(), handled().await);
-    ensure!(last - first.1 > count as f64 / 3.0, "no backlog built up");
+    ensure!(final_count - first.1 > count as f64 / 3.0, "no backlog built up");
     let (mut connection, echo) = (
         Connection::open(member.addr()).await?,
         invocation(tenant, "echo"),
     );
     let (mut latest, mut nanos) = (first, Vec::new());
     // Exclude the last quarter, in which the backlog is too short to keep all nodes busy.
-    while latest.1 < last - count as f64 / 4.0 {
+    while latest.1 < final_count - count as f64 / 4.0 {
         // Reading the metrics costs the member CPU, so it is done rarely.
         for _ in 0..20 {
             tokio::time::sleep(Duration::from_millis(37)).await;
-            let sent = Instant::now();
+            let sent_at = Instant::now();
             connection.exchange(&echo).await?;
-            nanos.push(sent.elapsed().as_nanos() as u64);
+            nanos.push(sent_at.elapsed().as_nanos() as u64);
         }
         let count = handled().await;
         latest = (Instant::now(), count);
     }
-    while handled().await < last {
+    while handled().await < final_count {
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
     let per_second = (latest.1 - first.1) / (latest.0 - first.0).as_secs_f64();

@@ -20,19 +20,19 @@ const CLUSTERS: [(&str, &[&str]); 2] =
     [("Off", &["--database-history-max-bytes", "0"]), ("On", &[])];
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = super::length() / 2;
+    let duration = super::duration() / 2;
     let rounds = setting("SQL_HISTORY_ROUNDS", 9).max(1) as usize;
     let mut sides = Vec::new();
     for (_, args) in CLUSTERS {
         let cluster = start_cluster(3, args).await;
         let tenants = [tenant_with_table(&cluster, "history").await?];
-        inserts(&cluster, &tenants, CLIENTS, length).await?;
+        inserts(&cluster, &tenants, CLIENTS, duration).await?;
         sides.push((cluster, tenants, Vec::new(), Vec::new()));
     }
     for round in 0..rounds {
         for turn in [round, round + 1] {
             let (cluster, tenants, rates, nanos) = &mut sides[turn % 2];
-            let measured = inserts(cluster, tenants.as_slice(), CLIENTS, length).await?;
+            let measured = inserts(cluster, tenants.as_slice(), CLIENTS, duration).await?;
             rates.push(measured.per_second);
             nanos.extend(measured.latencies.into_nanos());
         }
@@ -46,7 +46,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          {CLIENTS} clients insert single rows of {VALUE_BYTES} bytes into one namespace. Two clusters of three \
          nodes take turns, for {rounds} rounds of {} s each.\n\n\
          | History | Inserts/s, median | p50 | p99 | Size of the history |\n|---|---|---|---|---|\n",
-        length.as_secs_f64()
+        duration.as_secs_f64()
     );
     for ((name, args), (_cluster, [tenant], rates, nanos)) in CLUSTERS.into_iter().zip(sides) {
         let history = tenant.get("/v1/rqlite/history").await;
@@ -59,10 +59,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let (columns, mebibytes) = (measured.columns(), bytes / 1_048_576.0);
         writeln!(text, "| {name} | {columns} | {mebibytes:.1} MiB |")?;
     }
-    let (least, most) = (costs[0], costs[rounds - 1]);
+    let (min_cost, max_cost) = (costs[0], costs[rounds - 1]);
     writeln!(
         text,
-        "\nThe cost in single rounds ranges from {least:.1} % to {most:.1} %.\n"
+        "\nThe cost in single rounds ranges from {min_cost:.1} % to {max_cost:.1} %.\n"
     )?;
     let cost = median(costs);
     text.push_str(&goal(

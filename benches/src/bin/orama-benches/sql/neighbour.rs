@@ -72,7 +72,7 @@ async fn measure_during(
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = super::length() * 2;
+    let duration = super::duration() * 2;
     let rows = setting("SQL_NEIGHBOUR_ROWS", 2_000_000).max(1);
     let batch = BATCH.min(rows);
     let rows = rows / batch * batch;
@@ -92,22 +92,22 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     ];
     let to = cluster.node(0).addr();
 
-    let pause = async |length: Duration| {
-        tokio::time::sleep(length).await;
+    let pause = async |duration: Duration| {
+        tokio::time::sleep(duration).await;
         anyhow::Ok(())
     };
     let updates = async {
         let sql = format!("UPDATE t SET v = hex(randomblob(8)) WHERE id <= {batch}");
         let started_at = Instant::now();
-        while started_at.elapsed() < length {
+        while started_at.elapsed() < duration {
             run(&busy, &sql).await?;
         }
         anyhow::Ok(())
     };
     let index = run(&busy, "CREATE INDEX by_v ON t(v)");
-    measure_during(to, &requests, pause(length / 4)).await?;
+    measure_during(to, &requests, pause(duration / 4)).await?;
     let phases = [
-        ("Idle", measure_during(to, &requests, pause(length)).await?),
+        ("Idle", measure_during(to, &requests, pause(duration)).await?),
         ("UPDATEs", measure_during(to, &requests, updates).await?),
         ("CREATE INDEX", measure_during(to, &requests, index).await?),
     ];

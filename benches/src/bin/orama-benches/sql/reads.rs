@@ -27,14 +27,14 @@ fn point_read(tenant: &Tenant, level: &str) -> Request {
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = super::length() / 2;
+    let duration = super::duration() / 2;
     let mut text = format!(
         "## SQL reads\n\n\
          Point reads of {VALUE_BYTES} bytes from {ROWS} rows, over HTTP to one of three nodes, which reads its own \
          replica. Each consistency level is measured for {} s.\n\n\
          | Node | Clients | `none`, reads/s | p50 | p99 | `linearizable`, reads/s | p50 | p99 | Ratio |\n\
          |---|---|---|---|---|---|---|---|---|\n",
-        length.as_secs_f64()
+        duration.as_secs_f64()
     );
     let cluster = start_cluster(3, &[]).await;
     let tenant = tenant_with_table(&cluster, "reads").await?;
@@ -60,9 +60,9 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 point_read(&tenant, "none"),
                 point_read(&tenant, "linearizable"),
             );
-            measure(to, &linearizable, clients, length / 4).await?;
-            let none = measure(to, &none, clients, length).await?;
-            let linearizable = measure(to, &linearizable, clients, length).await?;
+            measure(to, &linearizable, clients, duration / 4).await?;
+            let none = measure(to, &none, clients, duration).await?;
+            let linearizable = measure(to, &linearizable, clients, duration).await?;
             let ratio = linearizable.per_second / none.per_second;
             if clients > 1 {
                 worst = worst.min(ratio);
@@ -77,7 +77,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         }
     }
     let plain_sqlite =
-        tokio::task::spawn_blocking(move || sqlite_reads(ROWS, VALUE_BYTES, length)).await??;
+        tokio::task::spawn_blocking(move || sqlite_reads(ROWS, VALUE_BYTES, duration)).await??;
     writeln!(
         text,
         "\nPlain SQLite on one thread, without HTTP, does {:.0} reads/s.\n",

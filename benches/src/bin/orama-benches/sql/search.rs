@@ -53,7 +53,7 @@ fn documents(count: usize) -> Vec<String> {
 
 async fn median_time(to: SocketAddr, request: &Request) -> anyhow::Result<Duration> {
     Connection::open(to).await?.exchange(request).await?;
-    let measured = measure(to, request, 1, super::length() / 4).await?;
+    let measured = measure(to, request, 1, super::duration() / 4).await?;
     Ok(measured.latencies.percentile(0.5))
 }
 
@@ -73,12 +73,12 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
          | Operation | Matches | Orama | Plain SQLite | Ratio |\n|---|---|---|---|---|\n",
         documents.len()
     );
-    let mut row = |name: &str, matches: &str, ours: Duration, baseline: Duration| {
-        let ratio = ours.as_secs_f64() / baseline.as_secs_f64();
-        let (ours, baseline) = (format_duration(ours), format_duration(baseline));
+    let mut row = |name: &str, matches: &str, orama_time: Duration, baseline: Duration| {
+        let ratio = orama_time.as_secs_f64() / baseline.as_secs_f64();
+        let (orama_time, baseline) = (format_duration(orama_time), format_duration(baseline));
         writeln!(
             text,
-            "| {name} | {matches} | {ours} | {baseline} | **{ratio:.2}** |"
+            "| {name} | {matches} | {orama_time} | {baseline} | **{ratio:.2}** |"
         )
     };
 
@@ -87,33 +87,33 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
         let request = exec(tenant, &insert, json!(batch));
         connection.exchange(&request).await?;
     }
-    let (ours, started_at) = (started_at.elapsed(), Instant::now());
+    let (orama_time, started_at) = (started_at.elapsed(), Instant::now());
     for batch in documents.chunks(BATCH) {
         let mut statement = plain.prepare_cached(&insert)?;
         statement.execute(rusqlite::params_from_iter(batch))?;
     }
-    row("Inserting all documents", "", ours, started_at.elapsed())?;
+    row("Inserting all documents", "", orama_time, started_at.elapsed())?;
 
     let mut search = plain.prepare(SEARCH)?;
     for (name, terms) in QUERIES {
-        let found = Database::for_tenant(tenant)
+        let actual = Database::for_tenant(tenant)
             .query(SEARCH, vec![json!(terms)])
             .await
             .done();
         let (started_at, mut nanos) = (Instant::now(), Vec::new());
-        while started_at.elapsed() < super::length() / 4 {
-            let sent = Instant::now();
+        while started_at.elapsed() < super::duration() / 4 {
+            let sent_at = Instant::now();
             let rows = search.query_map([terms], |row| Ok((row.get(0)?, row.get(1)?)))?;
             let rows: Vec<(i64, String)> = rows.collect::<Result<_, _>>()?;
-            nanos.push(u64::try_from(sent.elapsed().as_nanos())?);
+            nanos.push(u64::try_from(sent_at.elapsed().as_nanos())?);
             let as_json = |(id, snippet): &(i64, String)| json!({ "id": id, "snippet": snippet });
             let expected: Vec<Value> = rows.iter().map(as_json).collect();
-            ensure!(found == expected, "{terms}: {found:?}, not {expected:?}");
+            ensure!(actual == expected, "{terms}: {actual:?}, not {expected:?}");
         }
         let baseline = Latencies::new(nanos).percentile(0.5);
-        let ours = median_time(to, &query(tenant, SEARCH, json!([terms]))).await?;
+        let orama_time = median_time(to, &query(tenant, SEARCH, json!([terms]))).await?;
         let matches: i64 = plain.query_row(COUNT, [terms], |row| row.get(0))?;
-        row(name, &matches.to_string(), ours, baseline)?;
+        row(name, &matches.to_string(), orama_time, baseline)?;
     }
     Ok(text)
 }

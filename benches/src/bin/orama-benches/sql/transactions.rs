@@ -22,13 +22,13 @@ async fn load(
     cluster: &Cluster,
     requests: &[Request],
     clients: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Measurement> {
     let mut tasks = JoinSet::new();
     for client in 0..clients {
         let request = requests[client % requests.len()].clone();
         let to = cluster.node(client % cluster.len()).addr();
-        tasks.spawn(async move { measure(to, &request, 1, length).await });
+        tasks.spawn(async move { measure(to, &request, 1, duration).await });
     }
     combine(tasks).await
 }
@@ -49,13 +49,13 @@ fn batch_insert(tenant: &Tenant) -> Request {
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = super::length();
+    let duration = super::duration();
     let mut text = format!(
         "## SQL transactions\n\n\
          Transactions of {ROWS} inserts of {VALUE_BYTES} bytes on three nodes, compared with one insert per request, \
          for {} s each.\n\n| Clients | Transactions/s | p50 | p99 | Rows/s | Single inserts/s | Ratio |\n\
          |---|---|---|---|---|---|---|\n",
-        length.as_secs()
+        duration.as_secs()
     );
     let cluster = start_cluster(3, &[]).await;
     let (mut single_requests, mut batch_requests) = (Vec::new(), Vec::new());
@@ -67,10 +67,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     }
     let mut worst = f64::MAX;
     for clients in CLIENTS {
-        load(&cluster, &single_requests, clients, length / 4).await?;
-        let single = load(&cluster, &single_requests, clients, length).await?;
-        load(&cluster, &batch_requests, clients, length / 4).await?;
-        let batched = load(&cluster, &batch_requests, clients, length).await?;
+        load(&cluster, &single_requests, clients, duration / 4).await?;
+        let single = load(&cluster, &single_requests, clients, duration).await?;
+        load(&cluster, &batch_requests, clients, duration / 4).await?;
+        let batched = load(&cluster, &batch_requests, clients, duration).await?;
         let rows = batched.per_second * ROWS as f64;
         let ratio = rows / single.per_second;
         worst = worst.min(ratio);
@@ -82,7 +82,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         )?;
     }
     let plain_sqlite =
-        tokio::task::spawn_blocking(move || sqlite_writes(ROWS, VALUE_BYTES, length)).await??;
+        tokio::task::spawn_blocking(move || sqlite_writes(ROWS, VALUE_BYTES, duration)).await??;
     writeln!(
         text,
         "\nPlain SQLite on one thread with `synchronous=FULL` does {:.0} transactions/s, or {:.0} rows/s.\n",

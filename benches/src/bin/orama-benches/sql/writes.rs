@@ -25,7 +25,7 @@ pub(super) async fn inserts(
     cluster: &Cluster,
     tenants: &[Tenant],
     clients: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Measurement> {
     let mut tasks = JoinSet::new();
     for client in 0..clients {
@@ -36,7 +36,7 @@ pub(super) async fn inserts(
             json!(["v".repeat(VALUE_BYTES)]),
         );
         let to = cluster.node(client % cluster.len()).addr();
-        tasks.spawn(async move { measure(to, &request, 1, length).await });
+        tasks.spawn(async move { measure(to, &request, 1, duration).await });
     }
     combine(tasks).await
 }
@@ -53,13 +53,13 @@ async fn row(
     cluster: &Cluster,
     tenants: &[Tenant],
     clients: usize,
-    length: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Row> {
     let disk =
-        tokio::task::spawn_blocking(move || fdatasync_rate(VALUE_BYTES, length / 4)).await??;
-    inserts(cluster, tenants, clients, length / 4).await?;
+        tokio::task::spawn_blocking(move || fdatasync_rate(VALUE_BYTES, duration / 4)).await??;
+    inserts(cluster, tenants, clients, duration / 4).await?;
     let before = raft_log_counts(cluster).await;
-    let measured = inserts(cluster, tenants, clients, length).await?;
+    let measured = inserts(cluster, tenants, clients, duration).await?;
     let after = raft_log_counts(cluster).await;
     // Count each write once per replica, even if several writes share a log entry.
     let copies = (measured.latencies.len() * cluster.len()) as f64;
@@ -73,7 +73,7 @@ async fn row(
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let length = super::length();
+    let duration = super::duration();
     let mut text = format!(
         "## SQL inserts\n\n\
          Clients insert single rows of {VALUE_BYTES} bytes into {NAMESPACES} namespaces, over HTTP to three nodes, for \
@@ -81,7 +81,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          file with fdatasync.\n\n\
          | Clients | Disk syncs/s | Inserts/s | p50 | p99 | Inserts per fsync | etcd | p50 | p99 | Ratio to etcd \
          |\n|---|---|---|---|---|---|---|---|---|---|\n",
-        length.as_secs()
+        duration.as_secs()
     );
     let (mut rows, single) = {
         let cluster = start_cluster(3, &[]).await;
@@ -91,14 +91,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         }
         let mut rows = Vec::new();
         for clients in CLIENTS {
-            rows.push(row(&cluster, &tenants, clients, length).await?);
+            rows.push(row(&cluster, &tenants, clients, duration).await?);
         }
         // With all clients in one namespace, there is one writer and one group.
-        let single = row(&cluster, &tenants[..1], 256, length).await?;
+        let single = row(&cluster, &tenants[..1], 256, duration).await?;
         (rows, single)
     };
     let plain_sqlite =
-        tokio::task::spawn_blocking(move || sqlite_writes(1, VALUE_BYTES, length)).await??;
+        tokio::task::spawn_blocking(move || sqlite_writes(1, VALUE_BYTES, duration)).await??;
     // Start etcd only after the cluster has stopped, so that they do not compete for CPU and disk.
     let etcd = Etcd::start().await?;
     let (mut lowest, mut per_sync) = (None, 0.0);
@@ -116,8 +116,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             writeln!(text, " | | | |")?;
             continue;
         };
-        etcd.puts(row.clients, VALUE_BYTES, length / 4).await?;
-        let etcd_puts = etcd.puts(row.clients, VALUE_BYTES, length).await?;
+        etcd.puts(row.clients, VALUE_BYTES, duration / 4).await?;
+        let etcd_puts = etcd.puts(row.clients, VALUE_BYTES, duration).await?;
         let ratio = row.measured.per_second / etcd_puts.per_second;
         lowest = Some(lowest.map_or(ratio, |lowest: f64| lowest.min(ratio)));
         writeln!(text, " {} | **{ratio:.2}** |", etcd_puts.columns(),)?;

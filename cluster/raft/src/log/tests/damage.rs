@@ -74,8 +74,8 @@ fn sample_log() -> (Backend, Engine, Appender, usize) {
     let before = end_of(&backend.synced()[&newest]);
     appender.commit(&[append_op(GROUPS[0], &last)]).unwrap();
     let after = *backend.0.lock().cached.keys().next_back().unwrap();
-    let begins = if newest == after { before } else { SECTOR };
-    (backend, engine, appender, begins)
+    let last_frame_offset = if newest == after { before } else { SECTOR };
+    (backend, engine, appender, last_frame_offset)
 }
 
 fn end_of(file: &[u8]) -> usize {
@@ -87,11 +87,11 @@ fn end_of(file: &[u8]) -> usize {
 fn every_flipped_byte_is_detected_or_harmless() {
     let (backend, first, mut appender, _) = sample_log();
     let expected = contents(&first).unwrap();
-    let killed = backend.synced();
+    let crash_image = backend.synced();
     appender.close(true).unwrap();
-    assert!(killed.len() >= 2, "one segment is not enough");
-    let newest = *killed.keys().next_back().unwrap();
-    for (image, closed) in [(killed, false), (backend.synced(), true)] {
+    assert!(crash_image.len() >= 2, "one segment is not enough");
+    let newest = *crash_image.keys().next_back().unwrap();
+    for (image, closed) in [(crash_image, false), (backend.synced(), true)] {
         let mut harmless = 0;
         for (&number, good) in &image {
             let end = end_of(good);
@@ -100,10 +100,10 @@ fn every_flipped_byte_is_detected_or_harmless() {
                 bad.get_mut(&number).unwrap()[at] ^= 1 << (at % 8);
                 match engine(&Backend::from_image(bad), SMALL) {
                     Err(e) => assert!(e.to_string().contains("damaged"), "{e}"),
-                    Ok((found, _)) => {
+                    Ok((reopened, _)) => {
                         let case = format!("closed {closed}: byte {at} of segment {number}");
                         assert!(at >= end && number == newest && !closed, "{case}");
-                        assert_eq!(contents(&found).unwrap(), expected, "{case}");
+                        assert_eq!(contents(&reopened).unwrap(), expected, "{case}");
                         harmless += 1;
                     }
                 }
@@ -119,51 +119,51 @@ fn every_flipped_byte_is_detected_or_harmless() {
 
 #[test]
 fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
-    let (backend, _, mut appender, begins) = sample_log();
-    let killed = backend.synced();
+    let (backend, _, mut appender, last_frame_offset) = sample_log();
+    let crash_image = backend.synced();
     appender.close(true).unwrap();
     let closed = backend.synced();
-    let newest = *killed.keys().next_back().unwrap();
-    let end = end_of(&killed[&newest]);
-    let sectors = (end - begins) / SECTOR;
+    let newest = *crash_image.keys().next_back().unwrap();
+    let end = end_of(&crash_image[&newest]);
+    let sectors = (end - last_frame_offset) / SECTOR;
     assert!(sectors >= 4);
-    let (all, _) = engine(&Backend::from_image(killed.clone()), SMALL).unwrap();
+    let (all, _) = engine(&Backend::from_image(crash_image.clone()), SMALL).unwrap();
     let all = contents(&all).unwrap();
-    let mut without = all.clone();
-    without[0].0.retain(|i, _| *i < 12);
-    for lost in 1..(1u32 << sectors) {
+    let mut without_last_frame = all.clone();
+    without_last_frame[0].0.retain(|i, _| *i < 12);
+    for lost_sectors in 1..(1u32 << sectors) {
         let tear = |image: &Image| {
             let mut image = image.clone();
             let file = image.get_mut(&newest).unwrap();
-            for sector in (0..sectors).filter(|s| lost >> s & 1 == 1) {
-                file[begins + sector * SECTOR..begins + (sector + 1) * SECTOR].fill(0);
+            for sector in (0..sectors).filter(|s| lost_sectors >> s & 1 == 1) {
+                file[last_frame_offset + sector * SECTOR..last_frame_offset + (sector + 1) * SECTOR].fill(0);
             }
-            (*file != killed[&newest] || image == closed).then_some(image)
+            (*file != crash_image[&newest] || image == closed).then_some(image)
         };
         // Losing an all-zero sector changes nothing.
-        let Some(torn) = tear(&killed) else { continue };
+        let Some(torn) = tear(&crash_image) else { continue };
         let torn = Backend::from_image(torn);
-        let (found, mut appender) = engine(&torn, SMALL).unwrap();
-        assert_eq!(contents(&found).unwrap(), without, "lost {lost:b}");
+        let (reopened, mut appender) = engine(&torn, SMALL).unwrap();
+        assert_eq!(contents(&reopened).unwrap(), without_last_frame, "lost {lost_sectors:b}");
         // The torn frame is erased, and the next frame takes its offset.
-        assert_eq!(end_of(&torn.synced()[&newest]), begins);
+        assert_eq!(end_of(&torn.synced()[&newest]), last_frame_offset);
         let next = append_op(GROUPS[0], &[entry(7, 12, 3)]);
         appender.commit(&[next]).unwrap();
-        let (found, _) = engine(&Backend::from_image(torn.synced()), SMALL).unwrap();
-        let found = contents(&found).unwrap();
-        assert_eq!(found[0].0[&12], entry(7, 12, 3));
+        let (reopened, _) = engine(&Backend::from_image(torn.synced()), SMALL).unwrap();
+        let reopened = contents(&reopened).unwrap();
+        assert_eq!(reopened[0].0[&12], entry(7, 12, 3));
         // After a clean close, the same missing sectors are corruption.
         if let Some(torn) = tear(&closed).filter(|t| *t != closed) {
             let error = engine(&Backend::from_image(torn), SMALL).err();
-            let error = error.unwrap_or_else(|| panic!("lost {lost:b}"));
+            let error = error.unwrap_or_else(|| panic!("lost {lost_sectors:b}"));
             assert!(error.to_string().contains("damaged"), "{error}");
         }
     }
     // An earlier frame cannot be torn, because another frame follows it.
-    for at in (SECTOR..begins).step_by(SECTOR) {
-        let mut bad = killed.clone();
+    for at in (SECTOR..last_frame_offset).step_by(SECTOR) {
+        let mut bad = crash_image.clone();
         bad.get_mut(&newest).unwrap()[at..at + SECTOR].fill(0);
-        if bad != killed {
+        if bad != crash_image {
             assert!(
                 engine(&Backend::from_image(bad), SMALL).is_err(),
                 "sector at {at}"

@@ -101,13 +101,13 @@ async fn a_full_disk_acknowledges_nothing_and_stops_the_log() {
         assert!(append(&mut group, vec![entry(1, 2, 1)]).await.is_err());
         assert!(group.save_vote(&RaftVote::new(3, 1)).await.is_err());
         let reopened = open(&Backend::from_image(backend.synced())).unwrap();
-        let found = read_all(&mut reopened.group(GROUP).unwrap()).await;
-        assert!(found.contains_key(&0) && !found.contains_key(&2));
+        let recovered = read_all(&mut reopened.group(GROUP).unwrap()).await;
+        assert!(recovered.contains_key(&0) && !recovered.contains_key(&2));
     }
 }
 
 #[tokio::test]
-async fn groups_do_not_see_each_other() {
+async fn purge_and_truncation_affect_only_their_own_group() {
     let backend = Backend::default();
     let log = open(&backend).unwrap();
     let (mut a, mut b) = (
@@ -137,7 +137,7 @@ async fn groups_do_not_see_each_other() {
 }
 
 #[tokio::test]
-async fn reads_are_capped_by_bytes_and_give_one_entry_at_least() {
+async fn reads_are_size_limited_but_return_at_least_one_entry() {
     let log = open(&Backend::default()).unwrap();
     let mut group = log.group(GROUP).unwrap();
     for i in 0..12 {
@@ -177,15 +177,15 @@ async fn many_appends_share_a_sync() {
     let before = backend.0.lock().syncs;
     // The writer cannot sync while the gate is closed, so a queue builds up.
     let gate = Arc::clone(&backend.0);
-    let (closed, is_closed) = std::sync::mpsc::channel();
-    let (open_it, opened) = std::sync::mpsc::channel::<()>();
+    let (locked_tx, locked_rx) = std::sync::mpsc::channel();
+    let (release_tx, release_rx) = std::sync::mpsc::channel::<()>();
     let blocker = std::thread::spawn(move || {
-        let held = gate.lock();
-        closed.send(()).unwrap();
-        opened.recv().unwrap();
-        drop(held);
+        let guard = gate.lock();
+        locked_tx.send(()).unwrap();
+        release_rx.recv().unwrap();
+        drop(guard);
     });
-    is_closed.recv().unwrap();
+    locked_rx.recv().unwrap();
     let mut waiting = Vec::new();
     for i in 0..500 {
         let (tx, rx) = Types::oneshot();
@@ -195,7 +195,7 @@ async fn many_appends_share_a_sync() {
             .unwrap();
         waiting.push(rx);
     }
-    open_it.send(()).unwrap();
+    release_tx.send(()).unwrap();
     blocker.join().unwrap();
     for rx in waiting {
         rx.await.unwrap().unwrap();
@@ -259,8 +259,8 @@ async fn erasing_a_group_empties_it_and_invalidates_old_handles() {
     append(&mut recreated, vec![entry(9, 0, 10)]).await.unwrap();
     log.erase(GroupId(77)).await.unwrap();
     let reopened = open(&Backend::from_image(backend.synced())).unwrap();
-    let found = read_all(&mut reopened.group(GROUP).unwrap()).await;
-    assert_eq!(found, BTreeMap::from([(0, entry(9, 0, 10))]));
+    let recovered = read_all(&mut reopened.group(GROUP).unwrap()).await;
+    assert_eq!(recovered, BTreeMap::from([(0, entry(9, 0, 10))]));
     assert_eq!(
         read_all(&mut reopened.group(GroupId(6)).unwrap())
             .await

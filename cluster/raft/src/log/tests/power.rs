@@ -22,8 +22,8 @@ impl Model {
         let last = self.entries.keys().next_back().copied();
         last.or(self.purged.map(|p| p.index)).map_or(0, |i| i + 1)
     }
-    fn any(&self, random: &mut Random, spare: u64) -> Position {
-        let nth = random.below(self.entries.len() as u64 - spare) as usize;
+    fn random_position(&self, random: &mut Random, skip_last: u64) -> Position {
+        let nth = random.below(self.entries.len() as u64 - skip_last) as usize;
         self.entries.values().nth(nth).unwrap().log_id.into()
     }
 }
@@ -46,13 +46,13 @@ fn plan(model: &mut Model, step: u64, random: &mut Random) -> Planned {
             Planned::Vote(vote)
         }
         2..=4 if !model.entries.is_empty() => {
-            let at = model.any(random, 0);
+            let at = model.random_position(random, 0);
             model.entries.retain(|i, _| *i > at.index);
             model.purged = Some(at);
             Planned::Purge(at)
         }
         5 | 6 if model.entries.len() > 1 => {
-            let at = model.any(random, 1);
+            let at = model.random_position(random, 1);
             model.entries.retain(|i, _| *i <= at.index);
             Planned::Truncate(at)
         }
@@ -82,7 +82,7 @@ fn plan(model: &mut Model, step: u64, random: &mut Random) -> Planned {
     }
 }
 
-async fn found(log: &RaftLog) -> Models {
+async fn read_models(log: &RaftLog) -> Models {
     let mut models = Vec::new();
     for group in GROUPS {
         let mut group = log.group(group).unwrap();
@@ -138,18 +138,18 @@ async fn check(
     }
     let backend = Backend::from_image(image);
     let log = open_with(&backend, SMALL).unwrap_or_else(|e| panic!("{case}: {e}"));
-    let found = found(&log).await;
+    let recovered = read_models(&log).await;
     let count = count as usize;
     let allowed = &states[count..(count + 2).min(states.len())];
-    assert!(allowed.contains(&found), "{case}: {found:?}");
+    assert!(allowed.contains(&recovered), "{case}: {recovered:?}");
     // The log is not closed, so the next open sees another crash.
-    let left = backend.synced();
-    Some((Backend::from_image(left), found))
+    let synced_image = backend.synced();
+    Some((Backend::from_image(synced_image), recovered))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_writes_survive_power_loss_at_any_point() {
-    let (mut cuts, mut moved) = (0, 0);
+    let (mut crashes, mut compacted_runs) = (0, 0);
     for seed in 0..20 {
         let acknowledged = Arc::new(AtomicU64::new(0));
         let backend = Backend::watched(seed * 7919 + 1, &acknowledged);
@@ -163,11 +163,11 @@ async fn acknowledged_writes_survive_power_loss_at_any_point() {
             &acknowledged,
         )
         .await;
-        moved += usize::from(!backend.0.lock().cached.contains_key(&1));
+        compacted_runs += usize::from(!backend.0.lock().cached.contains_key(&1));
         let crash_images = backend.0.lock().crash_images();
         for (nth, crash_image) in crash_images.into_iter().enumerate() {
-            cuts += 1;
-            let case = format!("seed {seed}, picture {nth}, cut after {}", crash_image.0);
+            crashes += 1;
+            let case = format!("seed {seed}, image {nth}, crash after {}", crash_image.0);
             let Some((backend, models)) = check(&states, crash_image, &case).await else {
                 continue;
             };
@@ -176,19 +176,19 @@ async fn acknowledged_writes_survive_power_loss_at_any_point() {
             }
             // Continue on the recovered log, and crash again.
             let acknowledged = Arc::new(AtomicU64::new(0));
-            let again = Backend::watched(random.next(), &acknowledged);
-            again.0.lock().cached = backend.synced();
-            again.0.lock().synced = backend.synced();
-            let log = open_with(&again, SMALL).unwrap();
+            let second_disk = Backend::watched(random.next(), &acknowledged);
+            second_disk.0.lock().cached = backend.synced();
+            second_disk.0.lock().synced = backend.synced();
+            let log = open_with(&second_disk, SMALL).unwrap();
             let states = run_operations(&log, models, 6, &mut random, &acknowledged).await;
-            let crash_images = again.0.lock().crash_images();
+            let crash_images = second_disk.0.lock().crash_images();
             for crash_image in crash_images {
-                cuts += 1;
+                crashes += 1;
                 let case = format!("{case}, then after {}", crash_image.0);
                 check(&states, crash_image, &case).await;
             }
         }
     }
-    assert!(cuts > 1000, "only {cuts} cuts");
-    assert!(moved > 5, "only {moved} runs removed a segment");
+    assert!(crashes > 1000, "only {crashes} crashes");
+    assert!(compacted_runs > 5, "only {compacted_runs} runs removed a segment");
 }

@@ -24,8 +24,8 @@ async fn compaction_bounds_the_log_and_preserves_idle_groups() {
         if i >= 10 {
             busy.purge(position(1, i - 10).into()).await.unwrap();
         }
-        let taken: usize = backend.0.lock().cached.values().map(Vec::len).sum();
-        largest = largest.max(taken as u64);
+        let disk_bytes: usize = backend.0.lock().cached.values().map(Vec::len).sum();
+        largest = largest.max(disk_bytes as u64);
     }
     // About 13 KiB are live. The bound is twice that, plus the slack and the segments at both ends.
     let bound = 2 * (13 << 10) + SMALL.slack + 3 * SMALL.largest;
@@ -74,7 +74,7 @@ async fn preallocated_segment_is_reused_after_reopening() {
     let mut group = log.group(GROUP).unwrap();
     append(&mut group, vec![entry(1, 0, 2500)]).await.unwrap();
     log.close().await.unwrap();
-    assert_eq!(backend.list().unwrap(), [1, 2], "half of the first is full");
+    assert_eq!(backend.list().unwrap(), [1, 2], "segment 2 is preallocated");
     let log = open_with(&backend, sizes).unwrap();
     let mut group = log.group(GROUP).unwrap();
     for i in 1..4 {
@@ -82,7 +82,7 @@ async fn preallocated_segment_is_reused_after_reopening() {
     }
     log.close().await.unwrap();
     assert_eq!(read_all(&mut group).await.len(), 4);
-    assert!(backend.0.lock().creations <= 3, "none was made twice");
+    assert!(backend.0.lock().creations <= 3, "a segment was recreated");
 }
 
 #[tokio::test]
@@ -96,20 +96,20 @@ async fn full_disk_fails_appends_only_when_a_new_segment_is_needed() {
         let log = open_with(&backend, sizes).unwrap();
         let mut group = log.group(GROUP).unwrap();
         backend.0.lock().full = true;
-        let mut taken = 0;
+        let mut appended = 0;
         let error = loop {
-            match append(&mut group, vec![entry(1, taken, 100)]).await {
-                Ok(()) => taken += 1,
+            match append(&mut group, vec![entry(1, appended, 100)]).await {
+                Ok(()) => appended += 1,
                 Err(error) => break error,
             }
         };
-        assert!(taken >= 4, "{taken} entries");
+        assert!(appended >= 4, "{appended} entries");
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert_eq!(log.halt().get(), Some(&Halt::Full));
         let image = Backend::from_image(backend.synced());
-        let again = open_with(&image, sizes).unwrap();
-        let found = read_all(&mut again.group(GROUP).unwrap()).await;
-        assert_eq!(found.len() as u64, taken);
+        let reopened = open_with(&image, sizes).unwrap();
+        let recovered = read_all(&mut reopened.group(GROUP).unwrap()).await;
+        assert_eq!(recovered.len() as u64, appended);
     }
 }
 

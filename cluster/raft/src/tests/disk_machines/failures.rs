@@ -10,7 +10,7 @@ async fn follower_that_cannot_apply_stops_and_reports_its_lag() {
     for n in 0..5 {
         nodes[0].set("a", &n.to_string()).await.unwrap();
     }
-    until("it stops", || nodes[2].group.view().stopped).await;
+    until("the follower stops", || nodes[2].group.view().stopped).await;
     assert!(nodes[2].group.behind() >= 1);
     let why = nodes[2].set("a", "x").await.unwrap_err().to_string();
     assert!(why.contains("restart"), "{why}");
@@ -61,7 +61,7 @@ async fn disk_machine_failure_on_the_leader_stops_only_that_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
+async fn group_removal_deletes_its_files_even_if_interrupted() {
     let net = Arc::<FakeNetwork>::default();
     let node = DiskNode::start(&net, 1, StartMode::Bootstrap, NEVER).await;
     node.set("a", "1").await.unwrap();
@@ -82,8 +82,8 @@ async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
     assert_eq!(node.get("a").await, None);
     // If files exist without a log, the log is treated as lost, not as empty.
     let dir = node.stop().await;
-    for gone in ["raft/log", "state", "snapshots"] {
-        fs::remove_dir_all(dir.path().join(gone)).unwrap();
+    for subdir in ["raft/log", "state", "snapshots"] {
+        fs::remove_dir_all(dir.path().join(subdir)).unwrap();
     }
     fs::remove_file(dir.path().join("log-begun")).unwrap();
     let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();

@@ -11,7 +11,7 @@ use std::fs;
 use std::io;
 use std::sync::atomic::Ordering;
 
-use super::file_machine::{FileMachine, STAMP};
+use super::file_machine::{FileMachine, STAMP_BYTES};
 use super::*;
 use crate::disk_machine_driver::Step;
 use crate::{OpenFault, ReadFault, StorageFault};
@@ -32,7 +32,7 @@ async fn open(
     dir: &TempDir,
     net: &Arc<FakeNetwork>,
     id: NodeId,
-    begin: StartMode,
+    mode: StartMode,
     snapshot_every: u64,
 ) -> Result<(Groups, Group, Arc<FileMachine>), OpenFault> {
     let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
@@ -46,7 +46,7 @@ async fn open(
         .unwrap();
     let file_machine = FileMachine::new(groups.files_of(GROUP), snapshot_every);
     let backend = Backend::Files(file_machine.clone());
-    match groups.start(GROUP, backend, &options(1000), begin).await {
+    match groups.start(GROUP, backend, &options(1000), mode).await {
         Ok(group) => Ok((groups, group, file_machine)),
         Err(fault) => {
             groups.shutdown().await;
@@ -56,21 +56,21 @@ async fn open(
 }
 
 impl DiskNode {
-    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: StartMode, snapshot_every: u64) -> Self {
+    async fn start(net: &Arc<FakeNetwork>, id: u64, mode: StartMode, snapshot_every: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self::start_in(dir, net, NodeId(id), begin, snapshot_every, None).await
+        Self::start_in(dir, net, NodeId(id), mode, snapshot_every, None).await
     }
 
     async fn start_in(
         dir: TempDir,
         net: &Arc<FakeNetwork>,
         id: NodeId,
-        begin: StartMode,
+        mode: StartMode,
         snapshot_every: u64,
         crash: Option<Step>,
     ) -> Self {
         let (groups, group, file_machine) =
-            open(&dir, net, id, begin, snapshot_every).await.unwrap();
+            open(&dir, net, id, mode, snapshot_every).await.unwrap();
         *group.inner.driver.as_ref().unwrap().crash.lock() = crash;
         serve(net, id, &groups);
         Self {
@@ -133,7 +133,7 @@ impl DiskNode {
 }
 
 fn command(key: &str, value: &str) -> Vec<u8> {
-    let mut bytes = vec![0; STAMP];
+    let mut bytes = vec![0; STAMP_BYTES];
     bytes.extend_from_slice(set(key, value).as_slice());
     bytes
 }
@@ -159,7 +159,7 @@ async fn three_voters(net: &Arc<FakeNetwork>, snapshot_every: u64) -> Vec<DiskNo
 
 async fn assert_converged(nodes: &[DiskNode]) {
     let index = nodes.iter().map(|n| n.group.applied_index()).max().unwrap();
-    until("all have applied everything", || {
+    until("all replicas catch up", || {
         nodes.iter().all(|n| n.group.applied_index() >= index)
     })
     .await;

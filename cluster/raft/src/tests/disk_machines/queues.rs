@@ -6,10 +6,10 @@ use crate::apply_pool::{SLOW_ENTRY, THREADS};
 use crate::apply_queues::{State, UNFINISHED_BYTES_MAX};
 
 /// The queues of the keys `1…` and `2…`. The tests block the first queue.
-const HELD: QueueKey = QueueKey(1);
-const OTHER: QueueKey = QueueKey(2);
+const BLOCKED_QUEUE: QueueKey = QueueKey(1);
+const FREE_QUEUE: QueueKey = QueueKey(2);
 
-fn briefly() -> Instant {
+fn short_deadline() -> Instant {
     Instant::now() + Duration::from_millis(100)
 }
 
@@ -18,37 +18,37 @@ async fn unfinished_entry_limits_snapshots_and_survives_an_apply_failure() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = three_voters(&net, 5).await;
     let hold = nodes[2].file_machine.hold();
-    let held = nodes[0].set("1a", "held").await.unwrap().index;
+    let blocked_index = nodes[0].set("1a", "held").await.unwrap().index;
     let follower = &nodes[2];
     for n in 0..10 {
         let value = n.to_string();
         follower.set("2a", &value).await.unwrap();
         follower
             .group
-            .confirm_in(OTHER, deadline_in(10))
+            .confirm_in(FREE_QUEUE, deadline_in(10))
             .await
             .unwrap();
         assert_eq!(follower.file_machine.get("2a"), Some(value));
     }
-    assert!(follower.group.confirm_in(HELD, briefly()).await.is_err());
-    assert!(follower.group.confirm(briefly()).await.is_err());
-    assert_eq!(follower.group.behind_in(OTHER), 0);
-    assert!(follower.group.behind_in(HELD) > 0);
-    assert_eq!(follower.group.view().applied, held - 1);
+    assert!(follower.group.confirm_in(BLOCKED_QUEUE, short_deadline()).await.is_err());
+    assert!(follower.group.confirm(short_deadline()).await.is_err());
+    assert_eq!(follower.group.behind_in(FREE_QUEUE), 0);
+    assert!(follower.group.behind_in(BLOCKED_QUEUE) > 0);
+    assert_eq!(follower.group.view().applied, blocked_index - 1);
 
     let raft = &follower.group.inner.raft;
     raft.trigger().snapshot().await.unwrap();
     let wait = raft.wait(Some(Duration::from_secs(20)));
     let built = wait.metrics(
-        |now| now.snapshot.is_some_and(|at| at.index >= held - 1),
+        |now| now.snapshot.is_some_and(|at| at.index >= blocked_index - 1),
         "a snapshot",
     );
-    assert_eq!(built.await.unwrap().snapshot.unwrap().index, held - 1);
+    assert_eq!(built.await.unwrap().snapshot.unwrap().index, blocked_index - 1);
 
     *follower.file_machine.fails.lock() = Some(io::ErrorKind::Other);
     drop(hold);
-    until("it stops", || follower.group.view().stopped).await;
-    assert_eq!(follower.group.applied_index(), held - 1);
+    until("the follower stops", || follower.group.view().stopped).await;
+    assert_eq!(follower.group.applied_index(), blocked_index - 1);
     let restarted = nodes.remove(2).restart(5).await;
     assert_eq!(restarted.get("1a").await.as_deref(), Some("held"));
     nodes.push(restarted);
@@ -71,21 +71,21 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
         .await
         .unwrap();
     successor.set("2a", "1").await.unwrap();
-    let alone = BTreeSet::from([successor.id]);
-    successor.group.set_voters(alone).await.unwrap();
+    let sole_voter = BTreeSet::from([successor.id]);
+    successor.group.set_voters(sole_voter).await.unwrap();
     successor.group.remove_learner(first.id).await.unwrap();
-    until("it is alone", || {
+    until("the successor is the only member", || {
         successor.group.applied_alone(None).is_some()
     })
     .await;
     successor
         .group
-        .confirm_in(OTHER, deadline_in(10))
+        .confirm_in(FREE_QUEUE, deadline_in(10))
         .await
         .unwrap();
-    assert!(successor.group.confirm_in(HELD, briefly()).await.is_err());
+    assert!(successor.group.confirm_in(BLOCKED_QUEUE, short_deadline()).await.is_err());
     // The read is polled first, so it already waits when the entry finishes.
-    let waiting = successor.group.confirm_in(HELD, deadline_in(10));
+    let waiting = successor.group.confirm_in(BLOCKED_QUEUE, deadline_in(10));
     let (confirmed, ()) = futures::future::join(waiting, async move { drop(hold) }).await;
     confirmed.unwrap();
     assert_eq!(
@@ -98,10 +98,10 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
     let group = successor.group.clone();
     let write = tokio::spawn(async move { group.propose(command("1a", "own")).await });
     let queues = &successor.group.inner.published.queues;
-    queues.until(|state| !state.is_idle(HELD)).await.unwrap();
+    queues.until(|state| !state.is_idle(BLOCKED_QUEUE)).await.unwrap();
     successor
         .group
-        .confirm_in(HELD, deadline_in(10))
+        .confirm_in(BLOCKED_QUEUE, deadline_in(10))
         .await
         .unwrap();
     drop(hold);
@@ -129,15 +129,15 @@ async fn queues_are_bounded_and_slow_queues_use_separate_threads() {
     assert_eq!(follower.file_machine.get("2a").as_deref(), Some("1"));
     assert_eq!(follower.group.applied_index(), first - 1);
 
-    let fit = UNFINISHED_BYTES_MAX.div_ceil(large.len());
-    for _ in 0..fit + 1 {
+    let capacity = UNFINISHED_BYTES_MAX.div_ceil(large.len());
+    for _ in 0..capacity + 1 {
         leader.set("1a", &large).await.unwrap();
     }
     let last = leader.set("2a", "2").await.unwrap().index;
     let queues = &published.queues;
     queues.until(|state| !state.has_room()).await.unwrap();
-    assert!(!follower.group.wait_applied_in(OTHER, last, briefly()).await);
-    assert_eq!(queues.inspect(State::unfinished), fit);
+    assert!(!follower.group.wait_applied_in(FREE_QUEUE, last, short_deadline()).await);
+    assert_eq!(queues.inspect(State::unfinished), capacity);
     drop(slow_threads);
     assert_converged(&nodes).await;
 }

@@ -34,7 +34,7 @@ async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
     let third = nodes.pop().unwrap();
     let log = third.dir.path().join("raft").join("log");
     let dir = third.stop().await;
-    let old = files(&log);
+    let old_segments = files(&log);
     let third = DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, NEVER, None).await;
     nodes.push(third);
     // These entries will be missing from the survivor's log, as if it had crashed before writing them.
@@ -42,14 +42,14 @@ async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
         nodes[0].set(&format!("b{n}"), "2").await.unwrap();
     }
     assert_converged(&nodes).await;
-    let reached = nodes[2].group.applied_index();
+    let applied_index = nodes[2].group.applied_index();
     let dir = nodes.pop().unwrap().stop().await;
     for node in nodes {
         node.stop().await;
     }
     fs::remove_dir_all(&log).unwrap();
     fs::create_dir(&log).unwrap();
-    for (path, bytes) in old {
+    for (path, bytes) in old_segments {
         fs::write(path, bytes).unwrap();
     }
 
@@ -57,13 +57,13 @@ async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
         let storage = OfflineStorage::open(&Node::paths(&dir)).unwrap();
         storage.log_end(GROUP).unwrap().unwrap()
     };
-    let found = log_end();
-    assert!(found.last.index < reached);
-    assert_eq!(found.newest_command.unwrap()[STAMP..], *b"a=1");
+    let restored_end = log_end();
+    assert!(restored_end.last.index < applied_index);
+    assert_eq!(restored_end.newest_command.unwrap()[STAMP_BYTES..], *b"a=1");
     // Recovery can be repeated, for example after an interruption.
     force_new_cluster(&dir, NodeId(3)).await;
     force_new_cluster(&dir, NodeId(3)).await;
-    assert!(log_end().last.index > reached);
+    assert!(log_end().last.index > applied_index);
 
     let third = DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, NEVER, None).await;
     assert_eq!(third.group.view().voters, BTreeSet::from([NodeId(3)]));

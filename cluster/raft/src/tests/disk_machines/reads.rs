@@ -6,17 +6,17 @@ use super::*;
 async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = three_voters(&net, NEVER).await;
-    let done = nodes[1].set("a", "1").await.unwrap();
+    let committed = nodes[1].set("a", "1").await.unwrap();
     for node in &nodes {
-        assert!(node.group.weak_index(deadline_in(5)).await.unwrap() >= done.index);
+        assert!(node.group.weak_index(deadline_in(5)).await.unwrap() >= committed.index);
         assert_eq!(node.file_machine.get("a").as_deref(), Some("1"));
         assert_eq!(node.group.behind(), 0);
-        assert!(node.group.wait_applied(done.index, deadline_in(1)).await);
+        assert!(node.group.wait_applied(committed.index, deadline_in(1)).await);
     }
     assert!(
         !nodes[0]
             .group
-            .wait_applied(done.index + 99, Instant::now())
+            .wait_applied(committed.index + 99, Instant::now())
             .await
     );
     assert_eq!(nodes[0].group.since_leader_contact(), Some(Duration::ZERO));
@@ -31,11 +31,11 @@ async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
         })
     })
     .await;
-    let old = nodes[0]
+    let isolated_read = nodes[0]
         .group
         .weak_index(Instant::now() + Duration::from_millis(300))
         .await;
-    assert!(matches!(old, Err(ReadFault::NoLeader)), "{old:?}");
+    assert!(matches!(isolated_read, Err(ReadFault::NoLeader)), "{isolated_read:?}");
     let leader_contact = nodes[0].group.since_leader_contact();
     assert!(
         leader_contact.is_none_or(|t| t > Duration::from_millis(700)),

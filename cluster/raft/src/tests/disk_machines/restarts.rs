@@ -17,18 +17,18 @@ async fn restart_replays_the_log_from_the_last_checkpoint() {
     let node = node.restart(NEVER).await;
     assert_eq!(node.get("k0").await.as_deref(), Some("y"));
     assert_eq!(node.group.state_hash(), before);
-    assert!(node.file_machine.known.load(Ordering::Acquire) >= 31);
+    assert!(node.file_machine.duplicates.load(Ordering::Acquire) >= 31);
     assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
 
     // Applied commands can be read back, but only within the log's bounds.
     let log = node.file_machine.log.lock().clone().unwrap();
     let last = node.group.applied_index();
     let mut seen = Vec::new();
-    let mut each = |index, command: &[u8]| {
-        seen.push((index, command[STAMP..].to_vec()));
+    let mut collect_command = |index, command: &[u8]| {
+        seen.push((index, command[STAMP_BYTES..].to_vec()));
         Ok(())
     };
-    log.commands(1, last, &mut each).unwrap();
+    log.commands(1, last, &mut collect_command).unwrap();
     assert_eq!(seen.len(), 31);
     assert!(seen.windows(2).all(|w| w[0].0 < w[1].0));
     assert_eq!(seen.last().unwrap().1, b"k0=y");
@@ -48,13 +48,13 @@ async fn corrupt_files_are_rebuilt_from_snapshot_and_log() {
     assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 1);
 
     node.write_until_purged("x").await;
-    until("two are kept", || {
+    until("two snapshots are retained", || {
         node.snapshots().len() == 2 && node.file_machine.copies().len() == 2
     })
     .await;
     let log = node.file_machine.log.lock().clone().unwrap();
-    let gone = log.commands(0, 5, &mut |_, _| Ok(()));
-    assert_eq!(gone.unwrap_err().kind(), io::ErrorKind::NotFound);
+    let purged_read = log.commands(0, 5, &mut |_, _| Ok(()));
+    assert_eq!(purged_read.unwrap_err().kind(), io::ErrorKind::NotFound);
     let (before, value) = (node.group.state_hash(), node.file_machine.get("k3"));
     fs::write(node.file_machine.live_file(), b"torn").unwrap();
     let node = node.restart(NEVER).await;
@@ -74,7 +74,7 @@ async fn corrupt_files_are_rebuilt_from_snapshot_and_log() {
     let dir = node.stop().await;
     let rejected = open(&dir, &net, NodeId(1), StartMode::Wait, NEVER).await;
     let Err(OpenFault::Storage(fault @ StorageFault::SnapshotGap { .. })) = rejected else {
-        panic!("it starts without its state");
+        panic!("the node started without its state");
     };
     assert!(fault.to_string().contains("the copy is damaged"), "{fault}");
 }
@@ -143,7 +143,7 @@ async fn replica_rejects_a_leader_that_lacks_committed_entries() {
     }
     write(&nodes, "b").await;
     let third = DiskNode::start_in(newest, &net, third, StartMode::Wait, NEVER, None).await;
-    until("it sees that their histories differ", || {
+    until("the third node detects the divergence", || {
         third.group.divergence().is_some()
     })
     .await;
@@ -229,6 +229,6 @@ async fn sole_voter_does_not_start_when_its_log_is_behind_its_state() {
             rejected,
             Err(OpenFault::Storage(StorageFault::LogShort { .. }))
         ),
-        "it starts with acknowledged entries missing"
+        "the node started with acknowledged entries missing"
     );
 }

@@ -25,7 +25,7 @@ async fn snapshot_transfer_succeeds_over_lossy_links() {
     net.clear_rule();
     assert_converged(&nodes).await;
     assert_eq!(nodes[1].get("k3").await.unwrap().len(), 500_000);
-    assert!(nodes[1].purged() >= 20, "it came as a snapshot");
+    assert!(nodes[1].purged() >= 20, "the learner installed a snapshot");
     // The packed file is deleted once a newer snapshot exists.
     nodes[0].write_until_purged("small").await;
     let outgoing = |node: &DiskNode| {
@@ -35,7 +35,7 @@ async fn snapshot_transfer_succeeds_over_lossy_links() {
             .filter(|e| e.path().extension().is_some_and(|x| x == "tmp"))
             .count()
     };
-    until("nothing is left over", || {
+    until("the packed snapshots are deleted", || {
         nodes.iter().all(|node| outgoing(node) == 0)
     })
     .await;
@@ -63,7 +63,7 @@ async fn corrupt_snapshot_is_set_aside_and_a_valid_snapshot_is_sent() {
         nodes.push(DiskNode::start(&net, 2, StartMode::Wait, NEVER).await);
         admit_disk_node(&nodes[0], NodeId(2)).await;
         assert_converged(&nodes).await;
-        assert!(nodes[1].purged() > 0, "it came as a snapshot");
+        assert!(nodes[1].purged() > 0, "the learner installed a snapshot");
         assert!(!nodes[0].group.view().stopped);
         let set_aside = nodes[0].dir.path().join("snapshots");
         let set_aside = fs::read_dir(set_aside).unwrap().flatten();
@@ -84,16 +84,16 @@ async fn crash_while_installing_a_snapshot_loses_no_data() {
         Step::OldManifestsDeleted,
     ];
     for (round, step) in steps.into_iter().enumerate() {
-        let away = nodes.remove(2);
-        let applied = away.group.applied_index();
-        let dir = away.stop().await;
+        let offline = nodes.remove(2);
+        let applied = offline.group.applied_index();
+        let dir = offline.stop().await;
         let value = format!("{step:?}");
         while nodes[0].purged() <= applied {
             nodes[0].write_until_purged(&value).await;
         }
         let restarted =
             DiskNode::start_in(dir, &net, NodeId(3), StartMode::Wait, 15, Some(step)).await;
-        until("it dies while it installs", || {
+        until("the follower crashes during the install", || {
             restarted.group.view().stopped
         })
         .await;
