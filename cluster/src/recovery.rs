@@ -155,31 +155,31 @@ fn inspect_dir(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
 /// The formed groups, according to the metadata in `from`, that have a replica in none of the directories.
 pub fn missing<'a>(
     from: &'a DirectoryReport,
-    all: &'a [DirectoryReport],
+    reports: &'a [DirectoryReport],
 ) -> impl Iterator<Item = &'a GroupReport> {
     let groups = from.groups.iter();
-    groups.filter(|g| g.formed && most_recent(all, g.group).is_none())
+    groups.filter(|g| g.formed && most_recent(reports, g.group).is_none())
 }
 
 /// The directory with the most recent replica of a group, or `None` without any replica. The first directory wins a
 /// tie.
-pub fn most_recent(all: &[DirectoryReport], group: GroupId) -> Option<&DirectoryReport> {
-    let source = all
+pub fn most_recent(reports: &[DirectoryReport], group: GroupId) -> Option<&DirectoryReport> {
+    let source = reports
         .iter()
         .rev()
         .filter(|report| report.progress(group).is_some());
     source.max_by_key(|report| report.progress(group))
 }
 
-fn require_same_cluster(all: &[DirectoryReport]) -> Result<(), RecoveryError> {
+fn require_same_cluster(reports: &[DirectoryReport]) -> Result<(), RecoveryError> {
     let cluster = |report: &DirectoryReport| {
         report
             .topology
             .cluster
             .map_or_else(String::new, |c| c.to_string())
     };
-    let first = all.first();
-    let other = first.and_then(|first| all.iter().find(|report| cluster(report) != cluster(first)));
+    let first = reports.first();
+    let other = first.and_then(|first| reports.iter().find(|report| cluster(report) != cluster(first)));
     match first.zip(other) {
         None => Ok(()),
         Some((first, other)) => Err(RecoveryError::DifferentClusters {
@@ -196,23 +196,23 @@ fn require_same_cluster(all: &[DirectoryReport]) -> Result<(), RecoveryError> {
 ///
 /// # Errors
 /// [`RecoveryError::DifferentClusters`].
-pub fn best(all: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, RecoveryError> {
-    require_same_cluster(all)?;
-    let groups: BTreeSet<GroupId> = all
+pub fn best(reports: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, RecoveryError> {
+    require_same_cluster(reports)?;
+    let groups: BTreeSet<GroupId> = reports
         .iter()
         .flat_map(|l| &l.groups)
         .map(|g| g.group)
         .collect();
     let up_to_date_groups = |report: &DirectoryReport| {
-        let equal = |group: &&GroupId| {
+        let is_most_recent = |group: &&GroupId| {
             let progress = report.progress(**group);
             progress.is_some()
-                && progress == most_recent(all, **group).and_then(|l| l.progress(**group))
+                && progress == most_recent(reports, **group).and_then(|l| l.progress(**group))
         };
-        groups.iter().filter(equal).count()
+        groups.iter().filter(is_most_recent).count()
     };
-    let all = all.iter().rev();
-    Ok(all.max_by_key(|report| (report.progress(GroupId::META), up_to_date_groups(report))))
+    let reports = reports.iter().rev();
+    Ok(reports.max_by_key(|report| (report.progress(GroupId::META), up_to_date_groups(report))))
 }
 
 /// Lets a recovered node resume deleting data that its metadata does not list. The node may be running. Returns whether

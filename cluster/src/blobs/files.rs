@@ -91,9 +91,9 @@ impl Files {
         bytes: &[u8],
         may_split: bool,
     ) -> Result<bool, BlobError> {
-        let failed = |source| failure(cid, source);
+        let to_blob_error = |source| failure(cid, source);
         if bytes.len() > BLOB_MAX_BYTES {
-            return Err(failed(io::Error::new(
+            return Err(to_blob_error(io::Error::new(
                 ErrorKind::FileTooLarge,
                 format!("{} bytes, a blob has at most {BLOB_MAX_BYTES}", bytes.len()),
             )));
@@ -103,7 +103,7 @@ impl Files {
         let set_aside = |problem: &str| self.set_aside_blob(cid, &path, problem);
         if self
             .refresh_if_equal(cid, &path, bytes, set_aside)
-            .map_err(failed)?
+            .map_err(to_blob_error)?
         {
             return Ok(false);
         }
@@ -111,7 +111,7 @@ impl Files {
             Some(split) => self.write_split(&path, &split),
             None => self.write(&path, bytes),
         };
-        written.map(|()| true).map_err(failed)
+        written.map(|()| true).map_err(to_blob_error)
     }
 
     /// Whether these bytes are already stored. A matching file is fsynced and gets a new mtime. A different file is set
@@ -203,23 +203,23 @@ impl Files {
     /// Reads and verifies a blob.
     pub(super) fn get(&self, cid: ContentId) -> Result<Bytes, BlobError> {
         let path = self.path(cid);
-        let failed = |e: io::Error| match e.kind() {
+        let to_blob_error = |e: io::Error| match e.kind() {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let bytes = self.read(cid, &path).map_err(failed)?;
+        let bytes = self.read(cid, &path).map_err(to_blob_error)?;
         if ContentId::of(&bytes) == cid {
             return Ok(bytes.into());
         }
         // A put may be replacing the file right now, so check again under the lock.
         let _guard = self.lock(cid);
-        let bytes = self.read(cid, &path).map_err(failed)?;
+        let bytes = self.read(cid, &path).map_err(to_blob_error)?;
         let found = ContentId::of(&bytes);
         if found == cid {
             return Ok(bytes.into());
         }
         self.set_aside_blob(cid, &path, &format!("hashes to {found}"))
-            .map_err(failed)?;
+            .map_err(to_blob_error)?;
         Err(BlobError::Corrupt { cid, found })
     }
 
@@ -239,31 +239,31 @@ impl Files {
         offset: u64,
         len: usize,
     ) -> Result<(Vec<u8>, u64), BlobError> {
-        let failed = |e: io::Error| match e.kind() {
+        let to_blob_error = |e: io::Error| match e.kind() {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let stored = OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(failed)?;
-        Ok((stored.read(offset, len).map_err(failed)?, stored.size()))
+        let stored = OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(to_blob_error)?;
+        Ok((stored.read(offset, len).map_err(to_blob_error)?, stored.size()))
     }
 
     /// Verifies and fsyncs the file, and updates its mtime.
     pub(super) fn verify_and_refresh(&self, cid: ContentId) -> Result<(), BlobError> {
         let path = self.path(cid);
         let shard = path.parent().unwrap_or(&self.dir);
-        let failed = |e: io::Error| match e.kind() {
+        let to_blob_error = |e: io::Error| match e.kind() {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
         let _guard = self.lock(cid);
-        let found = ContentId::of(&self.read(cid, &path).map_err(failed)?);
+        let found = ContentId::of(&self.read(cid, &path).map_err(to_blob_error)?);
         if found == cid {
             return refresh(&path)
                 .and_then(|()| sync_dir(shard))
-                .map_err(failed);
+                .map_err(to_blob_error);
         }
         self.set_aside_blob(cid, &path, &format!("hashes to {found}"))
-            .map_err(failed)?;
+            .map_err(to_blob_error)?;
         Err(BlobError::Corrupt { cid, found })
     }
 
@@ -293,12 +293,12 @@ impl Files {
 
     /// Moves a damaged file aside for inspection, so that it is no longer read as a blob.
     fn set_aside(&self, cid: ContentId, path: &Path, problem: &str) -> io::Result<()> {
-        let kept = self
+        let new_path = self
             .corrupt_dir()
             .join(format!("{cid}.{}", unix_seconds(SystemTime::now())));
-        fs::rename(path, &kept)?;
+        fs::rename(path, &new_path)?;
         self.metrics.corrupt.inc();
-        tracing::warn!(blob = %cid, kept = %kept.display(), "a blob's file {problem}; it was set aside");
+        tracing::warn!(blob = %cid, kept = %new_path.display(), "a blob's file {problem}; it was set aside");
         if let Err(error) = self.trim_corrupt() {
             tracing::warn!(%error, "cannot delete old damaged blobs that were set aside");
         }
@@ -306,15 +306,15 @@ impl Files {
     }
 
     fn trim_corrupt(&self) -> io::Result<()> {
-        let mut kept = Vec::new();
+        let mut corrupt_files = Vec::new();
         for entry in fs::read_dir(self.corrupt_dir())? {
             let path = entry?.path();
             let at = path.extension().and_then(|e| e.to_str());
-            kept.push((at.and_then(|t| t.parse::<u64>().ok()), path));
+            corrupt_files.push((at.and_then(|t| t.parse::<u64>().ok()), path));
         }
-        kept.sort();
-        let surplus = kept.len().saturating_sub(CORRUPT_KEPT);
-        for (_, path) in kept.drain(..surplus) {
+        corrupt_files.sort();
+        let surplus = corrupt_files.len().saturating_sub(CORRUPT_KEPT);
+        for (_, path) in corrupt_files.drain(..surplus) {
             // A concurrent call may have removed the file already.
             match fs::remove_file(&path) {
                 Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
@@ -423,8 +423,8 @@ fn list(dir: &Path) -> io::Result<Vec<(ContentId, PathBuf)>> {
 
 /// Whether a read error means that the file is damaged: a sector is unreadable, or the path is a directory.
 pub(super) fn is_damage(error: &io::Error) -> bool {
-    let disk = Some(Errno::IO.raw_os_error());
-    error.raw_os_error() == disk || error.kind() == ErrorKind::IsADirectory
+    let eio = Some(Errno::IO.raw_os_error());
+    error.raw_os_error() == eio || error.kind() == ErrorKind::IsADirectory
 }
 
 fn write_synced(mut file: File, bytes: &[u8]) -> io::Result<()> {

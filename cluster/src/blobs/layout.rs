@@ -55,12 +55,12 @@ impl Split {
 fn script_section_size(blob: &[u8]) -> Option<Range<usize>> {
     let mut rest = blob.strip_prefix(b"\0asm\x01\0\0\0")?;
     loop {
-        let (id, sized) = rest.split_first()?;
+        let (id, after_id) = rest.split_first()?;
         // LEB128.
-        let last = sized.iter().take(5).position(|byte| *byte < 0x80)?;
-        let (size, content) = sized.split_at(last + 1);
+        let last = after_id.iter().take(5).position(|byte| *byte < 0x80)?;
+        let (size, content) = after_id.split_at(last + 1);
         if *id == 0 && content.starts_with(SCRIPT_SECTION) {
-            return Some(blob.len() - sized.len()..blob.len() - content.len());
+            return Some(blob.len() - after_id.len()..blob.len() - content.len());
         }
         let digits = size.iter().rev().map(|byte| usize::from(byte & 0x7f));
         rest = content.get(digits.fold(0, |size, digit| size << 7 | digit)..)?;

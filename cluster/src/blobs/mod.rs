@@ -160,9 +160,9 @@ impl BlobStore {
         offset: u64,
     ) -> Result<(Vec<u8>, u64), BlobError> {
         if offset == 0 {
-            let whole = self.get(cid).await?;
-            let first = &whole[..whole.len().min(BLOB_CHUNK_BYTES)];
-            return Ok((first.to_vec(), whole.len() as u64));
+            let blob = self.get(cid).await?;
+            let first = &blob[..blob.len().min(BLOB_CHUNK_BYTES)];
+            return Ok((first.to_vec(), blob.len() as u64));
         }
         self.blocking(move |files| files.read_at(cid, offset, BLOB_CHUNK_BYTES))
             .await

@@ -45,14 +45,14 @@ fn a_shared_part_stays_as_long_as_a_blob_needs_it() {
         assert!(!files.put(*cid, bytes, false).unwrap());
         assert!(fs::metadata(files.path(*cid)).unwrap().len() < 200);
     }
-    let (kept, bytes) = &scripts[1];
+    let (kept_cid, bytes) = &scripts[1];
     files
         .sweep(&HashSet::new(), Duration::from_secs(3600))
         .unwrap();
     assert_eq!(shared_parts(&dir).len(), 2);
-    assert_eq!(files.sweep(&[*kept].into(), Duration::ZERO).unwrap(), 2);
+    assert_eq!(files.sweep(&[*kept_cid].into(), Duration::ZERO).unwrap(), 2);
     assert_eq!(shared_parts(&dir).len(), 1);
-    assert_eq!(files.get(*kept).unwrap(), bytes);
+    assert_eq!(files.get(*kept_cid).unwrap(), bytes);
     files.sweep(&HashSet::new(), Duration::ZERO).unwrap();
     assert!(shared_parts(&dir).is_empty());
 }
@@ -129,11 +129,11 @@ proptest! {
         let expected: Vec<u8> = bytes.iter().copied().skip(offset).take(len).collect();
         prop_assert_eq!(files.read_at(cid, offset as u64, len).unwrap(), (expected, bytes.len() as u64));
 
-        let mut own = fs::read(files.path(cid)).unwrap();
-        *damaged.get_mut(&mut own) ^= 1;
-        fs::write(files.path(cid), own).unwrap();
-        let is_noticed = matches!(files.get(cid), Err(BlobError::Corrupt { .. } | BlobError::Missing(_)));
-        prop_assert!(is_noticed);
+        let mut own_file = fs::read(files.path(cid)).unwrap();
+        *damaged.get_mut(&mut own_file) ^= 1;
+        fs::write(files.path(cid), own_file).unwrap();
+        let is_detected = matches!(files.get(cid), Err(BlobError::Corrupt { .. } | BlobError::Missing(_)));
+        prop_assert!(is_detected);
         prop_assert_eq!(shared_parts(&dir).len(), 1);
         files.put(cid, &bytes, true).unwrap();
         prop_assert_eq!(files.get(cid).unwrap(), bytes);

@@ -85,11 +85,11 @@ async fn reopening_keeps_blobs_and_removes_temporary_files() {
         .await
         .unwrap();
     fs::write(fixture.dir.path().join("tmp/0"), b"half a bl").unwrap();
-    let again = BlobStore::open(fixture.dir.path(), &Registry::new()).unwrap();
-    assert_eq!(again.get(cid).await.unwrap(), "kept");
+    let reopened = BlobStore::open(fixture.dir.path(), &Registry::new()).unwrap();
+    assert_eq!(reopened.get(cid).await.unwrap(), "kept");
     assert_eq!(fixture.names("tmp"), Vec::<String>::new());
     // The crashed writer's temporary name can be used again.
-    again.put(Bytes::from_static(b"half a blob")).await.unwrap();
+    reopened.put(Bytes::from_static(b"half a blob")).await.unwrap();
 }
 
 #[tokio::test]
@@ -111,8 +111,8 @@ async fn a_corrupt_blob_is_detected_counted_and_set_aside() {
     let aside = fixture.names("corrupt");
     assert_eq!(aside.len(), 1);
     assert!(aside[0].starts_with(&format!("{cid}.")), "{aside:?}");
-    let kept = fixture.dir.path().join("corrupt").join(&aside[0]);
-    assert_eq!(fs::read(kept).unwrap(), corrupt);
+    let aside_path = fixture.dir.path().join("corrupt").join(&aside[0]);
+    assert_eq!(fs::read(aside_path).unwrap(), corrupt);
     assert_eq!(fixture.counter("orama_blob_corrupt_total"), 1.0);
     // Deploying the same bytes again repairs the blob.
     assert_eq!(
@@ -184,13 +184,13 @@ async fn a_cancelled_put_leaves_no_partial_file() {
     assert!(futures::poll!(put.as_mut()).is_pending());
     drop(put);
     // The put releases its permit when it finishes, even without a caller.
-    let all = fixture
+    let all_permits = fixture
         .store
         .permits
         .acquire_many(BLOB_CONCURRENCY as u32)
         .await
         .unwrap();
-    drop(all);
+    drop(all_permits);
     assert_eq!(fixture.names("tmp"), Vec::<String>::new());
     assert_eq!(fixture.store.get(cid).await.unwrap().len(), 4_000_000);
 }
@@ -254,8 +254,8 @@ async fn a_sweep_removes_old_unreferenced_blobs() {
     let hour = Duration::from_secs(3600);
     assert_eq!(fixture.store.sweep(keep.clone(), hour).await.unwrap(), 1);
     assert_eq!(fixture.store.sweep(keep, hour).await.unwrap(), 0);
-    for (i, here) in [true, true, false, true].into_iter().enumerate() {
-        assert_eq!(fixture.store.contains(cids[i]).await, here, "{i}");
+    for (i, exists) in [true, true, false, true].into_iter().enumerate() {
+        assert_eq!(fixture.store.contains(cids[i]).await, exists, "{i}");
     }
     assert!(fixture.dir.path().join("stray").exists());
     assert_eq!(fixture.counter("orama_blob_swept_total"), 1.0);
@@ -305,19 +305,19 @@ async fn concurrent_puts_respect_the_disk_reserve() {
         let store = store.clone();
         puts.spawn(async move { store.put(vec![n; 6 << 20].into()).await });
     }
-    let mut least = u64::MAX;
+    let mut min_free = u64::MAX;
     let mut stored = 0;
-    while let Some(done) = puts.join_next().await {
-        least = least.min(free());
-        match done.unwrap() {
+    while let Some(result) = puts.join_next().await {
+        min_free = min_free.min(free());
+        match result.unwrap() {
             Ok(_) => stored += 1,
             Err(error) => assert!(matches!(error, BlobError::Full(_)), "{error}"),
         }
     }
     assert_eq!(stored, 5, "five blobs fit above the reserve");
     assert!(
-        least >= orama_sql::disk::BULK_RESERVED_BYTES,
-        "{least} bytes left"
+        min_free >= orama_sql::disk::BULK_RESERVED_BYTES,
+        "{min_free} bytes left"
     );
 }
 

@@ -46,11 +46,11 @@ pub(super) struct Batch<'a, M> {
     dropped: &'a Mutex<Tombstones>,
     locks: &'a DatabaseLocks,
     try_repair: M,
-    took: OnApplied<'a>,
+    on_applied: OnApplied<'a>,
     replies: Vec<Reply>,
     waiting: BTreeMap<DatabaseId, Vec<PendingTransaction>>,
     /// Databases with a transaction that contains platform statements.
-    own: BTreeSet<DatabaseId>,
+    with_platform_writes: BTreeSet<DatabaseId>,
     registers: Registers,
 }
 
@@ -68,17 +68,17 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         dropped: &'a Mutex<Tombstones>,
         locks: &'a DatabaseLocks,
         try_repair: M,
-        took: OnApplied<'a>,
+        on_applied: OnApplied<'a>,
     ) -> Self {
         Self {
             databases,
             dropped,
             locks,
             try_repair,
-            took,
+            on_applied,
             replies: Vec::new(),
             waiting: BTreeMap::new(),
-            own: BTreeSet::new(),
+            with_platform_writes: BTreeSet::new(),
             registers: Registers::default(),
         }
     }
@@ -89,7 +89,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         mut self,
         entries: &[CommittedEntry],
     ) -> io::Result<(Vec<Vec<u8>>, BTreeSet<DatabaseId>)> {
-        let known = self.databases.registers_applied();
+        let registers_applied = self.databases.registers_applied();
         self.replies = vec![Reply::Done; entries.len()];
         for (position, entry) in entries.iter().enumerate() {
             let Some(bytes) = &entry.command else {
@@ -103,9 +103,9 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
             match command {
                 Command::Transaction(transaction) => {
                     let dropped_by = self.dropped.lock().by(&transaction.database);
-                    if let Some(by) = dropped_by {
+                    if let Some(drop_index) = dropped_by {
                         // An entry from before the drop is a replay, and its effects were deleted.
-                        self.replies[position] = match index > by {
+                        self.replies[position] = match index > drop_index {
                             true => Reply::Outcome(dropped::outcome()),
                             false => Reply::NotKnown,
                         };
@@ -113,7 +113,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                     }
                     let id = transaction.database.clone();
                     if affects_event_queue(&transaction) {
-                        self.own.insert(id.clone());
+                        self.with_platform_writes.insert(id.clone());
                     }
                     self.waiting
                         .entry(id)
@@ -134,13 +134,13 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                     self.databases.remove(&id, index).map_err(fault)?;
                     locked.passed(index);
                     drop(locked);
-                    if index > known {
+                    if index > registers_applied {
                         self.dropped.lock().record_drop(index, id);
                         self.registers.index = index;
                     }
                 }
                 // Skip replayed register writes. Databases check their own applied index.
-                Command::Register { .. } if index <= known => {}
+                Command::Register { .. } if index <= registers_applied => {}
                 Command::Register { key, value, expect } => {
                     self.replies[position] =
                         self.registers
@@ -170,17 +170,17 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
             Some(_) => reply.encode().map_err(io::Error::other),
             None => Ok(Vec::new()),
         });
-        Ok((replies.collect::<io::Result<_>>()?, self.own))
+        Ok((replies.collect::<io::Result<_>>()?, self.with_platform_writes))
     }
 
     fn apply(&mut self, id: &DatabaseId, waiting: &[PendingTransaction]) -> io::Result<()> {
         let items: Vec<Item<'_>> = waiting
             .iter()
-            .map(|w| Item {
-                index: w.index,
-                stamp: w.stamp,
-                transaction: &w.transaction,
-                needs_reply: w.needs_reply,
+            .map(|pending| Item {
+                index: pending.index,
+                stamp: pending.stamp,
+                transaction: &pending.transaction,
+                needs_reply: pending.needs_reply,
             })
             .collect();
         let (Some(first), Some(last)) = (items.first(), items.last()) else {
@@ -202,14 +202,14 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         match applied {
             Ok(applied) => {
                 let costs = costs(waiting, &applied, started.elapsed());
-                (self.took)(id, &costs, billed(waiting, &applied, &costs));
-                for (w, done) in waiting.iter().zip(applied) {
-                    self.replies[w.position] = done.outcome.map_or(Reply::NotKnown, Reply::Outcome);
+                (self.on_applied)(id, &costs, billed(waiting, &applied, &costs));
+                for (pending, result) in waiting.iter().zip(applied) {
+                    self.replies[pending.position] = result.outcome.map_or(Reply::NotKnown, Reply::Outcome);
                 }
             }
             Err(_) => {
-                for w in waiting {
-                    self.replies[w.position] = Reply::NotKnown;
+                for pending in waiting {
+                    self.replies[pending.position] = Reply::NotKnown;
                 }
             }
         }
@@ -223,16 +223,16 @@ fn costs(
     applied: &[Applied],
     total: Duration,
 ) -> Vec<(Shape, Duration)> {
-    let fresh = waiting.iter().zip(applied);
-    let fresh = fresh.filter(|(_, applied)| applied.outcome.is_some());
-    let mut costs: Vec<_> = fresh
-        .map(|(w, applied)| (shape::from_transaction(&w.transaction), applied.took))
+    let new_entries = waiting.iter().zip(applied);
+    let new_entries = new_entries.filter(|(_, applied)| applied.outcome.is_some());
+    let mut costs: Vec<_> = new_entries
+        .map(|(pending, applied)| (shape::from_transaction(&pending.transaction), applied.took))
         .collect();
-    let alone: Duration = costs.iter().map(|(_, took)| *took).sum();
+    let entries_time: Duration = costs.iter().map(|(_, took)| *took).sum();
     let count = u32::try_from(costs.len()).unwrap_or(u32::MAX).max(1);
-    let part = total.saturating_sub(alone) / count;
+    let overhead_share = total.saturating_sub(entries_time) / count;
     for (_, took) in &mut costs {
-        *took += part;
+        *took += overhead_share;
     }
     costs
 }
@@ -244,12 +244,12 @@ fn billed(
     applied: &[Applied],
     costs: &[(Shape, Duration)],
 ) -> Duration {
-    let fresh = waiting.iter().zip(applied);
-    let fresh = fresh.filter(|(_, applied)| applied.outcome.is_some());
+    let new_entries = waiting.iter().zip(applied);
+    let new_entries = new_entries.filter(|(_, applied)| applied.outcome.is_some());
     let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
-    let billed = fresh
+    let billed = new_entries
         .zip(costs)
-        .filter(|((w, _), _)| w.needs_reply && !w.transaction.ops.iter().any(compacts));
+        .filter(|((pending, _), _)| pending.needs_reply && !pending.transaction.ops.iter().any(compacts));
     billed.map(|(_, (_, took))| *took).sum()
 }
 
@@ -266,19 +266,19 @@ impl Registers {
         if is_reserved || key.len() > KEY_MAX_BYTES || value.len() > VALUE_MAX_BYTES {
             return Reply::TooLong;
         }
-        let present = match self.changes.get(&key) {
+        let current = match self.changes.get(&key) {
             Some(value) => Some(value.clone()),
             None => databases.register(&key),
         };
-        let fits = match expect {
+        let is_expected = match expect {
             Expect::Anything => true,
-            Expect::Absent => present.is_none(),
-            Expect::Value(wanted) => present.as_ref() == Some(wanted),
+            Expect::Absent => current.is_none(),
+            Expect::Value(wanted) => current.as_ref() == Some(wanted),
         };
-        if !fits {
-            return Reply::Differs(present);
+        if !is_expected {
+            return Reply::Differs(current);
         }
-        if present.is_none() {
+        if current.is_none() {
             // The tombstone register does not count, because its creation time depends on the batching.
             let count = databases.registers() - dropped::registers(databases);
             if count + self.added >= REGISTERS_MAX {

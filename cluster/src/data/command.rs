@@ -238,9 +238,9 @@ impl Stamper {
         };
         let clock = Timestamp::now();
         let seed = self.seeds.lock().draw(clock);
-        let (at, rest) = field.split_at_mut(8);
-        at.copy_from_slice(&clock.0.to_be_bytes());
-        rest.copy_from_slice(&seed);
+        let (clock_field, seed_field) = field.split_at_mut(8);
+        clock_field.copy_from_slice(&clock.0.to_be_bytes());
+        seed_field.copy_from_slice(&seed);
         if command[1] == KIND_TRANSACTION {
             command[0] = match rules {
                 SqlRules::First => VERSION,
@@ -331,13 +331,13 @@ mod tests {
         let mut seeds = std::collections::HashSet::new();
         for command in commands() {
             let mut bytes = command.encode().unwrap();
-            let (read, stamp) = Command::decode(&bytes).unwrap();
-            assert_eq!((read, stamp.clock), (command.clone(), Timestamp(0)));
+            let (decoded, stamp) = Command::decode(&bytes).unwrap();
+            assert_eq!((decoded, stamp.clock), (command.clone(), Timestamp(0)));
             let before = Timestamp::now();
             for _ in 0..300 {
                 stamper.stamp(&mut bytes, SqlRules::NEWEST);
-                let (read, stamp) = Command::decode(&bytes).unwrap();
-                assert_eq!(read, command);
+                let (decoded, stamp) = Command::decode(&bytes).unwrap();
+                assert_eq!(decoded, command);
                 let transaction = matches!(command, Command::Transaction(_));
                 assert_eq!(stamp.rules == SqlRules::NEWEST, transaction);
                 assert!(stamp.clock >= before && stamp.clock <= Timestamp::now());

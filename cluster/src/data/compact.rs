@@ -22,10 +22,10 @@ const COOLDOWN_FACTOR: u32 = 100;
 const TIMEOUT: Duration = Duration::from_secs(300);
 const PAGE_BYTES: u64 = 4096;
 
-pub(super) async fn run(inner: Weak<Inner>, every: Duration) {
+pub(super) async fn run(inner: Weak<Inner>, interval: Duration) {
     let mut cooldowns = HashMap::<DatabaseId, Instant>::new();
     loop {
-        tokio::time::sleep(every).await;
+        tokio::time::sleep(interval).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
         cooldowns.retain(|_, until| *until > Instant::now());
@@ -57,14 +57,14 @@ impl DataGroups {
             let large = databases.list().into_iter().filter(|info| {
                 info.fenced.is_none() && info.bytes >= FREE_BYTES && !cooldowns.contains(&info.id)
             });
-            let wasted = large.filter_map(|info| {
+            let candidates = large.filter_map(|info| {
                 let (pages, free) = databases.pages(&info.id)?;
-                let left = (pages - free.min(pages)) * PAGE_BYTES;
-                let worth = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
+                let used_bytes = (pages - free.min(pages)) * PAGE_BYTES;
+                let is_worthwhile = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
                 // Three copies exist for a moment: the old file, the new file and the write-ahead log.
-                (worth && disk::has_space_for_files(&dir, 3 * left)).then_some((free, info.id))
+                (is_worthwhile && disk::has_space_for_files(&dir, 3 * used_bytes)).then_some((free, info.id))
             });
-            wasted.max_by_key(|(free, _)| *free).map(|(_, id)| id)
+            candidates.max_by_key(|(free, _)| *free).map(|(_, id)| id)
         };
         tokio::task::spawn_blocking(find).await.ok().flatten()
     }
@@ -90,11 +90,11 @@ impl DataGroups {
             return;
         };
         let began = Instant::now();
-        let done = self
+        let result = self
             .propose(group, &replica, command, began + TIMEOUT)
             .await;
         let millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        match done {
+        match result {
             Ok(_) => {
                 tracing::info!(%group, database = %id, millis, "compacted a database")
             }

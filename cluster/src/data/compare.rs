@@ -35,22 +35,22 @@ pub(super) enum Verdict {
 
 /// Compares this replica's hash with the others' (`None` if unknown). `leader` is the leader's hash, if it is known and
 /// another node leads.
-pub(super) fn judge(mine: u128, others: &[Option<u128>], leader: Option<u128>) -> Verdict {
+pub(super) fn judge(local_hash: u128, others: &[Option<u128>], leader: Option<u128>) -> Verdict {
     let replicas = others.len() + 1;
-    let same = 1 + others.iter().filter(|h| **h == Some(mine)).count();
-    if same * 2 > replicas {
+    let agreeing = 1 + others.iter().filter(|h| **h == Some(local_hash)).count();
+    if agreeing * 2 > replicas {
         return Verdict::Agrees;
     }
-    let most = others.iter().flatten().filter(|h| **h != mine);
-    let most = most.map(|hash| others.iter().filter(|h| **h == Some(*hash)).count());
-    if most.max().is_some_and(|count| count * 2 > replicas) {
+    let differing = others.iter().flatten().filter(|h| **h != local_hash);
+    let votes = differing.map(|hash| others.iter().filter(|h| **h == Some(*hash)).count());
+    if votes.max().is_some_and(|count| count * 2 > replicas) {
         return Verdict::Diverged;
     }
     if others.contains(&None) {
         return Verdict::Undecided;
     }
     match leader {
-        Some(hash) if hash != mine => Verdict::Diverged,
+        Some(hash) if hash != local_hash => Verdict::Diverged,
         // This node is the leader or agrees with it, or there is no leader.
         _ => Verdict::Agrees,
     }
@@ -104,15 +104,15 @@ fn points_to_compare(listed: Vec<DatabaseInfo>, verified: &mut VerifiedMarks) ->
 }
 
 /// Runs as long as the node.
-pub(super) async fn run(inner: Weak<Inner>, every: Duration) {
+pub(super) async fn run(inner: Weak<Inner>, interval: Duration) {
     let mut verified = VerifiedByGroup::new();
     loop {
-        tokio::time::sleep(every).await;
+        tokio::time::sleep(interval).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
-        let here: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
-        verified.retain(|group, _| here.contains(group));
-        for group in here {
+        let local_groups: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
+        verified.retain(|group, _| local_groups.contains(group));
+        for group in local_groups {
             groups
                 .compare(group, verified.entry(group).or_default())
                 .await;
@@ -174,15 +174,15 @@ impl DataGroups {
         if points.is_empty() {
             return Vec::new();
         }
-        let of = points.iter().map(|p| (p.id.clone(), p.mark.applied));
-        let responses = self.hashes_of_others(group, of.collect()).await;
+        let positions = points.iter().map(|p| (p.id.clone(), p.mark.applied));
+        let responses = self.hashes_of_others(group, positions.collect()).await;
         let leader = replica.group.view().leader;
         let judged = points.into_iter().enumerate().map(|(n, point)| {
             let hash = |hashes: &Vec<Option<u128>>| hashes.get(n).copied().flatten();
             let others: Vec<Option<u128>> = responses.iter().map(|(_, h)| hash(h)).collect();
-            let leaders = responses.iter().find(|(node, _)| Some(*node) == leader);
-            let leaders = leaders.and_then(|(_, h)| hash(h));
-            let verdict = judge(point.mark.hash, &others, leaders);
+            let leader_hash = responses.iter().find(|(node, _)| Some(*node) == leader);
+            let leader_hash = leader_hash.and_then(|(_, h)| hash(h));
+            let verdict = judge(point.mark.hash, &others, leader_hash);
             (point, verdict)
         });
         judged.collect()
@@ -194,8 +194,8 @@ impl DataGroups {
         let database = id.clone();
         let fenced = tokio::task::spawn_blocking(move || {
             // Check the hash again, because the file may have been replaced since the comparison.
-            let here = machine.databases().and_then(|d| d.hash_at(&id, applied));
-            if here != Some(mark.hash) {
+            let current_hash = machine.databases().and_then(|d| d.hash_at(&id, applied));
+            if current_hash != Some(mark.hash) {
                 return Ok(false);
             }
             let why = format!("it differs from the other replicas' after entry {applied}");
@@ -219,13 +219,13 @@ impl DataGroups {
     pub(super) async fn hashes_of_others(
         &self,
         group: GroupId,
-        of: Vec<(DatabaseId, u64)>,
+        positions: Vec<(DatabaseId, u64)>,
     ) -> Vec<(NodeId, Vec<Option<u128>>)> {
         let topology = self.0.meta.topology();
         let placement = topology.groups.get(&group);
         let replicas = placement.map(|p| p.replicas.clone()).unwrap_or_default();
         let others = replicas.into_iter().filter(|n| *n != self.0.node);
-        let Ok(body) = wire::encode(&Request::Hashes { group, of }) else {
+        let Ok(body) = wire::encode(&Request::Hashes { group, of: positions }) else {
             return Vec::new();
         };
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
@@ -245,12 +245,12 @@ impl DataGroups {
     pub(super) async fn hashes_here(
         &self,
         group: GroupId,
-        of: Vec<(DatabaseId, u64)>,
+        positions: Vec<(DatabaseId, u64)>,
     ) -> Option<Vec<Option<u128>>> {
         let machine = self.replica(group)?.machine;
         let databases = machine.databases()?;
         let hashes = tokio::task::spawn_blocking(move || {
-            let hashes = of.into_iter().map(|(id, index)| {
+            let hashes = positions.into_iter().map(|(id, index)| {
                 let healthy = !machine.is_fenced(&id);
                 healthy.then(|| databases.hash_at(&id, index)).flatten()
             });
@@ -313,7 +313,7 @@ mod tests {
     fn majority_hash_wins_and_the_leader_breaks_ties() {
         use Verdict::{Agrees, Diverged, Undecided};
         let judge = |others: &[Option<u128>], leader| super::judge(1, others, leader);
-        assert_eq!(judge(&[], None), Agrees, "alone");
+        assert_eq!(judge(&[], None), Agrees, "a single replica");
         assert_eq!(judge(&[Some(1), None], None), Agrees, "two of three agree");
         assert_eq!(
             judge(&[Some(1), Some(2)], Some(2)),
@@ -330,9 +330,9 @@ mod tests {
         assert_eq!(
             judge(&[Some(2)], Some(2)),
             Diverged,
-            "of two the leader is right"
+            "the leader wins a tie"
         );
-        assert_eq!(judge(&[Some(2)], None), Agrees, "of two this one leads");
+        assert_eq!(judge(&[Some(2)], None), Agrees, "a tie, and this node leads");
         assert_eq!(
             judge(&[Some(2), Some(3)], Some(3)),
             Diverged,

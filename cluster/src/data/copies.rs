@@ -165,12 +165,12 @@ struct Transfer {
 impl Transfer {
     /// The transfer's file, if it is on this node. The lookup resets its idle timeout.
     fn here(&self) -> io::Result<Option<Arc<Source>>> {
-        let here = self.groups.0.node;
-        if self.node != here {
+        let local_node = self.groups.0.node;
+        if self.node != local_node {
             return Ok(None);
         }
         let expired = || io::Error::other("it expired because it was not read in time");
-        let source = self.groups.0.transfers.get(self.token, here);
+        let source = self.groups.0.transfers.get(self.token, local_node);
         source.ok_or_else(expired).map(Some)
     }
 }
@@ -205,26 +205,26 @@ impl Export {
             self.from = ExportSource::Nothing;
             return Ok(None);
         }
-        let lost = |why: String| {
+        let lost_error = |why: String| {
             tracing::info!(group = %self.group, why, "a copy of a database was lost");
             DataError::Unavailable(self.group)
         };
         if let ExportSource::Transfer(transfer) = &self.from {
-            let here = transfer.here().map_err(|e| lost(e.to_string()))?;
+            let local_source = transfer.here().map_err(|e| lost_error(e.to_string()))?;
             if self.chunk.is_empty() {
-                self.chunk = match here {
+                self.chunk = match local_source {
                     Some(source) => {
                         let offset = self.offset;
                         tokio::task::spawn_blocking(move || source.chunk(offset))
                             .await
                             .unwrap_or_else(|e| Err(io::Error::other(e)))
-                            .map_err(|e| lost(e.to_string()))?
+                            .map_err(|e| lost_error(e.to_string()))?
                     }
                     None => {
                         let deadline = Instant::now() + CHUNK_TIMEOUT;
                         let (node, token) = (transfer.node, transfer.token);
                         let chunk = transfer.groups.chunk(node, token, self.offset, deadline);
-                        chunk.await.map_err(|e| lost(e.to_string()))?
+                        chunk.await.map_err(|e| lost_error(e.to_string()))?
                     }
                 };
             }
@@ -233,7 +233,7 @@ impl Export {
             .chunk
             .split_to(self.chunk.len().min(EXPORT_CHUNK_BYTES));
         if chunk.is_empty() {
-            return Err(lost("it is truncated".into()));
+            return Err(lost_error("it is truncated".into()));
         }
         self.offset += chunk.len() as u64;
         Ok(Some(chunk))
@@ -271,8 +271,8 @@ impl DataGroups {
             None => DataError::Unavailable(group),
             Some(replica) => {
                 let try_until = attempt_deadline(deadline, self.tries());
-                let made = self.copy_here(group, &replica, database, copy_for, try_until);
-                match made.await.and_then(|made| self.export_local(group, made)) {
+                let database_copy = self.copy_here(group, &replica, database, copy_for, try_until);
+                match database_copy.await.and_then(|database_copy| self.export_local(group, database_copy)) {
                     Ok(export) => return Ok(export),
                     Err(error) => error,
                 }
@@ -320,9 +320,9 @@ impl DataGroups {
     fn export_local(
         &self,
         group: GroupId,
-        made: Option<DatabaseCopy>,
+        database_copy: Option<DatabaseCopy>,
     ) -> Result<Export, DataError> {
-        let Some(made) = made else {
+        let Some(database_copy) = database_copy else {
             let chunk = empty_file();
             return Ok(Export {
                 bytes: chunk.len() as u64,
@@ -333,9 +333,9 @@ impl DataGroups {
             });
         };
         let node = self.0.node;
-        let token = self.0.transfers.put(Source::File(made.copy.into()), node);
+        let token = self.0.transfers.put(Source::File(database_copy.copy.into()), node);
         let token = token.ok_or(DataError::Unavailable(group))?;
-        Ok(self.export_transfer(group, node, token, made.backup.bytes))
+        Ok(self.export_transfer(group, node, token, database_copy.backup.bytes))
     }
 
     /// Copies a database of this node's replica; `None` when it does not exist.
@@ -369,7 +369,7 @@ impl DataGroups {
         let at = replica.group.applied_index();
         let (groups, id) = (self.clone(), id.clone());
         let machine = Arc::clone(&replica.machine);
-        let made = tokio::task::spawn_blocking(move || {
+        let database_copy = tokio::task::spawn_blocking(move || {
             let Some(info) = databases.find(&id) else {
                 return Ok(None);
             };
@@ -379,7 +379,7 @@ impl DataGroups {
             if !groups.0.copies.has_room(info.bytes) {
                 return Err(DataError::Full(group));
             }
-            let failed = |error: &dyn std::fmt::Display| {
+            let copy_error = |error: &dyn std::fmt::Display| {
                 tracing::warn!(%group, database = %id, %error, "a database cannot be copied");
                 DataError::Unavailable(group)
             };
@@ -387,32 +387,32 @@ impl DataGroups {
                 .0
                 .copies
                 .new_file(Some(permit))
-                .map_err(|e| failed(&e))?;
+                .map_err(|e| copy_error(&e))?;
             let began = Instant::now();
             let backup = databases.backup(&id, copy.path()).map_err(|e| {
                 machine.queue_repair(&id);
-                failed(&e)
+                copy_error(&e)
             })?;
             let Some(mut backup) = backup else {
                 return Ok(None);
             };
             match copy_for {
                 CopyFor::Client => {
-                    backup.bytes = make_plain(copy.path()).map_err(|e| failed(&e))?;
+                    backup.bytes = make_plain(copy.path()).map_err(|e| copy_error(&e))?;
                     groups.bill(&id, began);
                 }
                 CopyFor::Backup => {
-                    backup.bytes = make_readable(copy.path()).map_err(|e| failed(&e))?;
+                    backup.bytes = make_readable(copy.path()).map_err(|e| copy_error(&e))?;
                 }
                 CopyFor::Replica(_) => {}
             }
             Ok(Some(DatabaseCopy { copy, backup, at }))
         });
-        let made = made.await.unwrap_or_else(|_| Err(unavailable()))?;
-        if made.is_some() {
+        let database_copy = database_copy.await.unwrap_or_else(|_| Err(unavailable()))?;
+        if database_copy.is_some() {
             self.0.metrics.exports.inc();
         }
-        Ok(made)
+        Ok(database_copy)
     }
 
     /// Copies a database for another node to fetch.
@@ -427,17 +427,17 @@ impl DataGroups {
         let unavailable = || DataError::Unavailable(group);
         let replica = self.replica(group).ok_or_else(unavailable)?;
         let at = replica.group.applied_index();
-        let made = self.copy_here(group, &replica, id, copy_for, deadline);
-        let Some(made) = made.await? else {
+        let database_copy = self.copy_here(group, &replica, id, copy_for, deadline);
+        let Some(database_copy) = database_copy.await? else {
             return Ok(Response::NoDatabase { at });
         };
-        let Backup { bytes, sum, .. } = made.backup;
-        let token = self.0.transfers.put(Source::File(made.copy.into()), to);
+        let Backup { bytes, sum, .. } = database_copy.backup;
+        let token = self.0.transfers.put(Source::File(database_copy.copy.into()), to);
         Ok(Response::Copied(Copied {
             token: token.ok_or_else(unavailable)?,
             bytes,
             sum,
-            at: made.at,
+            at: database_copy.at,
         }))
     }
 }

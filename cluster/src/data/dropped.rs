@@ -28,7 +28,7 @@ pub(super) fn registers(databases: &Databases) -> usize {
 #[derive(Debug, Default)]
 pub(super) struct Tombstones {
     /// By index, so that the oldest comes first.
-    all: BTreeMap<u64, DatabaseId>,
+    by_index: BTreeMap<u64, DatabaseId>,
     /// The reverse index, in which every transaction is looked up.
     by: HashMap<DatabaseId, u64>,
     changed: bool,
@@ -50,10 +50,10 @@ impl Tombstones {
     }
 
     fn insert(&mut self, index: u64, id: DatabaseId) {
-        if let Some(before) = self.by.insert(id.clone(), index) {
-            self.all.remove(&before);
+        if let Some(old_index) = self.by.insert(id.clone(), index) {
+            self.by_index.remove(&old_index);
         }
-        self.all.insert(index, id);
+        self.by_index.insert(index, id);
     }
 
     /// The entry that dropped it.
@@ -64,8 +64,8 @@ impl Tombstones {
     /// Records a drop.
     pub(super) fn record_drop(&mut self, index: u64, id: DatabaseId) {
         self.insert(index, id);
-        while self.all.len() > DROPPED_MAX {
-            if let Some((_, oldest)) = self.all.pop_first() {
+        while self.by_index.len() > DROPPED_MAX {
+            if let Some((_, oldest)) = self.by_index.pop_first() {
                 self.by.remove(&oldest);
             }
         }
@@ -77,8 +77,8 @@ impl Tombstones {
         if !std::mem::take(&mut self.changed) {
             return None;
         }
-        let mut text = String::with_capacity(self.all.len() * 48);
-        for (index, id) in &self.all {
+        let mut text = String::with_capacity(self.by_index.len() * 48);
+        for (index, id) in &self.by_index {
             // Writing into a string does not fail.
             let _ = writeln!(text, "{index} {} {}", id.created_at.0, id.namespace);
         }
@@ -89,13 +89,13 @@ impl Tombstones {
 fn line(line: &str) -> Option<(u64, DatabaseId)> {
     let mut parts = line.splitn(3, ' ');
     let index = parts.next()?.parse().ok()?;
-    let born = Timestamp(parts.next()?.parse().ok()?);
+    let created_at = Timestamp(parts.next()?.parse().ok()?);
     let namespace = Namespace::parse(parts.next()?).ok()?;
     Some((
         index,
         DatabaseId {
             namespace,
-            created_at: born,
+            created_at,
         },
     ))
 }
@@ -127,12 +127,12 @@ mod tests {
         let mut dropped = Tombstones::default();
         for n in 0..=DROPPED_MAX as u64 {
             let namespace = Namespace::parse(&format!("{n:040}")).unwrap();
-            let born = Timestamp(u64::MAX - n);
+            let created_at = Timestamp(u64::MAX - n);
             dropped.record_drop(
                 u64::MAX - n,
                 DatabaseId {
                     namespace,
-                    created_at: born,
+                    created_at,
                 },
             );
         }
@@ -151,13 +151,13 @@ mod tests {
         let (key, text) = dropped.changed().unwrap();
         assert!(key.starts_with(RESERVED_PREFIX));
         assert_eq!(dropped.changed(), None, "it is written once");
-        let read = Tombstones::parse(&text);
-        assert_eq!((&read.all, &read.by), (&dropped.all, &dropped.by));
+        let parsed = Tombstones::parse(&text);
+        assert_eq!((&parsed.by_index, &parsed.by), (&dropped.by_index, &dropped.by));
         assert_eq!(
-            (dropped.all.len(), dropped.by.len()),
+            (dropped.by_index.len(), dropped.by.len()),
             (DROPPED_MAX, DROPPED_MAX)
         );
         assert_eq!((dropped.by(&id(5)), dropped.by(&id(6))), (None, Some(12)));
-        assert_eq!(dropped.by(&id(7)), Some(9_000), "the last one counts");
+        assert_eq!(dropped.by(&id(7)), Some(9_000), "the latest drop wins");
     }
 }

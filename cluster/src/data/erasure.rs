@@ -53,8 +53,8 @@ impl DataGroups {
         let written = self.execute(transaction, deadline).await;
         if matches!(written, Ok(_) | Err(DataError::Unknown(_))) {
             let value = RequestId::random().to_string();
-            let noted = self.set_register(group, SCRUBBED, &value, Expect::Anything, deadline);
-            noted.await.map_err(|_| DataError::Unknown(group))?;
+            let record_scrub = self.set_register(group, SCRUBBED, &value, Expect::Anything, deadline);
+            record_scrub.await.map_err(|_| DataError::Unknown(group))?;
         }
         written.map(|written| written.outcome)
     }
@@ -80,11 +80,11 @@ impl DataGroups {
 
     /// Takes a snapshot without the data that was deleted so far. Returns the index for [`Self::erase_through`].
     pub(crate) async fn begin_erasure(&self, group: GroupId, deadline: Instant) -> io::Result<u64> {
-        let (running, databases) = self.running_here(group)?;
+        let (raft, databases) = self.running_here(group)?;
         // Use the latest index instead of the drop's, because rejected writes after the drop also have values in the
         // log.
-        let index = running.applied_index().max(databases.registers_applied());
-        running.snapshot_through(index, &no_op()?, deadline).await?;
+        let index = raft.applied_index().max(databases.registers_applied());
+        raft.snapshot_through(index, &no_op()?, deadline).await?;
         Ok(index)
     }
 
@@ -96,12 +96,12 @@ impl DataGroups {
         was_scrubbed: bool,
         deadline: Instant,
     ) -> io::Result<()> {
-        let (running, databases) = self.running_here(group)?;
-        let released = Arc::clone(&databases);
-        tokio::task::spawn_blocking(move || released.release_unpacked()).await?;
+        let (raft, databases) = self.running_here(group)?;
+        let databases_handle = Arc::clone(&databases);
+        tokio::task::spawn_blocking(move || databases_handle.release_unpacked()).await?;
         let groups = &self.0.groups;
         groups
-            .purge_through(&running, index, &no_op()?, deadline)
+            .purge_through(&raft, index, &no_op()?, deadline)
             .await?;
         self.histories().evict_past_copy().await;
         self.restores()

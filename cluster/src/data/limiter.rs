@@ -46,7 +46,7 @@ struct Share {
 /// Grants permits within the [`Limits`].
 pub(super) struct ConcurrencyLimiter {
     limits: Limits,
-    all: Arc<Semaphore>,
+    node_slots: Arc<Semaphore>,
     shares: Mutex<HashMap<Namespace, Share>>,
     waiting: AtomicUsize,
     gauge: IntGauge,
@@ -56,7 +56,7 @@ pub(super) struct ConcurrencyLimiter {
 pub(super) struct Permit {
     _reservation: Reservation,
     _share: OwnedSemaphorePermit,
-    _all: OwnedSemaphorePermit,
+    _node_slot: OwnedSemaphorePermit,
 }
 
 /// One running or waiting read, counted for its namespace until this is dropped.
@@ -92,7 +92,7 @@ impl ConcurrencyLimiter {
     pub(super) fn new(limits: Limits, gauge: IntGauge) -> Self {
         Self {
             limits,
-            all: Arc::new(Semaphore::new(limits.per_node)),
+            node_slots: Arc::new(Semaphore::new(limits.per_node)),
             shares: Mutex::default(),
             waiting: AtomicUsize::new(0),
             gauge,
@@ -102,7 +102,7 @@ impl ConcurrencyLimiter {
     /// How many more may start now.
     #[cfg(test)]
     pub(super) fn free(&self) -> usize {
-        self.all.available_permits()
+        self.node_slots.available_permits()
     }
 
     /// Counts a request for its namespace. Also returns the namespace's semaphore and its previous count.
@@ -112,13 +112,13 @@ impl ConcurrencyLimiter {
             semaphore: Arc::new(Semaphore::new(self.limits.per_namespace)),
             users: 0,
         });
-        let (semaphore, before) = (Arc::clone(&share.semaphore), share.users);
+        let (semaphore, previous_users) = (Arc::clone(&share.semaphore), share.users);
         share.users += 1;
         let reservation = Reservation {
             limiter: Arc::clone(self),
             namespace: namespace.clone(),
         };
-        (reservation, semaphore, before)
+        (reservation, semaphore, previous_users)
     }
 
     /// Waits for a permit of the namespace, and then for a permit of the node.
@@ -127,17 +127,17 @@ impl ConcurrencyLimiter {
         namespace: &Namespace,
         deadline: Instant,
     ) -> Result<Permit, NoPermit> {
-        let (reservation, semaphore, others) = self.enter(namespace);
+        let (reservation, semaphore, namespace_users) = self.enter(namespace);
         if let Ok(share) = Arc::clone(&semaphore).try_acquire_owned()
-            && let Ok(all) = Arc::clone(&self.all).try_acquire_owned()
+            && let Ok(node_slot) = Arc::clone(&self.node_slots).try_acquire_owned()
         {
             return Ok(Permit {
                 _reservation: reservation,
                 _share: share,
-                _all: all,
+                _node_slot: node_slot,
             });
         }
-        let before = self.waiting.fetch_add(1, Ordering::AcqRel);
+        let already_waiting = self.waiting.fetch_add(1, Ordering::AcqRel);
         self.gauge.inc();
         let _waiting = Waiting(self);
         let Limits {
@@ -145,19 +145,19 @@ impl ConcurrencyLimiter {
             waiting,
             ..
         } = self.limits;
-        if before >= waiting || others >= per_namespace + waiting / 2 {
+        if already_waiting >= waiting || namespace_users >= per_namespace + waiting / 2 {
             return Err(NoPermit::QueueFull);
         }
-        let both = async {
+        let acquire_both = async {
             let share = semaphore.acquire_owned().await.ok()?;
-            let all = Arc::clone(&self.all).acquire_owned().await.ok()?;
-            Some((share, all))
+            let node_slot = Arc::clone(&self.node_slots).acquire_owned().await.ok()?;
+            Some((share, node_slot))
         };
-        match tokio::time::timeout_at(deadline.into(), both).await {
-            Ok(Some((share, all))) => Ok(Permit {
+        match tokio::time::timeout_at(deadline.into(), acquire_both).await {
+            Ok(Some((share, node_slot))) => Ok(Permit {
                 _reservation: reservation,
                 _share: share,
-                _all: all,
+                _node_slot: node_slot,
             }),
             _ => Err(NoPermit::TimedOut),
         }
@@ -193,18 +193,18 @@ mod tests {
             limiter.acquire(&greedy, soon()).await.err(),
             Some(NoPermit::TimedOut)
         );
-        let beside = limiter.acquire(&other, soon()).await.ok().unwrap();
+        let other_permit = limiter.acquire(&other, soon()).await.ok().unwrap();
         drop(permits.pop());
         assert!(limiter.acquire(&greedy, soon()).await.is_ok());
-        drop((permits, beside));
-        assert!(limiter.shares.lock().is_empty(), "nothing is kept of them");
+        drop((permits, other_permit));
+        assert!(limiter.shares.lock().is_empty(), "idle namespaces are removed");
         assert_eq!(limiter.waiting.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]
     async fn queue_is_bounded_per_node_and_per_namespace() {
         let limiter = limiter();
-        let late = Instant::now() + Duration::from_secs(60);
+        let far_deadline = Instant::now() + Duration::from_secs(60);
         let (mut permits, mut waiting) = (Vec::new(), Vec::new());
         for namespace in [name("greedy"), name("other")] {
             for _ in 0..READS.per_namespace {
@@ -212,20 +212,20 @@ mod tests {
             }
             for _ in 0..READS.waiting / 2 {
                 let (limiter, namespace) = (Arc::clone(&limiter), namespace.clone());
-                let mut acquire = Box::pin(async move { limiter.acquire(&namespace, late).await });
+                let mut acquire = Box::pin(async move { limiter.acquire(&namespace, far_deadline).await });
                 assert!(futures::poll!(&mut acquire).is_pending());
                 waiting.push(acquire);
             }
             assert_eq!(
-                limiter.acquire(&namespace, late).await.err(),
+                limiter.acquire(&namespace, far_deadline).await.err(),
                 Some(NoPermit::QueueFull)
             );
         }
-        let third = limiter.acquire(&name("third"), late).await;
+        let third = limiter.acquire(&name("third"), far_deadline).await;
         assert_eq!(third.err(), Some(NoPermit::QueueFull));
         drop(waiting);
         assert_eq!(limiter.waiting.load(Ordering::Relaxed), 0);
         drop(permits);
-        assert!(limiter.acquire(&name("third"), late).await.is_ok());
+        assert!(limiter.acquire(&name("third"), far_deadline).await.is_ok());
     }
 }

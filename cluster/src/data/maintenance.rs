@@ -54,27 +54,27 @@ pub(super) fn spawn(inner: &Arc<Inner>) {
 type LastRun = BTreeMap<GroupId, Instant>;
 
 /// Returns whether the interval has passed, and restarts it if so.
-fn due(last: &mut LastRun, group: GroupId, every: Duration) -> bool {
+fn due(last: &mut LastRun, group: GroupId, interval: Duration) -> bool {
     let now = Instant::now();
     let due = last
         .get(&group)
-        .is_none_or(|at| now.duration_since(*at) >= every);
+        .is_none_or(|at| now.duration_since(*at) >= interval);
     if due {
         last.insert(group, now);
     }
     due
 }
 
-async fn run_checkpoints(inner: Weak<Inner>, every: Duration) {
+async fn run_checkpoints(inner: Weak<Inner>, interval: Duration) {
     let (mut last_warning, mut last_transfer) = (LastRun::new(), LastRun::new());
     // Each group has its own task, so that an entry that runs for minutes does not let other groups' logs grow.
     let mut in_flight = BTreeMap::<GroupId, JoinHandle<io::Result<()>>>::new();
     loop {
-        tokio::time::sleep(every).await;
+        tokio::time::sleep(interval).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
         groups.0.transfers.sweep();
-        let mut postponed = 0;
+        let mut max_postponed_secs = 0;
         let machines: Vec<Arc<DataStateMachine>> =
             groups.0.machines.read().values().cloned().collect();
         for machine in machines {
@@ -94,22 +94,22 @@ async fn run_checkpoints(inner: Weak<Inner>, every: Duration) {
                 }
             }
             let seconds = machine.postponed_for().as_secs();
-            postponed = postponed.max(i64::try_from(seconds).unwrap_or(i64::MAX));
+            max_postponed_secs = max_postponed_secs.max(i64::try_from(seconds).unwrap_or(i64::MAX));
             if machine.fenced_count() > 0 && due(&mut last_transfer, group, HAND_OVER_INTERVAL) {
                 groups.transfer_leadership(group).await;
             }
         }
-        groups.0.metrics.postponed_seconds.set(postponed);
+        groups.0.metrics.postponed_seconds.set(max_postponed_secs);
     }
 }
 
-async fn run_orphan_cleanup(inner: Weak<Inner>, every: Duration) {
+async fn run_orphan_cleanup(inner: Weak<Inner>, interval: Duration) {
     loop {
-        tokio::time::sleep(every).await;
+        tokio::time::sleep(interval).await;
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
-        let here: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
-        for group in here {
+        let local_groups: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
+        for group in local_groups {
             groups.resume_orphan_cleanup(group).await;
             groups.drop_orphans(group).await;
         }

@@ -37,8 +37,8 @@ async fn respond(inner: Arc<Inner>, incoming: Incoming) -> Result<Bytes, Decline
         // A write runs to completion even if the caller disconnects.
         let (write, request) = (groups.clone(), request);
         let work = async move { write.serve(request, from, deadline).await };
-        let done = tokio::spawn(work).await;
-        match done.unwrap_or(Err(DataError::Unknown(GroupId::META))) {
+        let result = tokio::spawn(work).await;
+        match result.unwrap_or(Err(DataError::Unknown(GroupId::META))) {
             // The write may have been proposed before the group stopped.
             Err(DataError::Stopped { .. }) => Ok(Response::Unknown),
             other => other,
@@ -111,14 +111,14 @@ impl DataGroups {
                 queries,
                 read,
             } => {
-                let reading = ReadRequest {
+                let read_request = ReadRequest {
                     database: &database,
                     queries: &queries,
                     read,
                     own: false,
                 };
                 let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
-                let rows = self.query_here(group, &replica, reading, deadline);
+                let rows = self.query_here(group, &replica, read_request, deadline);
                 rows.await.map(Response::Rows)
             }
             Request::QueryOwn {
@@ -127,14 +127,14 @@ impl DataGroups {
                 queries,
                 read,
             } => {
-                let reading = ReadRequest {
+                let read_request = ReadRequest {
                     database: &database,
                     queries: &queries,
                     read,
                     own: true,
                 };
                 let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
-                let rows = self.query_here(group, &replica, reading, deadline);
+                let rows = self.query_here(group, &replica, read_request, deadline);
                 rows.await.map(Response::Rows)
             }
             Request::Databases { group } => {
@@ -321,15 +321,15 @@ impl DataGroups {
         fallback: DataError,
     ) -> Result<(Response, NodeId), DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
-        let mut failed = fallback;
+        let mut last_error = fallback;
         let nodes = self.peers_with_replica(group);
         let count = nodes.len();
         for (n, node) in nodes.into_iter().enumerate() {
             let until = attempt_deadline(deadline, count - n);
             match self.call_node(node, body.clone(), until).await {
-                Ok(Response::Stale(why)) => failed = DataError::Stale(why),
-                Ok(Response::Fenced(why)) => failed = DataError::Fenced(why),
-                Ok(Response::Full) => failed = DataError::Full(group),
+                Ok(Response::Stale(why)) => last_error = DataError::Stale(why),
+                Ok(Response::Fenced(why)) => last_error = DataError::Fenced(why),
+                Ok(Response::Full) => last_error = DataError::Full(group),
                 Ok(Response::Unknown) => {}
                 Ok(response) => return Ok((response, node)),
                 Err(error) => {
@@ -340,7 +340,7 @@ impl DataGroups {
                 break;
             }
         }
-        Err(failed)
+        Err(last_error)
     }
 
     /// Like [`Self::forward_read`], but never resends a write that may have been handled.

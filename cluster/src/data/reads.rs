@@ -113,14 +113,14 @@ impl DataGroups {
         let fallback = match self.replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {
-                let reading = ReadRequest {
+                let read_request = ReadRequest {
                     database,
                     queries: &queries,
                     read,
                     own,
                 };
-                let here = self.query_here(group, &replica, reading, deadline);
-                match here.await {
+                let local_read = self.query_here(group, &replica, read_request, deadline);
+                match local_read.await {
                     Ok(results) => {
                         let node = self.0.node;
                         return Ok(QueryResponse { results, node });
@@ -185,8 +185,8 @@ impl DataGroups {
                             )));
                         }
                         None => {
-                            let never = "it has not heard from its leader since it started";
-                            return Err(DataError::Stale(never.into()));
+                            let reason = "it has not heard from its leader since it started";
+                            return Err(DataError::Stale(reason.into()));
                         }
                     }
                     let behind = if read.strict {
@@ -216,15 +216,15 @@ impl DataGroups {
         &self,
         group: GroupId,
         replica: &Replica,
-        reading: ReadRequest<'_>,
+        read_request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
         let started = Instant::now();
-        self.wait_until_fresh(group, replica, reading.database, reading.read, deadline)
+        self.wait_until_fresh(group, replica, read_request.database, read_request.read, deadline)
             .await?;
-        let results = match self.query_inline(replica, reading, deadline) {
+        let results = match self.query_inline(replica, read_request, deadline) {
             Some(results) => results,
-            None => Box::pin(self.query_on_thread(group, replica, reading, deadline)).await?,
+            None => Box::pin(self.query_on_thread(group, replica, read_request, deadline)).await?,
         };
         let metrics = &self.0.metrics;
         for rows in results.iter().flatten() {
@@ -242,15 +242,15 @@ impl DataGroups {
     fn query_inline(
         &self,
         replica: &Replica,
-        reading: ReadRequest<'_>,
+        read_request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Option<Vec<Result<Rows, SqlError>>> {
-        let databases = replica.machine.databases().filter(|_| !reading.own)?;
-        let queries = reading.queries.iter().map(|q| (&*q.sql, &*q.args));
+        let databases = replica.machine.databases().filter(|_| !read_request.own)?;
+        let queries = read_request.queries.iter().map(|q| (&*q.sql, &*q.args));
         let began = Instant::now();
         let deadline = deadline.min(began + INLINE_TIMEOUT);
-        let results = databases.read_inline(reading.database, queries, deadline)?;
-        self.bill(reading.database, began);
+        let results = databases.read_inline(read_request.database, queries, deadline)?;
+        self.bill(read_request.database, began);
         Some(results.into_iter().map(Ok).collect())
     }
 
@@ -258,10 +258,10 @@ impl DataGroups {
         &self,
         group: GroupId,
         replica: &Replica,
-        reading: ReadRequest<'_>,
+        read_request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
-        let (database, queries, own) = (reading.database, reading.queries, reading.own);
+        let (database, queries, own) = (read_request.database, read_request.queries, read_request.own);
         let unavailable = |_| DataError::Unavailable(group);
         let permit = self.0.limiter.acquire(&database.namespace, deadline).await;
         let permit = permit.map_err(unavailable)?;
@@ -294,12 +294,12 @@ impl DataGroups {
             }
             read
         });
-        let broken = || {
+        let no_thread = || {
             Err(EngineFault::Io(
                 "no thread was available for the read".into(),
             ))
         };
-        match work.await.unwrap_or_else(broken) {
+        match work.await.unwrap_or_else(no_thread) {
             Ok(Ok(results)) => Ok(results),
             Ok(Err(fenced)) => {
                 // This read may be the first to detect the damage.

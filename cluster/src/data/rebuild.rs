@@ -159,7 +159,7 @@ pub(super) fn in_background(
     let mut rebuild = Rebuild::begin(machine, databases, id, copy, after, to)?;
     // Require the new file to reach the old file's index, unless another replica reported that the database does not
     // exist.
-    let complete = copy.is_some() || after == 0;
+    let must_reach_old_index = copy.is_some() || after == 0;
     for _ in 0..EXCHANGES_MAX {
         for _ in 0..ROUNDS_MAX {
             let (to, started) = (machine.passed(id), Instant::now());
@@ -171,24 +171,24 @@ pub(super) fn in_background(
         // Sync most of the data before pausing writes.
         rebuild.staged.seal().map_err(save_fault)?;
         // Nothing is applied to this database from here on.
-        let paused = (machine.locks.lock(id), machine.replacing.lock());
+        let pause_guards = (machine.locks.lock(id), machine.replacing.lock());
         // A snapshot may have been installed meanwhile, or the database dropped.
         if !machine.is_fenced(id) || !databases.is_fenced(id) {
             return Err(io::Error::other("it is no longer fenced"));
         }
         rebuild.catch_up(machine.passed(id))?;
-        if complete && let Some(entry) = rebuild.staged.lacks() {
+        if must_reach_old_index && let Some(entry) = rebuild.staged.lacks() {
             let message = format!("the copy and the log do not have its entry {entry}");
             return Err(io::Error::other(message));
         }
         // A group checkpoint may take seconds, so resume applying while waiting for it.
         let Some(blocked) = rebuild.exchange(Duration::ZERO)? else {
             machine.mark_repaired(id);
-            drop(paused);
+            drop(pause_guards);
             databases.trim();
             return Ok(());
         };
-        drop(paused);
+        drop(pause_guards);
         rebuild = blocked;
         databases.wait_for_floor();
     }
@@ -206,15 +206,15 @@ fn try_each_copy(
     now: u64,
     mut attempt: impl FnMut(Option<&Path>, u64) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let mut failed = None;
+    let mut last_error = None;
     for saved in machine.saved() {
-        let done = databases.saved(&saved.pairs, id).and_then(|backup| {
+        let result = databases.saved(&saved.pairs, id).and_then(|backup| {
             let path = backup.as_ref().map(|b| b.path.as_path());
             attempt(path, saved.at)
         });
-        match done {
+        match result {
             Ok(()) => return Ok(saved.at),
-            Err(error) => failed = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
     // Next try the database's last backup, which suffices if no entries followed it. It may be in no retained snapshot,
@@ -223,14 +223,14 @@ fn try_each_copy(
         Ok(None) => {}
         Ok(Some(backup)) => match attempt(Some(&backup.path), now) {
             Ok(()) => return Ok(backup.mark.applied),
-            Err(error) => failed = Some(error),
+            Err(error) => last_error = Some(error),
         },
-        Err(error) => failed = Some(error),
+        Err(error) => last_error = Some(error),
     }
     // Finally replay from an empty database, which works if the log was never purged.
     match attempt(None, 0) {
         Ok(()) => Ok(0),
-        Err(error) => Err(failed.unwrap_or(error)),
+        Err(error) => Err(last_error.unwrap_or(error)),
     }
 }
 

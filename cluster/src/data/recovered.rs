@@ -75,8 +75,8 @@ impl DataGroups {
     /// Whether the group keeps databases that the metadata does not list. The pause ends if the recovered node leaves
     /// the cluster, because only that node could lift it.
     pub(super) fn orphan_cleanup_paused(&self, group: GroupId) -> bool {
-        let by = self.cleanup_paused_by(group);
-        by.is_some_and(|by| self.0.meta.topology().nodes.contains_key(&by))
+        let paused_by = self.cleanup_paused_by(group);
+        paused_by.is_some_and(|paused_by| self.0.meta.topology().nodes.contains_key(&paused_by))
     }
 
     fn cleanup_paused_by(&self, group: GroupId) -> Option<NodeId> {
@@ -92,8 +92,8 @@ impl DataGroups {
             return;
         }
         let deadline = Instant::now() + CHANGE_TIMEOUT;
-        let ended = self.set_register(group, KEY, "", Expect::Anything, deadline);
-        match ended.await {
+        let clear_register = self.set_register(group, KEY, "", Expect::Anything, deadline);
+        match clear_register.await {
             Ok(()) => {
                 tracing::info!(%group, "resuming the removal of databases that the metadata does not list");
             }

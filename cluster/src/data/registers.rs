@@ -57,7 +57,7 @@ impl DataGroups {
         };
         match self.set_here(group, &command, deadline).await {
             Some(Err(DataError::Unavailable(_))) if Instant::now() < deadline => {}
-            Some(done) => return done,
+            Some(result) => return result,
             None => {}
         }
         let unavailable = DataError::Unavailable(group);

@@ -47,7 +47,7 @@ impl From<String> for CopyError {
 /// When a database is tried again.
 struct Retry {
     at: Instant,
-    pause: Duration,
+    delay: Duration,
 }
 
 /// The backoff continues if a database is fenced again within this time after a rebuild.
@@ -57,16 +57,16 @@ type Retries = BTreeMap<(GroupId, DatabaseId), Retry>;
 
 /// Forgets the databases that have not been fenced recently.
 fn prune_retries(retries: &mut Retries, fenced: &[(GroupId, DatabaseId)], now: Instant) {
-    retries.retain(|key, tried| fenced.contains(key) || now < tried.at + BACKOFF_RESET);
+    retries.retain(|key, retry| fenced.contains(key) || now < retry.at + BACKOFF_RESET);
 }
 
 /// Records an attempt, and returns the delay before the next.
 fn schedule_retry(retries: &mut Retries, key: (GroupId, DatabaseId), now: Instant) -> Duration {
-    let before = retries.get(&key);
-    let pause = before.map_or(RETRY_DELAY_FIRST, |a| (a.pause * 2).min(RETRY_DELAY_MAX));
-    let at = now + pause;
-    retries.insert(key, Retry { at, pause });
-    pause
+    let previous = retries.get(&key);
+    let delay = previous.map_or(RETRY_DELAY_FIRST, |a| (a.delay * 2).min(RETRY_DELAY_MAX));
+    let at = now + delay;
+    retries.insert(key, Retry { at, delay });
+    delay
 }
 
 /// Runs as long as the node.
@@ -96,8 +96,8 @@ pub(super) async fn run(inner: Weak<Inner>) {
             let (group, id) = &key;
             groups.transfer_leadership(*group).await;
             // If it was fenced again soon after a rebuild, the local backup may be wrong too.
-            let trusted = !retries.contains_key(&key);
-            match groups.repair(*group, id, trusted).await {
+            let trust_local = !retries.contains_key(&key);
+            match groups.repair(*group, id, trust_local).await {
                 Ok(from) => {
                     groups.0.metrics.rebuilt(from);
                     tracing::warn!(%group, database = %id, from, "a database was rebuilt");
@@ -106,9 +106,9 @@ pub(super) async fn run(inner: Weak<Inner>) {
                 Err(why) => {
                     groups.0.metrics.rebuilt("failed");
                     let failed_key = key.clone();
-                    let pause = schedule_retry(&mut retries, key, Instant::now());
+                    let delay = schedule_retry(&mut retries, key, Instant::now());
                     let (group, id) = &failed_key;
-                    tracing::warn!(%group, database = %id, why, ?pause, "a database cannot be rebuilt yet");
+                    tracing::warn!(%group, database = %id, why, pause = ?delay, "a database cannot be rebuilt yet");
                 }
             }
         }
@@ -129,19 +129,19 @@ impl DataGroups {
         fenced.await.unwrap_or_default()
     }
 
-    /// Rebuilds a database and returns the source of the copy. The local backup is tried first if it is `trusted` or if
-    /// there is no other replica.
+    /// Rebuilds a database and returns the source of the copy. The local backup is tried first if `trust_local` is set
+    /// or if there is no other replica.
     async fn repair(
         &self,
         group: GroupId,
         id: &DatabaseId,
-        trusted: bool,
+        trust_local: bool,
     ) -> Result<&'static str, String> {
         let replica = self.replica(group).ok_or("this node has no replica")?;
         let machine = replica.machine;
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map_or(0, |p| p.replicas.len());
-        if replicas <= 1 || (trusted && self.others_agree_with_saved(&machine, group, id).await) {
+        if replicas <= 1 || (trust_local && self.others_agree_with_saved(&machine, group, id).await) {
             match locally(Arc::clone(&machine), id.clone()).await {
                 Ok(()) => return Ok("local"),
                 Err(why) if replicas <= 1 => return Err(why),
@@ -154,20 +154,20 @@ impl DataGroups {
         let mut nodes = self.peers_with_replica(group);
         let leader = replica.group.view().leader;
         nodes.sort_by_key(|n| Some(*n) != leader);
-        let mut failed = String::from("no other replica can be reached");
-        let mut fenced = 0;
+        let mut last_error = String::from("no other replica can be reached");
+        let mut fenced_peers = 0;
         for node in nodes {
             match self.repair_from(&machine, node, group, id, applied).await {
                 Ok(()) => return Ok("replica"),
                 Err(CopyError::Fenced(why)) => {
-                    fenced += 1;
-                    failed = format!("node {node} has no healthy copy either: {why}");
+                    fenced_peers += 1;
+                    last_error = format!("node {node} has no healthy copy either: {why}");
                 }
-                Err(CopyError::Failed(why)) => failed = why,
+                Err(CopyError::Failed(why)) => last_error = why,
             }
         }
-        if fenced + 1 < replicas {
-            return Err(failed);
+        if fenced_peers + 1 < replicas {
+            return Err(last_error);
         }
         // No replica is healthy, so use the local backup and the log. The next comparison verifies the result.
         locally(machine, id.clone()).await.map(|()| "local")
@@ -189,14 +189,14 @@ impl DataGroups {
         let Ok(Some(mark)) = saved.await else {
             return false;
         };
-        let of = vec![(id.clone(), mark.applied)];
-        let responses = self.hashes_of_others(group, of).await;
+        let positions = vec![(id.clone(), mark.applied)];
+        let responses = self.hashes_of_others(group, positions).await;
         let others: Vec<_> = responses
             .iter()
             .map(|(_, hashes)| hashes.first().copied().flatten())
             .collect();
-        let known = others.contains(&Some(mark.hash));
-        known && judge(mark.hash, &others, None) == Verdict::Agrees
+        let is_confirmed = others.contains(&Some(mark.hash));
+        is_confirmed && judge(mark.hash, &others, None) == Verdict::Agrees
     }
 
     async fn repair_from(
@@ -245,7 +245,7 @@ impl DataGroups {
         if !self.0.copies.has_room(copied.bytes) {
             return Err("not enough disk space for a copy".into());
         }
-        let (end, groups) = (Instant::now() + FETCH_TIMEOUT, self.clone());
+        let (fetch_deadline, groups) = (Instant::now() + FETCH_TIMEOUT, self.clone());
         let created = tokio::task::spawn_blocking(move || {
             let copy = groups.0.copies.new_file(None)?;
             let file = std::fs::File::create(copy.path())?;
@@ -255,7 +255,7 @@ impl DataGroups {
         let (copy, mut file) = created.map_err(|e| e.to_string())?;
         let (mut offset, mut sum) = (0, Xxh3::new());
         while offset < copied.bytes {
-            if Instant::now() > end {
+            if Instant::now() > fetch_deadline {
                 return Err(format!(
                     "only {offset} bytes were fetched in {FETCH_TIMEOUT:?}"
                 ));
@@ -286,8 +286,8 @@ impl DataGroups {
 async fn locally(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
     let rebuilt = tokio::task::spawn_blocking(move || {
         let databases = machine.databases().ok_or("the databases are closed")?;
-        let done = rebuild::locally(&machine, &databases, &id);
-        done.map(drop).map_err(|e| e.to_string())
+        let result = rebuild::locally(&machine, &databases, &id);
+        result.map(drop).map_err(|e| e.to_string())
     });
     rebuilt.await.unwrap_or_else(|e| Err(e.to_string()))
 }
@@ -301,25 +301,25 @@ mod tests {
     fn repeated_rebuilds_back_off_exponentially() {
         let key = |n| {
             let namespace = Namespace::parse("acme").unwrap();
-            let born = Timestamp(n);
+            let created_at = Timestamp(n);
             (
                 GroupId(1),
                 DatabaseId {
                     namespace,
-                    created_at: born,
+                    created_at,
                 },
             )
         };
         let (mut retries, mut now) = (Retries::new(), Instant::now());
-        let mut before = Duration::ZERO;
+        let mut previous = Duration::ZERO;
         for _ in 0..10 {
-            let pause = schedule_retry(&mut retries, key(1), now);
-            assert!(pause > before || pause == RETRY_DELAY_MAX);
-            before = pause;
-            now += pause;
+            let delay = schedule_retry(&mut retries, key(1), now);
+            assert!(delay > previous || delay == RETRY_DELAY_MAX);
+            previous = delay;
+            now += delay;
             prune_retries(&mut retries, &[key(1)], now);
         }
-        assert_eq!(before, RETRY_DELAY_MAX);
+        assert_eq!(previous, RETRY_DELAY_MAX);
         prune_retries(&mut retries, &[], now + BACKOFF_RESET / 2);
         assert_eq!(retries.len(), 1, "it may be fenced again at any moment");
         prune_retries(&mut retries, &[], now + BACKOFF_RESET);

@@ -73,7 +73,7 @@ struct State {
     /// Databases with waiting writes.
     limited: i64,
     /// When idle accounts were last removed.
-    swept: Option<Instant>,
+    swept_at: Option<Instant>,
     /// This group's current contribution to the gauge.
     reported: i64,
 }
@@ -151,17 +151,17 @@ impl WriteScheduler {
                 Admission::Now(Some(Box::new(WritePermit { scheduler, ticket })))
             }
             Decision::Unknown => Admission::Now(None),
-            Decision::Wait(pass, again) => {
+            Decision::Wait(permit, retry_after) => {
                 waits.with_label_values(&["waited"]).inc();
                 Admission::Later {
-                    permit: pass,
-                    retry_after: again,
+                    permit,
+                    retry_after,
                 }
             }
-            Decision::Rejected(again) => {
+            Decision::Rejected(retry_after) => {
                 waits.with_label_values(&["refused"]).inc();
                 self.log_rejection(&id, now);
-                Admission::Busy(again)
+                Admission::Busy(retry_after)
             }
             Decision::QueueFull => {
                 waits.with_label_values(&["crowded"]).inc();
@@ -177,15 +177,15 @@ impl WriteScheduler {
 
     fn finish_write(self: &Arc<Self>, ticket: &Ticket) {
         // Unlock before granting: a permit whose caller has given up is dropped, which locks the state.
-        let (granted, late) = {
+        let (granted, abandoned) = {
             let mut state = self.state.lock();
             let granted = state.finish_write(ticket, Instant::now());
             self.update_gauge(&mut state);
             granted
         };
-        if late > 0 {
+        if abandoned > 0 {
             let waits = &self.metrics.share_waits;
-            waits.with_label_values(&["late"]).inc_by(late);
+            waits.with_label_values(&["late"]).inc_by(abandoned);
         }
         for Granted { to, ticket } in granted {
             let scheduler = Arc::clone(self);
@@ -227,9 +227,9 @@ impl State {
         if self.term >= term {
             return None;
         }
-        let before = std::mem::take(self);
-        (self.term, self.reported) = (term, before.reported);
-        Some(before.accounts)
+        let old_state = std::mem::take(self);
+        (self.term, self.reported) = (term, old_state.reported);
+        Some(old_state.accounts)
     }
 
     /// Admits, queues or rejects a write.
@@ -257,22 +257,22 @@ impl State {
             return Decision::Admitted(account.begin(id, self.term, expected, bytes));
         }
         let ahead = u32::try_from(account.waiting.len()).unwrap_or(u32::MAX);
-        let [least, most] = RETRY_DELAY;
-        let wait = expected.saturating_mul(ahead).clamp(least, most);
+        let [min_delay, max_delay] = RETRY_DELAY;
+        let retry_after = expected.saturating_mul(ahead).clamp(min_delay, max_delay);
         if !account.has_room(bytes) {
-            return Decision::Rejected(wait);
+            return Decision::Rejected(retry_after);
         }
         let Some(reservation) = budget.enter(bytes) else {
             return Decision::QueueFull;
         };
-        let (to, pass) = oneshot::channel();
+        let (to, permit) = oneshot::channel();
         account.enqueue(Waiter {
             to,
             shape,
             reservation,
         });
         self.limited += i64::from(!std::mem::replace(&mut account.is_limited, true));
-        Decision::Wait(pass, wait)
+        Decision::Wait(permit, retry_after)
     }
 
     /// Completes a write. Returns the queued writes that now fit, and how many had given up.
@@ -282,7 +282,7 @@ impl State {
             return (Vec::new(), 0);
         };
         account.end(ticket, now);
-        let (mut granted, mut late) = (Vec::new(), account.drop_abandoned());
+        let (mut granted, mut abandoned) = (Vec::new(), account.drop_abandoned());
         while let Some(next) = account.waiting.front() {
             let (expected, bytes) = (account.costs.estimate(next.shape), next.reservation.bytes);
             if !account.fits(expected, bytes, self.active) {
@@ -292,13 +292,13 @@ impl State {
                 let ticket = account.begin(&ticket.id, self.term, expected, bytes);
                 granted.push(Granted { to, ticket });
             }
-            late += account.drop_abandoned();
+            abandoned += account.drop_abandoned();
         }
         self.active -= u32::from(account.in_flight == 0);
         if account.waiting.is_empty() {
             self.limited -= i64::from(std::mem::take(&mut account.is_limited));
         }
-        (granted, late)
+        (granted, abandoned)
     }
 
     fn applied(&mut self, id: &DatabaseId, costs: &[(Shape, Duration)]) {
@@ -312,9 +312,9 @@ impl State {
 
     /// Removes the accounts of idle databases.
     fn sweep(&mut self, now: Instant) {
-        let due = self.swept.is_none_or(|at| now >= at + FORGET_DELAY);
+        let due = self.swept_at.is_none_or(|at| now >= at + FORGET_DELAY);
         if due || self.accounts.len() >= ACCOUNTS_MAX {
-            self.swept = Some(now);
+            self.swept_at = Some(now);
             self.accounts.retain(|_, account| !account.is_idle(now));
         }
     }

@@ -80,7 +80,7 @@ impl DataGroups {
                 error
                 @ (DataError::Unavailable(_) | DataError::Stopped { .. } | DataError::Full(_)),
             )) if Instant::now() < deadline => error,
-            Some(done) => return done,
+            Some(result) => return result,
             None => DataError::Unavailable(group),
         };
         let request = Request::Execute { group, transaction };
@@ -163,11 +163,11 @@ impl DataGroups {
 
     /// The data groups that this node leads now, as far as it knows.
     pub fn led_groups(&self) -> Vec<GroupId> {
-        let here: Vec<GroupId> = self.0.machines.read().keys().copied().collect();
+        let local_groups: Vec<GroupId> = self.0.machines.read().keys().copied().collect();
         let leads = |group: &GroupId| {
             let replica = self.replica(*group);
             replica.is_some_and(|r| r.group.view().leader == Some(self.0.node))
         };
-        here.into_iter().filter(leads).collect()
+        local_groups.into_iter().filter(leads).collect()
     }
 }

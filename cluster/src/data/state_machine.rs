@@ -86,9 +86,9 @@ pub(super) fn affects_event_queue(transaction: &SqlTransaction) -> bool {
 /// The rules for a transaction's platform statements, if any: the oldest rules that support them, and the newest rules
 /// that affect them.
 fn rules_for_own(transaction: &SqlTransaction) -> Option<(SqlRules, SqlRules)> {
-    let own = transaction.ops.iter().filter(|op| op.kind == OpKind::Own);
-    let each = own.map(|op| orama_sql::rules_for(&op.sql));
-    each.reduce(|all, one| (all.0.max(one.0), all.1.max(one.1)))
+    let platform_ops = transaction.ops.iter().filter(|op| op.kind == OpKind::Own);
+    let rules_per_op = platform_ops.map(|op| orama_sql::rules_for(&op.sql));
+    rules_per_op.reduce(|all, one| (all.0.max(one.0), all.1.max(one.1)))
 }
 
 /// Applies a group's log to its databases on this node.
@@ -284,16 +284,16 @@ impl DiskMachine for DataStateMachine {
         let try_repair = |fenced: &orama_sql::Fenced, index| {
             self.try_repair(&databases, &fenced.id, &fenced.why, index)
         };
-        let took = |id: &DatabaseId, costs: &[_], billed: Duration| {
+        let on_applied = |id: &DatabaseId, costs: &[_], billed: Duration| {
             self.scheduler.applied(id, costs);
             if let Some(listener) = self.sql_time.get().filter(|_| !billed.is_zero()) {
                 listener(id, billed);
             }
         };
-        let batch = Batch::new(&databases, &self.dropped, &self.locks, try_repair, &took);
-        let (replies, own) = batch.run(&entries)?;
+        let batch = Batch::new(&databases, &self.dropped, &self.locks, try_repair, &on_applied);
+        let (replies, with_platform_writes) = batch.run(&entries)?;
         if let Some(listener) = self.own_writes.get() {
-            own.iter().for_each(listener);
+            with_platform_writes.iter().for_each(listener);
         }
         Ok(replies)
     }
@@ -328,18 +328,18 @@ impl DiskMachine for DataStateMachine {
     }
 
     fn retain_snapshots(&self, manifests: &[Manifest]) -> io::Result<()> {
-        let mut kept: Vec<Saved> = manifests.iter().map(Saved::read).collect();
+        let mut retained: Vec<Saved> = manifests.iter().map(Saved::read).collect();
         {
             let mut saved = self.saved.lock();
             // A manifest from another replica does not contain its index.
-            for kept in kept.iter_mut().filter(|k| k.at == 0) {
-                let known = saved.iter().find(|s| s.pairs == kept.pairs);
-                kept.at = known.map_or(0, |s| s.at);
+            for retained in retained.iter_mut().filter(|k| k.at == 0) {
+                let known = saved.iter().find(|s| s.pairs == retained.pairs);
+                retained.at = known.map_or(0, |s| s.at);
             }
-            kept.sort_by_key(|s| std::cmp::Reverse(s.at));
-            *saved = kept.clone();
+            retained.sort_by_key(|s| std::cmp::Reverse(s.at));
+            *saved = retained.clone();
         }
-        let pairs: Vec<Manifest> = kept.into_iter().map(|s| s.pairs).collect();
+        let pairs: Vec<Manifest> = retained.into_iter().map(|s| s.pairs).collect();
         self.opened()?.keep(&pairs)
     }
 
@@ -381,10 +381,10 @@ impl DiskMachine for DataStateMachine {
     fn stamp(&self, command: &mut Vec<u8>) -> Result<(), String> {
         // An undecodable entry would stop the group on every replica. Decode all of it, because a newer release may
         // have extended a known kind.
-        let (read, _) = Command::decode(command)
+        let (decoded, _) = Command::decode(command)
             .map_err(|error| format!("the leader cannot read the command: {error}"))?;
         let mut rules = (self.rules)();
-        if let Command::Transaction(transaction) = &read {
+        if let Command::Transaction(transaction) = &decoded {
             if (self.is_stale)(&transaction.database) {
                 return Err("the namespace was deleted and recreated".into());
             }

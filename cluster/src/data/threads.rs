@@ -138,18 +138,18 @@ mod tests {
         let threads = Threads::new(3);
         assert_eq!(threads.run(|| 1).await, Some(1));
         let mut gates = Vec::new();
-        let mut held = Vec::new();
+        let mut blocked_jobs = Vec::new();
         for _ in 0..2 {
             let (open, gate) = mpsc::channel::<()>();
             gates.push(open);
             let mut run = Box::pin(threads.run(move || gate.recv().is_err()));
             assert!(futures::poll!(&mut run).is_pending());
-            held.push(run);
+            blocked_jobs.push(run);
         }
-        assert_eq!(threads.run(|| 2).await, Some(2), "the third is free");
+        assert_eq!(threads.run(|| 2).await, Some(2), "the third thread is free");
         assert_eq!(threads.shared.state.lock().threads, 3);
         drop(gates);
-        for run in held {
+        for run in blocked_jobs {
             assert_eq!(run.await, Some(true));
         }
     }

@@ -59,8 +59,8 @@ impl Source {
 struct Transfer {
     source: Arc<Source>,
     /// The only node that may fetch the transfer.
-    to: NodeId,
-    touched: Instant,
+    recipient: NodeId,
+    last_used: Instant,
 }
 
 /// The transfers of a node.
@@ -78,20 +78,20 @@ impl Transfers {
     }
 
     /// Offers data to a node, and returns the token for fetching it. `None` if a limit is reached.
-    pub(super) fn put(&self, source: Source, to: NodeId) -> Option<u128> {
+    pub(super) fn put(&self, source: Source, recipient: NodeId) -> Option<u128> {
         let mut token = [0; 16];
         getrandom::fill(&mut token).ok()?;
         let token = u128::from_be_bytes(token);
         self.sweep();
         let mut waiting = self.waiting.lock();
-        let held: usize = waiting.values().map(|p| p.source.in_memory()).sum();
-        if waiting.len() >= TRANSFERS_MAX || held + source.in_memory() > MEMORY_MAX_BYTES {
+        let memory_bytes: usize = waiting.values().map(|p| p.source.in_memory()).sum();
+        if waiting.len() >= TRANSFERS_MAX || memory_bytes + source.in_memory() > MEMORY_MAX_BYTES {
             return None;
         }
         let transfer = Transfer {
             source: Arc::new(source),
-            to,
-            touched: Instant::now(),
+            recipient,
+            last_used: Instant::now(),
         };
         waiting.insert(token, transfer);
         self.count(waiting.len());
@@ -99,17 +99,17 @@ impl Transfers {
     }
 
     /// Finds the transfer that a node fetches from.
-    pub(super) fn get(&self, token: u128, by: NodeId) -> Option<Arc<Source>> {
+    pub(super) fn get(&self, token: u128, requester: NodeId) -> Option<Arc<Source>> {
         let mut waiting = self.waiting.lock();
-        let transfer = waiting.get_mut(&token).filter(|p| p.to == by)?;
-        transfer.touched = Instant::now();
+        let transfer = waiting.get_mut(&token).filter(|p| p.recipient == requester)?;
+        transfer.last_used = Instant::now();
         Some(Arc::clone(&transfer.source))
     }
 
     /// Deletes a transfer that is not needed any more.
-    pub(super) fn release(&self, token: u128, by: NodeId) {
+    pub(super) fn release(&self, token: u128, requester: NodeId) {
         let mut waiting = self.waiting.lock();
-        if waiting.get(&token).is_some_and(|p| p.to == by) {
+        if waiting.get(&token).is_some_and(|p| p.recipient == requester) {
             waiting.remove(&token);
         }
         self.count(waiting.len());
@@ -120,14 +120,14 @@ impl Transfers {
         self.sweep_idle(TRANSFER_TIMEOUT);
     }
 
-    pub(super) fn sweep_idle(&self, kept_for: Duration) {
+    pub(super) fn sweep_idle(&self, idle_timeout: Duration) {
         let mut waiting = self.waiting.lock();
         waiting.retain(|_, transfer| {
-            let kept = transfer.touched.elapsed() < kept_for;
-            if !kept {
-                tracing::info!(to = %transfer.to, "discarding a database copy or large result that was not fetched");
+            let is_active = transfer.last_used.elapsed() < idle_timeout;
+            if !is_active {
+                tracing::info!(to = %transfer.recipient, "discarding a database copy or large result that was not fetched");
             }
-            kept
+            is_active
         });
         self.count(waiting.len());
     }

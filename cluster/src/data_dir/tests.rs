@@ -13,8 +13,8 @@ fn a_new_directory_is_private_and_keeps_its_identity() {
     let first = DataDir::open(&path).unwrap();
     let id = first.node_id();
     assert_eq!(id, first.key().node_id());
-    let shown = format!("{first:?}");
-    assert!(shown.contains("NodeKey(..)"), "{shown}");
+    let debug_text = format!("{first:?}");
+    assert!(debug_text.contains("NodeKey(..)"), "{debug_text}");
     assert_eq!(mode(&temp.path().join("a")), 0o700);
     for dir in [
         path.clone(),
@@ -63,9 +63,9 @@ fn an_unknown_format_is_rejected_and_left_unchanged() {
             matches!(&error, DataDirError::Format { known: 3, .. }),
             "{error:?}"
         );
-        let older = matches!(found, "1\n" | "2\n");
+        let is_older = matches!(found, "1\n" | "2\n");
         let text = error.to_string();
-        assert_eq!(text.contains("an empty data directory"), older, "{text}");
+        assert_eq!(text.contains("an empty data directory"), is_older, "{text}");
         assert_eq!(
             fs::read_to_string(temp.path().join("FORMAT")).unwrap(),
             found

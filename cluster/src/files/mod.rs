@@ -131,7 +131,7 @@ impl Files {
         let key = (database.clone(), id);
         {
             let mut open = self.0.open.lock();
-            if let Some(at) = open.iter().position(|(known, _)| *known == key)
+            if let Some(at) = open.iter().position(|(open_key, _)| *open_key == key)
                 && let Some(found) = open.remove(at)
             {
                 let file = Arc::clone(&found.1);
@@ -163,22 +163,22 @@ impl Files {
 
     /// The names of the namespaces' directories. Blocks.
     pub fn directories(&self) -> io::Result<Vec<String>> {
-        let mut all = Vec::new();
+        let mut names = Vec::new();
         for namespace in fs::read_dir(&self.0.dir)? {
             let namespace = namespace?;
             let name = namespace.file_name().to_string_lossy().into_owned();
             // Skip directories that are not namespaces, such as `lost+found`, which the node cannot read.
             if name.contains('@') && namespace.file_type()?.is_dir() {
-                all.push(name);
+                names.push(name);
             }
         }
-        Ok(all)
+        Ok(names)
     }
 
     /// The files on this node's disk that are older than `age`, by the name of their namespace's
     /// directory. Blocks.
     pub fn list(&self, age: Duration) -> io::Result<Vec<(String, HashSet<FileId>)>> {
-        let mut all = Vec::new();
+        let mut by_directory = Vec::new();
         for name in self.directories()? {
             let mut files = HashSet::new();
             for file in fs::read_dir(self.0.dir.join(&name))? {
@@ -189,9 +189,9 @@ impl Files {
                     .and_then(|n| FileId::parse(n).ok());
                 files.extend(id.filter(|_| is_older(&file.path(), age)));
             }
-            all.push((name, files));
+            by_directory.push((name, files));
         }
-        Ok(all)
+        Ok(by_directory)
     }
 
     /// Deletes a local file, unless it was rewritten or refreshed within `age`. Blocks.

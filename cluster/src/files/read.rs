@@ -104,9 +104,9 @@ impl OpenFile {
                 }
                 continue;
             };
-            let (checked, index) = (bytes.clone(), Arc::clone(&self.0));
-            let fits = tokio::task::spawn_blocking(move || index.index.matches(chunk, &checked));
-            if fits.await.unwrap_or(false) {
+            let (to_verify, state) = (bytes.clone(), Arc::clone(&self.0));
+            let is_intact = tokio::task::spawn_blocking(move || state.index.matches(chunk, &to_verify));
+            if is_intact.await.unwrap_or(false) {
                 return Ok(bytes);
             }
             tracing::error!(file = %id, %node, piece = chunk, "a chunk of a stored file is damaged; reading another copy and replacing this one");
@@ -127,8 +127,8 @@ impl OpenFile {
         let chunks = from / size..until.div_ceil(size);
         chunks.filter(move |_| from < until).map(move |chunk| {
             let begin = chunk * size;
-            let within = |at: u64| usize::try_from(at.saturating_sub(begin).min(size)).unwrap_or(0);
-            (chunk, within(from), within(until))
+            let offset_in_chunk = |at: u64| usize::try_from(at.saturating_sub(begin).min(size)).unwrap_or(0);
+            (chunk, offset_in_chunk(from), offset_in_chunk(until))
         })
     }
 }

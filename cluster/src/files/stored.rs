@@ -29,8 +29,8 @@ impl Index {
     pub(super) fn verified(id: FileId, bytes: u64, digests: &[u8]) -> Option<Self> {
         let (digests, rest) = digests.as_chunks::<32>();
         let chunks = bytes.div_ceil(CHUNK_BYTES as u64);
-        let whole = rest.is_empty() && digests.len() as u64 == chunks;
-        (whole && FileId::from_chunks(digests, bytes) == id).then(|| Self {
+        let is_complete = rest.is_empty() && digests.len() as u64 == chunks;
+        (is_complete && FileId::from_chunks(digests, bytes) == id).then(|| Self {
             bytes,
             digests: digests.to_vec(),
         })
@@ -42,10 +42,10 @@ impl Index {
 
     /// The length of a chunk, or 0 past the end of the file.
     pub(super) fn chunk_bytes(&self, chunk: u64) -> usize {
-        let left = self
+        let remaining = self
             .bytes
             .saturating_sub(chunk.saturating_mul(CHUNK_BYTES as u64));
-        usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_BYTES)
+        usize::try_from(remaining).unwrap_or(usize::MAX).min(CHUNK_BYTES)
     }
 
     /// Whether the bytes have the chunk's length and digest.
@@ -58,12 +58,12 @@ impl Index {
 
     /// Writes the file's trailer.
     pub(super) fn write(&self, mut to: impl Write) -> io::Result<()> {
-        let mut end = self.digests.as_flattened().to_vec();
-        end.extend_from_slice(&self.bytes.to_le_bytes());
-        let sum = xxh3_64(&end);
-        end.extend_from_slice(&sum.to_le_bytes());
-        end.extend_from_slice(MAGIC);
-        to.write_all(&end)
+        let mut trailer = self.digests.as_flattened().to_vec();
+        trailer.extend_from_slice(&self.bytes.to_le_bytes());
+        let sum = xxh3_64(&trailer);
+        trailer.extend_from_slice(&sum.to_le_bytes());
+        trailer.extend_from_slice(MAGIC);
+        to.write_all(&trailer)
     }
 }
 
@@ -74,26 +74,26 @@ pub(super) struct StoredFile {
     pub(super) index: Index,
 }
 
-fn damaged(what: &str) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, what)
+fn damaged(reason: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, reason)
 }
 
 impl StoredFile {
     pub(super) fn open(path: &Path, id: FileId) -> io::Result<Self> {
         let file = File::open(path)?;
         let length = file.metadata()?.len();
-        let mut end = [0; FOOTER_BYTES as usize];
+        let mut footer = [0; FOOTER_BYTES as usize];
         let at = length
             .checked_sub(FOOTER_BYTES)
             .ok_or_else(|| damaged("it is too short"))?;
-        file.read_exact_at(&mut end, at)?;
+        file.read_exact_at(&mut footer, at)?;
         let number = |at: usize| {
             let mut bytes = [0; 8];
-            bytes.copy_from_slice(&end[at..at + 8]);
+            bytes.copy_from_slice(&footer[at..at + 8]);
             u64::from_le_bytes(bytes)
         };
         let (bytes, sum) = (number(0), number(8));
-        if &end[16..] != MAGIC || bytes > FILE_MAX_BYTES.max(at) {
+        if &footer[16..] != MAGIC || bytes > FILE_MAX_BYTES.max(at) {
             return Err(damaged("its trailer is invalid"));
         }
         let chunks = bytes.div_ceil(CHUNK_BYTES as u64);

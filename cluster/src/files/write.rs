@@ -50,8 +50,8 @@ fn write_chunk(mut file: File, dir: &Path, chunk: &[u8]) -> io::Result<WrittenCh
 impl Writer {
     pub(super) fn begin(files: &Files) -> Result<Self, FileError> {
         let path = files.temporary();
-        let mut open = OpenOptions::new();
-        let file = open.write(true).create_new(true).mode(0o600).open(&path);
+        let mut options = OpenOptions::new();
+        let file = options.write(true).create_new(true).mode(0o600).open(&path);
         Ok(Self {
             files: files.clone(),
             temporary: TempFileGuard(path),
@@ -74,8 +74,8 @@ impl Writer {
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), FileError> {
         self.index.bytes += bytes.len() as u64;
         while !bytes.is_empty() {
-            let fits = bytes.len().min(CHUNK_BYTES - self.chunk.len());
-            self.chunk.extend_from_slice(&bytes.split_to(fits));
+            let count = bytes.len().min(CHUNK_BYTES - self.chunk.len());
+            self.chunk.extend_from_slice(&bytes.split_to(count));
             if self.chunk.len() == CHUNK_BYTES {
                 self.flush_chunk().await?;
             }

@@ -44,12 +44,12 @@ pub(super) fn parts(records: &[InvocationRecord]) -> Result<Vec<Part>, JournalEr
 
 fn part(records: &[&InvocationRecord]) -> Result<Part, JournalError> {
     let mut records = records.to_vec();
-    records.dedup_by(|later, kept| {
-        let same = later.id == kept.id;
-        if same {
-            *kept = later;
+    records.dedup_by(|later, earlier| {
+        let is_duplicate = later.id == earlier.id;
+        if is_duplicate {
+            *earlier = later;
         }
-        same
+        is_duplicate
     });
     let mut encoded = Vec::with_capacity(records.len());
     for record in &records {
@@ -118,13 +118,13 @@ fn remove_duplicates(
             && let Some(mut entries) = chunk::read(old_key.value(), old.value())
         {
             entries.retain(|e| ids.binary_search(&e.id).is_err());
-            let left = (!entries.is_empty()).then(|| chunk::write(prefix, &entries));
-            changed.push((old_key.value().to_vec(), left));
+            let remainder = (!entries.is_empty()).then(|| chunk::write(prefix, &entries));
+            changed.push((old_key.value().to_vec(), remainder));
         }
     }
-    for (old_key, left) in changed {
+    for (old_key, remainder) in changed {
         write.remove(&old_key, total)?;
-        if let Some((key, value)) = left {
+        if let Some((key, value)) = remainder {
             write.put(&key, &value, total)?;
         }
     }

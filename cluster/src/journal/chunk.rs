@@ -47,16 +47,16 @@ impl Entry<'_> {
 
 /// How many of the sorted `entries` go into the first chunk.
 pub(super) fn first_chunk(entries: &[Entry<'_>]) -> usize {
-    let begin = entries.first().and_then(|e| tables::millis_of(e.id));
+    let first_millis = entries.first().and_then(|e| tables::millis_of(e.id));
     let mut bytes = 0;
     let fits = |(n, entry): &(usize, &Entry<'_>)| {
         bytes += entry.size();
         // An id without a timestamp gets a chunk of its own.
-        let near = || match (begin, tables::millis_of(entry.id)) {
-            (Some(begin), Some(at)) => at.saturating_sub(begin) <= CHUNK_SPAN_MS,
+        let is_within_span = || match (first_millis, tables::millis_of(entry.id)) {
+            (Some(first_millis), Some(at)) => at.saturating_sub(first_millis) <= CHUNK_SPAN_MS,
             _ => false,
         };
-        *n == 0 || (*n < CHUNK_RECORDS && bytes <= CHUNK_BYTES && near())
+        *n == 0 || (*n < CHUNK_RECORDS && bytes <= CHUNK_BYTES && is_within_span())
     };
     entries.iter().enumerate().take_while(fits).count()
 }

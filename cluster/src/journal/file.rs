@@ -128,7 +128,7 @@ impl JournalFile {
         &self,
         work: impl Fn(&Database) -> Result<T, Fault>,
     ) -> Result<T, JournalError> {
-        let mut last = None;
+        let mut last_fault = None;
         // One attempt may be spent on reopening a handle that another thread's fault closed.
         for _ in 0..3 {
             let slot = self.slot.read();
@@ -145,11 +145,11 @@ impl JournalFile {
             match fault {
                 // An immediate retry is pointless. The new handle works once there is space.
                 Some(Fault::Full) => return Err(JournalError::Full),
-                Some(fault) => last = Some(fault),
+                Some(fault) => last_fault = Some(fault),
                 None => {}
             }
         }
-        Err(last.map_or_else(
+        Err(last_fault.map_or_else(
             || JournalError::Storage("the file keeps being closed".into()),
             JournalError::from,
         ))
@@ -216,15 +216,15 @@ impl JournalFile {
         }
     }
 
-    /// Durably replaces the journal with the copy from [`Self::begin_copy`]. The caller's lock guard, `held`, is
+    /// Durably replaces the journal with the copy from [`Self::begin_copy`]. The caller's lock `guard` is
     /// released before the old file is closed, because freeing a large file is slow.
-    pub(super) fn switch_to<T>(&self, copy: Database, held: T) -> Result<(), JournalError> {
+    pub(super) fn switch_to<T>(&self, copy: Database, guard: T) -> Result<(), JournalError> {
         let mut slot = self.slot.write();
         fs::rename(self.copy_path(), &self.path).map_err(|e| self.failed(&e))?;
         slot.generation += 1;
         let old = slot.db.replace(copy);
         let synced = sync_dir(self.dir());
-        drop((slot, held));
+        drop((slot, guard));
         close(old);
         synced.map_err(|e| self.failed(&e))?;
         // If the old file was set aside as damaged during the copy, delete it too.
@@ -266,19 +266,19 @@ impl JournalFile {
         format!("{name}.damaged-")
     }
 
-    fn trim_aside(&self, most: usize) -> std::io::Result<()> {
-        let (mut kept, stem) = (Vec::new(), self.damaged_stem());
+    fn trim_aside(&self, max_files: usize) -> std::io::Result<()> {
+        let (mut damaged_files, stem) = (Vec::new(), self.damaged_stem());
         for entry in fs::read_dir(self.dir())? {
             let entry = entry?;
             let name = entry.file_name();
             let at = name.to_str().and_then(|n| n.strip_prefix(&stem));
             if let Some(at) = at.and_then(|t| t.parse::<u64>().ok()) {
-                kept.push((at, entry.path()));
+                damaged_files.push((at, entry.path()));
             }
         }
-        kept.sort();
-        let surplus = kept.len().saturating_sub(most);
-        for (_, path) in kept.drain(..surplus) {
+        damaged_files.sort();
+        let surplus = damaged_files.len().saturating_sub(max_files);
+        for (_, path) in damaged_files.drain(..surplus) {
             fs::remove_file(path)?;
         }
         Ok(())

@@ -180,8 +180,8 @@ impl JournalStore {
             return Ok(0);
         };
         added.store(0, Ordering::Relaxed);
-        let old = PruneRule::between(&[], first_id_at(before.0 / 1_000).as_bytes());
-        let removed = prune::remove(file, &[], &old)?;
+        let expired = PruneRule::between(&[], first_id_at(before.0 / 1_000).as_bytes());
+        let removed = prune::remove(file, &[], &expired)?;
         let over_limit = PruneRule {
             max_bytes: prune::fair_share(file, self.inner.max_bytes)?,
             ..PruneRule::between(&[], &[])

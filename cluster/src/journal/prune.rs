@@ -49,21 +49,21 @@ impl PruneRule {
     }
 }
 
-/// The size limit per function that keeps the total within `all`. Small functions leave their unused share to the
+/// The size limit per function that keeps the total within `max_total`. Small functions leave their unused share to the
 /// others, so a function that logs heavily displaces only its own records.
-pub(super) fn fair_share(file: &JournalFile, all: u64) -> Result<u64, JournalError> {
+pub(super) fn fair_share(file: &JournalFile, max_total: u64) -> Result<u64, JournalError> {
     let mut sizes = file.with(|db| {
         let totals = db.begin_read()?.open_table(TOTALS)?;
         let sizes = totals.iter()?.map(|row| Ok(row?.1.value().1));
         sizes.collect::<Result<Vec<_>, Fault>>()
     })?;
     sizes.sort_unstable();
-    let (mut left, mut count) = (all, sizes.len() as u64);
+    let (mut remaining, mut count) = (max_total, sizes.len() as u64);
     for size in sizes {
-        if size > left / count {
-            return Ok(left / count);
+        if size > remaining / count {
+            return Ok(remaining / count);
         }
-        left -= size;
+        remaining -= size;
         count -= 1;
     }
     Ok(u64::MAX)
@@ -82,9 +82,9 @@ pub(super) fn remove(
         let page = file.with(|db| page(db, &from, end.as_deref(), rule))?;
         let mut todo = page.prefixes.as_slice();
         while !todo.is_empty() {
-            let (done, count) = file.with(|db| batch(db, todo, rule))?;
+            let (finished, count) = file.with(|db| batch(db, todo, rule))?;
             removed += count as u64;
-            todo = todo.get(done..).unwrap_or_default();
+            todo = todo.get(finished..).unwrap_or_default();
         }
         match page.last {
             Some(last) => from = Bound::Excluded(last),
@@ -116,13 +116,13 @@ fn page(
     };
     let from = from.as_ref().map(Vec::as_slice);
     let end = end.map_or(Bound::Unbounded, Bound::Excluded);
-    for (seen, row) in totals.range::<&[u8]>((from, end))?.enumerate() {
+    for (position, row) in totals.range::<&[u8]>((from, end))?.enumerate() {
         let (prefix, total) = row?;
         let prefix = prefix.value();
         if total.value().1 > rule.max_bytes || has_any(&chunks, prefix, rule)? {
             page.prefixes.push(prefix.to_vec());
         }
-        if seen + 1 == PAGE {
+        if position + 1 == PAGE {
             page.last = Some(prefix.to_vec());
             break;
         }
@@ -156,7 +156,7 @@ fn has_any(
 fn batch(db: &Database, prefixes: &[Vec<u8>], rule: &PruneRule) -> Result<(usize, usize), Fault> {
     let txn = file::begin_write(db)?;
     let mut removed = 0;
-    let mut done = 0;
+    let mut finished = 0;
     {
         let mut write = Write::open(&txn)?;
         for prefix in prefixes {
@@ -165,11 +165,11 @@ fn batch(db: &Database, prefixes: &[Vec<u8>], rule: &PruneRule) -> Result<(usize
                 // This function may have more to remove, so the next transaction starts with it.
                 break;
             }
-            done += 1;
+            finished += 1;
         }
     }
     txn.commit()?;
-    Ok((done, removed))
+    Ok((finished, removed))
 }
 
 /// Removes up to `budget` records of one function. The last chunk is finished even if it exceeds the budget.
@@ -182,7 +182,7 @@ fn remove_from(
     let mut total = write.totals(prefix)?;
     let mut removed = 0;
     let mut changed = Vec::new();
-    let mut left = total;
+    let mut remaining = total;
     let start = match total.bytes > rule.max_bytes {
         true => &[][..],
         false => &rule.from,
@@ -191,7 +191,7 @@ fn remove_from(
     for row in write.chunks.range::<&[u8]>(tables::borrowed(&range))? {
         let (key, value) = row?;
         let (last, value) = (id_of(prefix, key.value()), value.value());
-        let is_over_limit = left.bytes > rule.max_bytes;
+        let is_over_limit = remaining.bytes > rule.max_bytes;
         if removed >= budget || (!is_over_limit && rule.ends_before(last)) {
             break;
         }
@@ -200,7 +200,7 @@ fn remove_from(
             // A damaged chunk is removed when its newest record would be.
             false => chunk::read(key.value(), value),
         };
-        let (count, kept) = match entries {
+        let (count, retained) = match entries {
             Some(mut entries) => {
                 let count = entries.len();
                 entries.retain(|e| !rule.removes(e.id));
@@ -211,16 +211,16 @@ fn remove_from(
             }
             None => continue,
         };
-        if kept.len() < count {
-            removed += count - kept.len();
-            left = left.minus(value);
-            let kept = (!kept.is_empty()).then(|| chunk::write(prefix, &kept));
-            changed.push((key.value().to_vec(), kept));
+        if retained.len() < count {
+            removed += count - retained.len();
+            remaining = remaining.minus(value);
+            let retained = (!retained.is_empty()).then(|| chunk::write(prefix, &retained));
+            changed.push((key.value().to_vec(), retained));
         }
     }
-    for (key, kept) in changed {
+    for (key, retained) in changed {
         write.remove(&key, &mut total)?;
-        if let Some((key, value)) = kept {
+        if let Some((key, value)) = retained {
             write.put(&key, &value, &mut total)?;
         }
     }

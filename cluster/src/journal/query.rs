@@ -50,11 +50,11 @@ pub(super) fn search(
         result.since = [result.since, oldest].into_iter().flatten().min();
     }
     let mut bytes = 0;
-    let mut waiting: BinaryHeap<Match> = BinaryHeap::new();
+    let mut buffered: BinaryHeap<Match> = BinaryHeap::new();
     loop {
-        let newer = |found: &Match| unread.peek().is_none_or(|(id, _)| found.id > *id);
-        while waiting.peek().is_some_and(newer)
-            && let Some(found) = waiting.pop()
+        let is_ready = |found: &Match| unread.peek().is_none_or(|(id, _)| found.id > *id);
+        while buffered.peek().is_some_and(is_ready)
+            && let Some(found) = buffered.pop()
         {
             match record::decode(RECORD_VERSION, &found.record) {
                 // The first record is returned regardless of its size.
@@ -72,8 +72,8 @@ pub(super) fn search(
                 Err(error) => unreadable.count_and_warn(1, &found.id, &error),
             }
             if result.records.len() == limit {
-                let is_more = !waiting.is_empty() || !unread.is_empty();
-                let last = result.records.last().filter(|_| is_more);
+                let has_more = !buffered.is_empty() || !unread.is_empty();
+                let last = result.records.last().filter(|_| has_more);
                 result.next = last.map(|record| record.id.clone());
                 return Ok(result);
             }
@@ -84,7 +84,7 @@ pub(super) fn search(
         let prefix = functions.get(at).map_or(&[][..], Vec::as_slice);
         let key = [prefix, &id].concat();
         if let Some(value) = table.get(key.as_slice())? {
-            open(query, &key, value.value(), unreadable, &mut waiting);
+            open(query, &key, value.value(), unreadable, &mut buffered);
         }
         let older = newest(&table, prefix, Bound::Excluded(key), query)?;
         if older.as_ref().is_some_and(|older| *older >= id) {
@@ -93,7 +93,7 @@ pub(super) fn search(
         unread.extend(older.map(|id| (id, at)));
         // All unread records are older than this chunk's newest record.
         if Instant::now() >= until && before.is_none_or(|before| *id < *before) {
-            let newest = waiting.pop().filter(|found| found.id == id);
+            let newest = buffered.pop().filter(|found| found.id == id);
             result
                 .records
                 .extend(newest.and_then(|found| decode(&found.record)));
@@ -155,7 +155,7 @@ fn open(
     key: &[u8],
     value: &[u8],
     unreadable: &UnreadableCounter,
-    waiting: &mut BinaryHeap<Match>,
+    buffered: &mut BinaryHeap<Match>,
 ) {
     let filters_by_request = query.request_id.is_some() || query.trace.is_some();
     if filters_by_request
@@ -179,7 +179,7 @@ fn open(
             && matches_request(query, entry)
             && matches_content(query, entry.record)
     });
-    waiting.extend(matches.map(|e| Match {
+    buffered.extend(matches.map(|e| Match {
         id: e.id.to_vec(),
         record: e.record.to_vec(),
     }));
@@ -207,14 +207,14 @@ fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
     // An unreadable record does not match. It is counted only when a search tries to return it.
     decode(record).is_some_and(|record| {
         let lines = || record.wasm_logs.iter().map(|line| &line.message);
-        let has = |text: &String| {
+        let contains_text = |text: &String| {
             lines()
                 .chain([&record.error_message])
                 .any(|t| t.contains(text))
         };
         (statuses.is_empty() || statuses.contains(&record.status))
             && version.is_none_or(|version| record.version == version)
-            && text.as_ref().is_none_or(has)
+            && text.as_ref().is_none_or(contains_text)
     })
 }
 

@@ -65,8 +65,8 @@ impl Rewrite {
         let abandoned = || JournalError::Storage("its new file could not be written".into());
         let db = file.begin_copy()?;
         let mut copy = self.0.lock();
-        let used = file.with(|db| uses::rows(db, &keep))?;
-        file::catch_corruption(|| uses::put_rows(&db, &used))?;
+        let last_uses = file.with(|db| uses::rows(db, &keep))?;
+        file::catch_corruption(|| uses::put_rows(&db, &last_uses))?;
         *copy = Some(db);
         let mut after = Bound::Unbounded;
         loop {

@@ -21,8 +21,8 @@ pub(super) fn record_last_uses(
     let txn = file::begin_write(db)?;
     {
         let mut table = txn.open_table(USES)?;
-        for (namespace, used, at) in uses {
-            let (kind, name) = match used {
+        for (namespace, resource, at) in uses {
+            let (kind, name) = match resource {
                 UsedResource::Function(name) => ("f", name.as_str()),
                 UsedResource::Secret(name) => ("s", name.as_str()),
                 UsedResource::File(cid) => ("o", cid.as_str()),
@@ -35,9 +35,9 @@ pub(super) fn record_last_uses(
             let mut times = times.collect::<Result<Vec<u64>, Fault>>()?;
             // An extra tenth is evicted, so that this scan is rare.
             let surplus = times.len() - USES_MAX + USES_MAX / 10;
-            let (_, last, _) = times.select_nth_unstable(surplus);
-            let last = *last;
-            table.retain(|_, at| at >= last)?;
+            let (_, cutoff, _) = times.select_nth_unstable(surplus);
+            let cutoff = *cutoff;
+            table.retain(|_, at| at >= cutoff)?;
         }
     }
     Ok(txn.commit()?)
@@ -56,7 +56,7 @@ pub(super) fn list(
     for row in table.range::<&[u8]>(&*prefix..&*end_of(&prefix))? {
         let (key, at) = row?;
         let name = key.value().get(prefix.len()..).unwrap_or_default();
-        let used = match (name.split_first(), std::str::from_utf8(name)) {
+        let resource = match (name.split_first(), std::str::from_utf8(name)) {
             (Some((b'f', _)), Ok(name)) => FunctionName::parse(&name[1..])
                 .map(UsedResource::Function)
                 .ok(),
@@ -67,7 +67,7 @@ pub(super) fn list(
             // A later release may record other kinds.
             _ => None,
         };
-        uses.extend(used.map(|used| (used, Timestamp(at.value()))));
+        uses.extend(resource.map(|resource| (resource, Timestamp(at.value()))));
     }
     Ok(uses)
 }

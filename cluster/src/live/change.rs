@@ -112,12 +112,12 @@ impl DisconnectedClients {
             Self::Client(client) => return (*client, *client),
             Self::Before { node, .. } | Self::Node(node) => *node,
         };
-        let end = |start, number| ClientId {
+        let client_id = |start, number| ClientId {
             node,
             start,
             number,
         };
-        (end(0, 0), end(u64::MAX, u64::MAX))
+        (client_id(0, 0), client_id(u64::MAX, u64::MAX))
     }
 }
 

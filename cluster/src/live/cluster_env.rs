@@ -41,14 +41,14 @@ pub(super) async fn lead_when_elected(inner: Arc<Inner>, id: GroupId, group: Gro
     let metrics = inner.metrics.clone();
     let env = ClusterEnv { inner, id, group };
     while !env.group.is_stopped() {
-        let leads = env.group.leader() == Some(node);
-        let known = || env.inner.data.known_register(id, RECORD_KEY).is_some();
-        if leads && env.inner.all_members_support_live() && (known() || !work.is_empty()) {
+        let is_leader = env.group.leader() == Some(node);
+        let has_record = || env.inner.data.known_register(id, RECORD_KEY).is_some();
+        if is_leader && env.inner.all_members_support_live() && (has_record() || !work.is_empty()) {
             let term = env.group.term();
             let by = Leadership { term, node };
             leader::lead(&env, &local, &metrics, by, &mut work).await;
             local.set_holders(&[].into(), 0);
-        } else if !leads {
+        } else if !is_leader {
             while let Ok(work) = work.try_recv() {
                 let _ = work.done.send(Err(Failure::NotLeader));
             }
@@ -207,8 +207,8 @@ impl LeaderEnv for ClusterEnv {
         let meta = &self.inner.meta;
         let is_deleted = |prefix: &String| {
             let (name, created_at) = prefix.trim_end_matches('\0').rsplit_once('@')?;
-            let present = meta.namespace(&Namespace::parse(name).ok()?);
-            Some(present.is_none_or(|entry| entry.created_at.0.to_string() != created_at))
+            let current = meta.namespace(&Namespace::parse(name).ok()?);
+            Some(current.is_none_or(|entry| entry.created_at.0.to_string() != created_at))
         };
         let orphans = |namespaces: Vec<String>| -> Vec<String> {
             let prefixes = namespaces.into_iter();

@@ -292,8 +292,8 @@ impl Contents {
         let Some(usage) = self.namespaces.get_mut(prefix) else {
             return 0;
         };
-        let (mut found, mut from) = (0, 0);
-        while found < bytes {
+        let (mut chosen_bytes, mut from) = (0, 0);
+        while chosen_bytes < bytes {
             let Some((&lru_position, key)) = usage.lru.range(from..).next() else {
                 break;
             };
@@ -309,11 +309,11 @@ impl Contents {
                 usage.lru.insert(last_used, key);
                 continue;
             }
-            found += size(key, &entry.value);
+            chosen_bytes += size(key, &entry.value);
             chosen.push(key.clone());
             from = lru_position + 1;
         }
-        found
+        chosen_bytes
     }
 
     /// The prefix of each namespace's keys.
@@ -344,7 +344,7 @@ impl Contents {
         now: Timestamp,
     ) -> Vec<ListedEntry> {
         let names = self.names(map, after, bytes, now).into_iter();
-        let mut left = bytes;
+        let mut bytes_left = bytes;
         let listed = names.filter_map(|name| {
             let entry = self.get(&map.key(&name), now)?;
             Some(ListedEntry {
@@ -356,9 +356,9 @@ impl Contents {
         });
         listed
             .take_while(|listed| {
-                let before = left;
-                left = left.saturating_sub(listed.value.len());
-                before > 0
+                let left_before = bytes_left;
+                bytes_left = bytes_left.saturating_sub(listed.value.len());
+                left_before > 0
             })
             .collect()
     }
@@ -375,16 +375,16 @@ impl Contents {
             Some(after) => Bound::Excluded(map.key(after)),
             None => Bound::Included(map.key("")),
         };
-        let mut left = bytes;
+        let mut bytes_left = bytes;
         let entries = self.entries.range((from, Bound::Unbounded));
         entries
             .take_while(|(key, _)| key.text().starts_with(map.text()))
             .filter(|(_, entry)| !entry.has_expired(now))
             .map(|(key, _)| key.name().to_owned())
             .take_while(|name| {
-                let before = left;
-                left = left.saturating_sub(name.len() + 8);
-                before > 0
+                let left_before = bytes_left;
+                bytes_left = bytes_left.saturating_sub(name.len() + 8);
+                left_before > 0
             })
             .collect()
     }

@@ -104,20 +104,20 @@ impl<'a> Draft<'a> {
     /// Removes entries of disconnected clients. Returns whether there were any.
     fn leave(&mut self, disconnected: &DisconnectedClients) -> bool {
         let mut keys = self.contents.owned(disconnected, LEAVING_MAX);
-        let changed = self.changed.iter().filter_map(|(key, now)| {
-            let client = now.as_ref()?.client?;
+        let changed = self.changed.iter().filter_map(|(key, entry)| {
+            let client = entry.as_ref()?.client?;
             disconnected.contains(&client).then(|| key.clone())
         });
         keys.extend(changed);
-        let mut left = false;
+        let mut removed_any = false;
         for key in keys {
             let owner = self.lookup(&key).and_then(|entry| entry.client);
             if owner.is_some_and(|client| disconnected.contains(&client)) {
                 self.remove(key, RemovalReason::Disconnect);
-                left = true;
+                removed_any = true;
             }
         }
-        left
+        removed_any
     }
 
     /// Counts an added or removed entry, and returns whether to notify the topic's subscribers. For presence, only a
@@ -127,9 +127,9 @@ impl<'a> Draft<'a> {
             return true;
         };
         let contents = self.contents;
-        let before = || contents.keys_with(member).count();
+        let stored_connections = || contents.keys_with(member).count();
         let connections = self.connections.entry(member.to_owned());
-        let connections = connections.or_insert_with(before);
+        let connections = connections.or_insert_with(stored_connections);
         if is_added {
             *connections += 1;
             return *connections == 1;
@@ -175,8 +175,8 @@ impl<'a> Draft<'a> {
                 ttl,
                 client,
             } => {
-                let before = self.lookup(&key).map(|entry| entry.value.len());
-                if before.is_none_or(|before| value.len() > before) && !self.fits_budget(&key) {
+                let old_len = self.lookup(&key).map(|entry| entry.value.len());
+                if old_len.is_none_or(|old_len| value.len() > old_len) && !self.fits_budget(&key) {
                     return ChangeResult::OutOfMemory;
                 }
                 let expires_at = self.expiry(ttl);
@@ -207,11 +207,11 @@ impl<'a> Draft<'a> {
             }
             Change::Disown { key, client } => {
                 let owner = self.lookup(&key).and_then(|entry| entry.client);
-                let own = owner == Some(client);
-                if own {
+                let is_owner = owner == Some(client);
+                if is_owner {
                     self.remove(key, RemovalReason::Explicit);
                 }
-                ChangeResult::Removed(own)
+                ChangeResult::Removed(is_owner)
             }
             Change::Add { key, by } => self.add(key, by, None),
             Change::AddWithTtl { key, by, ttl } => self.add(key, by, Some(ttl)),

@@ -178,8 +178,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
     ) -> Result<std::convert::Infallible, LeadershipLost> {
         self.take_over().await?;
         // The previous leader may not have published these notices.
-        let last = self.local.replica.read().last().map(notice::from_frame);
-        self.env.publish(last.unwrap_or_default());
+        let last_notices = self.local.replica.read().last().map(notice::from_frame);
+        self.env.publish(last_notices.unwrap_or_default());
         loop {
             self.still_leads()?;
             self.schedule_transfers();
@@ -279,14 +279,14 @@ impl<S: LeaderEnv> Leader<'_, S> {
 
     async fn drop_deleted_namespaces(&mut self) -> Result<(), LeadershipLost> {
         let namespaces = self.local.replica.read().contents.namespaces();
-        let gone = self.env.deleted_namespaces(namespaces).await;
-        if gone.is_empty() {
+        let deleted = self.env.deleted_namespaces(namespaces).await;
+        if deleted.is_empty() {
             return Ok(());
         }
         let effects = {
             let replica = self.local.replica.read();
             let mut draft = Draft::new(&replica.contents, self.env.now());
-            for prefix in gone {
+            for prefix in deleted {
                 draft.remove_all(prefix);
             }
             draft.effects()
@@ -305,30 +305,30 @@ impl<S: LeaderEnv> Leader<'_, S> {
             let expired = replica.contents.expired(now, REMOVALS_MAX);
             self.metrics.evicted.inc_by(evictions.len() as u64);
             self.metrics.expired.inc_by(expired.len() as u64);
-            let gone = self.unreachable.iter().filter(|(node, since)| {
+            let disconnected_nodes = self.unreachable.iter().filter(|(node, since)| {
                 since.elapsed() >= DISCONNECT_TIMEOUT && !self.env.reaches(**node)
             });
-            let left = gone.flat_map(|(node, _)| {
+            let abandoned_keys = disconnected_nodes.flat_map(|(node, _)| {
                 replica
                     .contents
                     .owned(&DisconnectedClients::Node(*node), LEAVING_MAX)
             });
             let mut draft = Draft::new(&replica.contents, now).limited(self.local.budget());
-            for key in left {
+            for key in abandoned_keys {
                 draft.remove(key, RemovalReason::Disconnect);
             }
             for key in evictions.into_iter().chain(expired) {
                 draft.remove(key, RemovalReason::Expired);
             }
             let mut bytes = 0;
-            let fits = self.waiting.iter().take_while(|work| {
-                let before = bytes;
+            let batch = self.waiting.iter().take_while(|work| {
+                let bytes_before = bytes;
                 bytes += work.request.as_ref().map_or(0, LeaderRequest::size);
-                before == 0 || bytes <= FRAME_BYTES
+                bytes_before == 0 || bytes <= FRAME_BYTES
             });
-            let fits = fits.count();
-            let mut responses = Vec::with_capacity(fits);
-            for work in self.waiting.drain(..fits) {
+            let batch_len = batch.count();
+            let mut responses = Vec::with_capacity(batch_len);
+            for work in self.waiting.drain(..batch_len) {
                 // A leadership check ignores the result, so any value will do.
                 let outcome = work.request.map(|request| draft.decide(request));
                 responses.push((work.done, Ok(outcome.unwrap_or(ChangeResult::Put))));
@@ -361,10 +361,10 @@ impl<S: LeaderEnv> Leader<'_, S> {
         let transfers = self
             .transfers
             .iter()
-            .filter(|(_, transfers)| transfers.started);
+            .filter(|(_, transfer)| transfer.started);
         let transfers: Vec<NodeId> = transfers.map(|(node, _)| *node).collect();
-        let to = followers.iter().chain(&transfers);
-        let responses = join_all(to.map(|node| self.send_command(*node, &command))).await;
+        let recipients = followers.iter().chain(&transfers);
+        let responses = join_all(recipients.map(|node| self.send_command(*node, &command))).await;
         let mut failed = BTreeSet::new();
         for (node, response) in followers.iter().chain(&transfers).zip(responses) {
             if !matches!(response?, Some(Response::At(_))) {

@@ -79,7 +79,7 @@ impl Local {
 
     /// Executes a leader's command on this node's replica.
     pub(super) fn execute(&self, by: Leadership, command: ReplicaCommand) -> Response {
-        let done = match command {
+        let result = match command {
             ReplicaCommand::Follow => self.replica.write().follow(by).map(drop),
             ReplicaCommand::Apply(frame) => self.replica.write().apply(by, frame),
             ReplicaCommand::Reset(at) => self.replica.write().reset(by, at, false),
@@ -96,7 +96,7 @@ impl Local {
                 });
             }
         };
-        match done {
+        match result {
             Ok(()) => Response::At(self.replica.read().position()),
             Err(rejection) => Response::Rejected(rejection),
         }

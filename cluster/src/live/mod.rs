@@ -122,17 +122,17 @@ impl LiveState {
     /// member.
     pub(crate) async fn run(self) {
         let mut tasks = JoinSet::new();
-        let mut followed = BTreeMap::new();
+        let mut with_task = BTreeMap::new();
         loop {
             while let Some(finished) = tasks.try_join_next() {
                 if let Ok(group) = finished {
-                    followed.remove(&group);
+                    with_task.remove(&group);
                 }
             }
             for group in self.groups() {
                 let running = self.0.groups.get(group).filter(|g| !g.is_stopped());
                 if let Some(running) = running
-                    && followed.insert(group, ()).is_none()
+                    && with_task.insert(group, ()).is_none()
                 {
                     tasks.spawn(cluster_env::lead_when_elected(
                         Arc::clone(&self.0),
@@ -168,10 +168,10 @@ impl LiveState {
             owned += replica.contents.owned_len() as u64;
             missing += local.missing();
         }
-        let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-        self.0.metrics.entries.set(number(entries));
-        self.0.metrics.bytes.set(number(bytes));
-        self.0.metrics.owned.set(number(owned));
+        let to_i64 = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
+        self.0.metrics.entries.set(to_i64(entries));
+        self.0.metrics.bytes.set(to_i64(bytes));
+        self.0.metrics.owned.set(to_i64(owned));
         self.0.metrics.missing.set(missing);
     }
 

@@ -228,10 +228,10 @@ impl LeaderEnv for SimulatedEnv {
     ) -> Result<bool, LeadershipLost> {
         self.world.pause(5).await;
         let written = {
-            let mut present = self.world.record.lock();
-            let expected = *present == before.map(ToString::to_string);
+            let mut current = self.world.record.lock();
+            let expected = *current == before.map(ToString::to_string);
             if expected {
-                *present = Some(record.to_string());
+                *current = Some(record.to_string());
             }
             expected
         };
@@ -291,7 +291,7 @@ async fn call(world: &World, counters: &[Counter], seed: u64) {
         return;
     }
     let deadline = (Instant::now() + CALL_TIMEOUT).into_std();
-    let floor = counter.acknowledged.load(Ordering::SeqCst);
+    let acked = counter.acknowledged.load(Ordering::SeqCst);
     if world.random_below(2) == 0 {
         let lease = || {
             let leads = *world.leader.lock() == known_leader && !*world.transferring.lock();
@@ -309,8 +309,8 @@ async fn call(world: &World, counters: &[Counter], seed: u64) {
             };
             let attempted = counter.attempted.load(Ordering::SeqCst);
             assert!(
-                floor <= read && read <= attempted,
-                "seed {seed}: {read} was read, {floor} was acknowledged before, {attempted} were attempted"
+                acked <= read && read <= attempted,
+                "seed {seed}: {read} was read, {acked} was acknowledged before, {attempted} were attempted"
             );
             counter.acknowledged.fetch_max(read, Ordering::SeqCst);
         }
@@ -321,8 +321,8 @@ async fn call(world: &World, counters: &[Counter], seed: u64) {
     match response {
         Response::ChangeResult(ChangeResult::Number(number)) => {
             assert!(
-                floor < number,
-                "seed {seed}: {number} came after {floor} was acknowledged"
+                acked < number,
+                "seed {seed}: {number} came after {acked} was acknowledged"
             );
             counter.certain.fetch_add(1, Ordering::SeqCst);
             counter.acknowledged.fetch_max(number, Ordering::SeqCst);
@@ -392,8 +392,8 @@ async fn simulate(seed: u64) {
     }
     // The cluster may have had a leader only briefly. Without faults, it must make progress.
     let until = Instant::now() + HEAL_TIMEOUT;
-    let quiet = |counter: &Counter| counter.certain.load(Ordering::SeqCst) <= MIN_ACKNOWLEDGED;
-    while counters.iter().any(quiet) && Instant::now() < until {
+    let lacks_progress = |counter: &Counter| counter.certain.load(Ordering::SeqCst) <= MIN_ACKNOWLEDGED;
+    while counters.iter().any(lacks_progress) && Instant::now() < until {
         sleep(Duration::from_millis(20)).await;
     }
     for caller in callers {

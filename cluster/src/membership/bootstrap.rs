@@ -116,7 +116,7 @@ pub(super) async fn decide(
         _ => State::Fresh(Fresh::new(mesh.node_id(), expect, Instant::now())),
     });
     let mut changes = mesh.changes();
-    let mut reported: Option<Instant> = None;
+    let mut logged_at: Option<Instant> = None;
     loop {
         let (cluster, fresh, undecided) = probe_peers(mesh, server).await;
         if let Some(cluster) = cluster {
@@ -125,15 +125,15 @@ pub(super) async fn decide(
         }
         // A temporarily unreachable seed may belong to the cluster to join. A node therefore founds a cluster alone
         // only if every seed is its own address.
-        let alone =
+        let is_alone =
             expect == 1 && seed_search.all_seeds_are_self() && fresh.is_empty() && !undecided;
-        let enough = expect > 1 && fresh.len() + 1 >= expect as usize && !undecided;
-        if alone || (enough && campaign(mesh, server, &fresh, expect).await) {
+        let has_enough_nodes = expect > 1 && fresh.len() + 1 >= expect as usize && !undecided;
+        if is_alone || (has_enough_nodes && campaign(mesh, server, &fresh, expect).await) {
             server.set(State::Joining);
             return Ok(BootstrapChoice::Found);
         }
-        if reported.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
-            reported = Some(Instant::now());
+        if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+            logged_at = Some(Instant::now());
             let failures = seed_search.seen().failures.join("; ");
             tracing::info!(
                 expected = expect,
@@ -245,24 +245,24 @@ mod tests {
         let start = Instant::now();
         let mut fresh = Fresh::new(three, 3, start);
         let all = [one, two, three];
-        let late = start + FIRST_SUPPORT_DELAY;
+        let after_delay = start + FIRST_SUPPORT_DELAY;
         assert!(fresh.agree(one, 3, &all, start).is_err(), "too early");
         assert!(
-            fresh.agree(one, 5, &all, late).is_err(),
+            fresh.agree(one, 5, &all, after_delay).is_err(),
             "different expected size"
         );
-        assert!(fresh.agree(two, 3, &all, late).is_err(), "not the smallest");
-        fresh.agree(two, 3, &[two, three], late).unwrap();
-        fresh.agree(two, 3, &[two, three], late).unwrap();
-        let before = late + LEASE - Duration::from_millis(1);
+        assert!(fresh.agree(two, 3, &all, after_delay).is_err(), "not the smallest");
+        fresh.agree(two, 3, &[two, three], after_delay).unwrap();
+        fresh.agree(two, 3, &[two, three], after_delay).unwrap();
+        let within_lease = after_delay + LEASE - Duration::from_millis(1);
         assert!(
-            fresh.agree(one, 3, &all, before).is_err(),
+            fresh.agree(one, 3, &all, within_lease).is_err(),
             "supports another candidate"
         );
-        fresh.agree(one, 3, &all, late + LEASE).unwrap();
-        assert!(fresh.agree(two, 3, &[two, three], late + LEASE).is_err());
+        fresh.agree(one, 3, &all, after_delay + LEASE).unwrap();
+        assert!(fresh.agree(two, 3, &[two, three], after_delay + LEASE).is_err());
         let mut single = Fresh::new(one, 1, start);
-        assert!(single.agree(one, 1, &[one], late).is_err());
+        assert!(single.agree(one, 1, &[one], after_delay).is_err());
     }
 
     #[test]

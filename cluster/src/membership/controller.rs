@@ -32,22 +32,22 @@ const VIEWS_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn run(core: Arc<Core>) {
     let mut changes = core.meta.changes();
     let mut views = core.meta_group.views();
-    let mut leading: Option<Instant> = None;
-    let mut moved: BTreeMap<GroupId, Instant> = BTreeMap::new();
+    let mut leading_since: Option<Instant> = None;
+    let mut leader_moved_at: BTreeMap<GroupId, Instant> = BTreeMap::new();
     loop {
         let view = core.meta_group.view();
         core.metrics
             .voters
             .set(i64::try_from(view.voters.len()).unwrap_or(i64::MAX));
         if view.leader == Some(core.node) && !view.stopped {
-            let since = *leading.get_or_insert_with(Instant::now);
-            moved.retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
-            if reconcile(&core, since, &mut moved).await {
+            let since = *leading_since.get_or_insert_with(Instant::now);
+            leader_moved_at.retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
+            if reconcile(&core, since, &mut leader_moved_at).await {
                 tokio::time::sleep(STEP_DELAY).await;
                 continue;
             }
         } else {
-            leading = None;
+            leading_since = None;
         }
         tokio::select! {
             _ = changes.changed() => tokio::time::sleep(STEP_DELAY).await,
@@ -58,7 +58,7 @@ pub(super) async fn run(core: Arc<Core>) {
 }
 
 /// Checks the cluster once. Returns whether a step was taken.
-async fn reconcile(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant>) -> bool {
+async fn reconcile(core: &Core, since: Instant, leader_moved_at: &mut BTreeMap<GroupId, Instant>) -> bool {
     let topology = core.meta.topology();
     if topology.cluster.is_none() {
         return false;
@@ -84,11 +84,11 @@ async fn reconcile(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, In
         gone: &gone,
         unfit: &network_health::unfit_for_balancing(core, &topology),
         locations: &locations,
-        recently_moved: &moved.keys().copied().collect(),
+        recently_moved: &leader_moved_at.keys().copied().collect(),
         replicas: core.options.replicas,
         complete: !topology.groups.is_empty() || meta.voters.len() >= core.initial_voters(),
     };
-    let mut done = false;
+    let mut has_changed = false;
     for action in plan(&view) {
         if let Action::Remove(node) = action
             // An unreachable node is removed anyway, because its data cannot be copied.
@@ -98,20 +98,20 @@ async fn reconcile(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, In
             continue;
         }
         let label = action.label();
-        match execute(core, &topology, action.clone(), moved).await {
+        match execute(core, &topology, action.clone(), leader_moved_at).await {
             Ok(()) => {
                 core.metrics.actions.with_label_values(&[label]).inc();
                 tracing::info!(?action, "the cluster was changed");
-                done = true;
+                has_changed = true;
             }
             Err(why) => tracing::info!(?action, why, "a cluster change is postponed"),
         }
         // The remaining actions were planned on a topology that is now outdated.
-        if done {
+        if has_changed {
             break;
         }
     }
-    done
+    has_changed
 }
 
 /// Brings the members of `meta` in line with the topology.
@@ -131,7 +131,7 @@ async fn reconcile_meta_members(
     };
     let want = in_state(&[NodeState::Active, NodeState::Draining]);
     let view = core.meta_group.view();
-    let wanted = MembershipPlanner {
+    let planner = MembershipPlanner {
         me: core.node,
         view: &view,
         want: &want,
@@ -142,7 +142,7 @@ async fn reconcile_meta_members(
         locations,
         voters_max: core.options.voters_max,
     };
-    match wanted.step() {
+    match planner.step() {
         Some(step) => take_step(core, GroupId::META, &core.meta_group, step).await,
         None => false,
     }
@@ -151,7 +151,7 @@ async fn reconcile_meta_members(
 /// Takes a step in a group that this node leads. Returns whether it succeeded.
 pub(super) async fn take_step(core: &Core, id: GroupId, group: &Group, step: Step) -> bool {
     let label = step.label();
-    let shown = format!("{step:?}");
+    let step_text = format!("{step:?}");
     let deadline = Instant::now() + STEP_TIMEOUT;
     let work = async {
         match step {
@@ -169,15 +169,15 @@ pub(super) async fn take_step(core: &Core, id: GroupId, group: &Group, step: Ste
     match tokio::time::timeout_at(deadline.into(), work).await {
         Ok(Ok(())) => {
             core.metrics.actions.with_label_values(&[label]).inc();
-            tracing::info!(group = %id, step = shown, "the group's members were changed");
+            tracing::info!(group = %id, step = step_text, "the group's members were changed");
             true
         }
         Ok(Err(error)) => {
-            tracing::info!(group = %id, step = shown, %error, "a change of the group's members is postponed");
+            tracing::info!(group = %id, step = step_text, %error, "a change of the group's members is postponed");
             false
         }
         Err(_) => {
-            tracing::info!(group = %id, step = shown, "a change of the group's members is taking a long time");
+            tracing::info!(group = %id, step = step_text, "a change of the group's members is taking a long time");
             false
         }
     }
@@ -187,7 +187,7 @@ async fn execute(
     core: &Core,
     topology: &Topology,
     action: Action,
-    moved: &mut BTreeMap<GroupId, Instant>,
+    leader_moved_at: &mut BTreeMap<GroupId, Instant>,
 ) -> Result<(), String> {
     match action {
         Action::Remove(node) => {
@@ -203,7 +203,7 @@ async fn execute(
             placed.map_err(|e| e.to_string())?;
         }
         Action::Lead { group, from, to } => {
-            moved.insert(group, Instant::now());
+            leader_moved_at.insert(group, Instant::now());
             if from == core.node {
                 return replicas::hand_over(core, group, to).await;
             }

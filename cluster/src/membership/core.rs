@@ -189,12 +189,12 @@ impl Core {
     /// The other reachable members that run at least this release.
     pub(super) fn linked_with(&self, topology: &Topology, release: Release) -> Vec<NodeId> {
         let linked = self.linked(topology).into_iter();
-        let knows = |node: &NodeId| {
+        let supports_release = |node: &NodeId| {
             let member = topology.nodes.get(node);
             member.is_some_and(|m| Release::from_version(&m.version) >= release)
         };
         linked
-            .filter(|node| *node != self.node && knows(node))
+            .filter(|node| *node != self.node && supports_release(node))
             .collect()
     }
 
@@ -219,9 +219,9 @@ impl Core {
         let mut contact = self.contact.lock();
         contact.retain(|n, _| topology.knows(*n));
         for node in topology.all_nodes().map(|node| node.id) {
-            let seen = contact.entry(node).or_insert(now);
+            let last_contact = contact.entry(node).or_insert(now);
             if linked.contains(&node) {
-                *seen = now;
+                *last_contact = now;
             }
         }
     }
@@ -238,14 +238,14 @@ impl Core {
         topology: &Topology,
         since: Option<Instant>,
     ) -> BTreeSet<NodeId> {
-        let after = self.options.replace_after;
-        if since.is_some_and(|since| since.elapsed() < after) {
+        let replace_after = self.options.replace_after;
+        if since.is_some_and(|since| since.elapsed() < replace_after) {
             return BTreeSet::new();
         }
         let linked = self.linked(topology);
         let nodes = topology.nodes.keys().copied();
         nodes
-            .filter(|n| !linked.contains(n) && self.unreachable_for(*n) >= after)
+            .filter(|n| !linked.contains(n) && self.unreachable_for(*n) >= replace_after)
             .collect()
     }
 
@@ -254,8 +254,8 @@ impl Core {
         let topology = self.meta.topology();
         let mut address_book = self.address_book.lock();
         for known in known.into_iter().take(KNOWN_MAX) {
-            let member = topology.knows(known.node) || topology.nodes.is_empty();
-            if member
+            let is_member = topology.knows(known.node) || topology.nodes.is_empty();
+            if is_member
                 && known.node != self.node
                 && known.is_within_limits()
                 && !known.addresses.is_empty()

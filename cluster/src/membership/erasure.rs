@@ -67,8 +67,8 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
     loop {
         tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
         let work = eraser.find_work();
-        let due = ago(deadline / 2);
-        let is_due = |id: &GroupId| eraser.pending.get(id).is_some_and(|since| *since <= due);
+        let due_before = ago(deadline / 2);
+        let is_due = |id: &GroupId| eraser.pending.get(id).is_some_and(|since| *since <= due_before);
         if Instant::now() >= retry_at && work.iter().any(|(id, _)| is_due(id)) {
             if let Err(error) = eraser.pass(work).await {
                 tracing::warn!(%error, "cannot erase deleted data yet; will retry");
@@ -124,7 +124,7 @@ impl Eraser {
     fn find_work(&mut self) -> Vec<(GroupId, Option<Deletions>)> {
         let (core, now) = (Arc::clone(&self.core), Timestamp::now());
         // After a start, the age of a deletion is unknown, so it is due at once.
-        let unknown = ago(core.erasure.deadline() / 2);
+        let assumed_since = ago(core.erasure.deadline() / 2);
         let mut work = Vec::new();
         for id in (0..=core.meta.topology().data_groups).map(GroupId) {
             let is_current = core.groups.get(id).is_some_and(|group| {
@@ -145,7 +145,7 @@ impl Eraser {
                 }
             };
             if has_work {
-                let since = self.current_at.get(&id).copied().unwrap_or(unknown);
+                let since = self.current_at.get(&id).copied().unwrap_or(assumed_since);
                 self.pending.entry(id).or_insert(since);
                 work.push((id, deletions));
             } else if deletions.is_some() {
@@ -172,14 +172,14 @@ impl Eraser {
 
     /// Runs one erasure pass. A failure in one group does not stop the others.
     async fn pass(&mut self, work: Vec<(GroupId, Option<Deletions>)>) -> io::Result<()> {
-        let failed =
+        let group_error =
             |id: GroupId, error: io::Error| io::Error::other(format!("group {id}: {error}"));
         let (began, mut result) = (Instant::now(), Ok(()));
-        let (mut started, mut done) = (Vec::new(), Vec::new());
+        let (mut started, mut erased_groups) = (Vec::new(), Vec::new());
         for (id, deletions) in work {
             match self.begin_group(id, deletions).await {
                 Ok(index) => started.push((id, deletions, index)),
-                Err(error) => result = Err(failed(id, error)),
+                Err(error) => result = Err(group_error(id, error)),
             }
         }
         if !started.is_empty() {
@@ -189,21 +189,21 @@ impl Eraser {
         }
         for (id, deletions, index) in started {
             match self.erase_group(id, deletions, index).await {
-                Ok(()) => done.push((id, deletions)),
-                Err(error) => result = Err(failed(id, error)),
+                Ok(()) => erased_groups.push((id, deletions)),
+                Err(error) => result = Err(group_error(id, error)),
             }
         }
-        if done.is_empty() {
+        if erased_groups.is_empty() {
             return result;
         }
         self.core.groups.rewrite_log(self.step_deadline()).await?;
         let millis = began.elapsed().as_millis() as u64;
         tracing::info!(
-            groups = done.len(),
+            groups = erased_groups.len(),
             millis,
             "erased deleted data from the log and the snapshots"
         );
-        for (id, deletions) in done {
+        for (id, deletions) in erased_groups {
             self.pending.remove(&id);
             match deletions {
                 Some(deletions) => self.erased.insert(id, deletions),
@@ -315,6 +315,6 @@ pub(super) async fn gather(
         }
     });
     let responses = futures::future::join_all(responses).await;
-    let own = (core.node, core.erasure.overdue());
-    responses.into_iter().flatten().chain([own]).collect()
+    let local = (core.node, core.erasure.overdue());
+    responses.into_iter().flatten().chain([local]).collect()
 }

@@ -33,12 +33,12 @@ pub(super) async fn gather(core: &Core, within: Duration) -> BTreeMap<NodeId, He
     let linked = core.linked(&topology);
     let responses = linked.iter().map(|node| async {
         if *node == core.node {
-            let own = Health {
+            let local = Health {
                 free_bytes: free_bytes(&core.disk),
                 clock_ahead_ms: Some(0),
                 metadata_differ: false,
             };
-            return (*node, own);
+            return (*node, local);
         }
         let (mut health, metadata_differ) =
             tokio::join!(disk_and_clock(core, *node, within), async {
@@ -70,18 +70,18 @@ async fn disk_and_clock(core: &Core, node: NodeId, within: Duration) -> Health {
 /// The members whose metadata hash must equal this node's. Another release may encode the same state differently.
 fn comparable(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     let linked = core.linked_with(topology, Release::PROVEN_COPIES);
-    let same = |node: &NodeId| {
+    let has_same_version = |node: &NodeId| {
         let member = topology.nodes.get(node);
         member.is_some_and(|m| m.version == core.options.version)
     };
-    linked.into_iter().filter(same).collect()
+    linked.into_iter().filter(has_same_version).collect()
 }
 
 async fn metadata_differs(core: &Core, node: NodeId, within: Duration) -> bool {
     let (after, hash) = core.meta_group.latest_hash();
     let request = Request::MetadataHash { after };
     let response = core.call(node, &request, within).await;
-    matches!(response, Ok(Response::MetadataHash(Some(theirs))) if theirs != hash)
+    matches!(response, Ok(Response::MetadataHash(Some(peer_hash))) if peer_hash != hash)
 }
 
 /// On the `meta` leader, monitors the clocks and metadata of all members for alerts.

@@ -117,11 +117,11 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
             member.version, core.options.version
         ));
     }
-    let known = topology.nodes.get(&from);
-    if known.is_some_and(|m| m.state == NodeState::Leaving) {
+    let existing = topology.nodes.get(&from);
+    if existing.is_some_and(|m| m.state == NodeState::Leaving) {
         return Response::Rejected("the node is leaving the cluster".into());
     }
-    if pristine && known.is_some() {
+    if pristine && existing.is_some() {
         if let Some(group) = dependent_group(core, from).await {
             return Response::Rejected(format!(
                 "{group} depends on data that this node stored, but its disk is empty: remove the \
@@ -263,16 +263,16 @@ pub(super) async fn request(
     pristine: bool,
 ) -> Result<ClusterId, ClusterError> {
     let mut changes = mesh.changes();
-    let mut hint: Option<NodeId> = None;
-    let mut pause = Duration::from_millis(50);
-    let mut reported: Option<Instant> = None;
+    let mut leader_hint: Option<NodeId> = None;
+    let mut backoff = Duration::from_millis(50);
+    let mut logged_at: Option<Instant> = None;
     loop {
         let peers = mesh.peers();
         if core.options.worker {
             workers::check_releases(&peers)?;
         }
         let members = peers.iter().filter(|p| p.cluster.is_some()).map(|p| p.id);
-        let target = hint
+        let target = leader_hint
             .take()
             .filter(|n| mesh.linked(*n))
             .or_else(|| members.min_by_key(|_| std::cmp::Reverse(rand_order())));
@@ -296,7 +296,7 @@ pub(super) async fn request(
                         if !leader.addresses.is_empty() && leader.is_within_limits() {
                             mesh.keep_connected(leader.node, &leader.addresses);
                         }
-                        hint = Some(leader.node);
+                        leader_hint = Some(leader.node);
                         if !mesh.linked(leader.node) {
                             let wait = Duration::from_secs(1);
                             let _ = tokio::time::timeout(wait, changes.changed()).await;
@@ -312,12 +312,12 @@ pub(super) async fn request(
                 }
             }
         };
-        if reported.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
-            reported = Some(Instant::now());
+        if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+            logged_at = Some(Instant::now());
             tracing::info!(why, "waiting to join the cluster");
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(Duration::from_secs(1));
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 2).min(Duration::from_secs(1));
     }
 }
 

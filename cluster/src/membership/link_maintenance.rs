@@ -43,9 +43,9 @@ const STOPPED: &str = "its metadata replica has stopped, perhaps because the mem
 pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<bool>>) {
     let mut changes = core.meta.changes();
     let mut peers = mesh.changes();
-    let mut kept: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
-    let mut probed: Option<(Instant, usize)> = None;
-    let mut record_after: Option<Instant> = None;
+    let mut link_addresses: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+    let mut last_probe: Option<(Instant, usize)> = None;
+    let mut retry_record_at: Option<Instant> = None;
     loop {
         let topology = core.meta.topology();
         core.watch_membership(&topology);
@@ -57,18 +57,18 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
             core.expel(STOPPED);
         }
         core.metrics.topology(&topology, core.options.worker);
-        keep(&core, &mesh, &topology, &mut kept);
+        keep(&core, &mesh, &topology, &mut link_addresses);
         let linked = core.linked(&topology);
-        let all = !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
+        let all_linked = !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
         let linked = linked.len();
-        idle.send_if_modified(|idle| std::mem::replace(idle, all) != all);
-        let (check, probe_interval) = match core.awaits_start_confirmation(&topology) {
+        idle.send_if_modified(|idle| std::mem::replace(idle, all_linked) != all_linked);
+        let (check_interval, probe_interval) = match core.awaits_start_confirmation(&topology) {
             true => (UNCONFIRMED_PROBE_INTERVAL, UNCONFIRMED_PROBE_INTERVAL),
             false => (CHECK_INTERVAL, PROBE_INTERVAL),
         };
-        let due = probed.is_none_or(|(at, count)| at.elapsed() >= probe_interval || count < linked);
+        let due = last_probe.is_none_or(|(at, count)| at.elapsed() >= probe_interval || count < linked);
         if due {
-            probed = Some((Instant::now(), linked));
+            last_probe = Some((Instant::now(), linked));
             tokio::join!(
                 probe(&core, &mesh, &topology),
                 announce_start(&core, &topology)
@@ -79,8 +79,8 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         } else if core.may_vote(&topology) {
             core.groups.set_votes(true);
         }
-        if record_after.is_none_or(|at| Instant::now() >= at) {
-            record_after = match update_own_record(&core, &topology).await {
+        if retry_record_at.is_none_or(|at| Instant::now() >= at) {
+            retry_record_at = match update_own_record(&core, &topology).await {
                 Ok(()) => None,
                 Err(why) => {
                     tracing::info!(why, "this node's record is not up to date");
@@ -94,28 +94,28 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             _ = peers.changed() => {}
-            () = tokio::time::sleep(check) => {}
+            () = tokio::time::sleep(check_interval) => {}
         }
     }
 }
 
-fn keep(core: &Core, mesh: &Mesh, topology: &Topology, kept: &mut BTreeMap<NodeId, Vec<String>>) {
+fn keep(core: &Core, mesh: &Mesh, topology: &Topology, link_addresses: &mut BTreeMap<NodeId, Vec<String>>) {
     for member in topology.all_nodes().filter(|m| m.id != core.node) {
         let addresses = core.addresses_of(member);
-        if kept.get(&member.id) != Some(&addresses) {
+        if link_addresses.get(&member.id) != Some(&addresses) {
             mesh.keep_connected(member.id, &addresses);
-            kept.insert(member.id, addresses);
+            link_addresses.insert(member.id, addresses);
         }
     }
     // Until the topology lists this node, its links come from the seed search and from joining.
     if topology.knows(core.node) {
-        let removed: Vec<NodeId> = kept
+        let removed: Vec<NodeId> = link_addresses
             .keys()
             .filter(|n| !topology.knows(**n))
             .copied()
             .collect();
         for node in removed {
-            kept.remove(&node);
+            link_addresses.remove(&node);
             tokio::spawn(close_links_when_idle(mesh.clone(), core.meta.clone(), node));
         }
     }
@@ -203,15 +203,15 @@ async fn update_own_record(core: &Core, topology: &Topology) -> Result<(), Strin
     match core.propose(command(member.clone())).await {
         Ok(_) => Ok(()),
         Err(ProposeError::Rejected(MetaRejection::Exists { name, .. })) => {
-            let used = format!("another member is called {name:?}; this node keeps its old name");
+            let name_conflict = format!("another member is called {name:?}; this node keeps its old name");
             member.name.clone_from(&recorded.name);
             if member != *recorded {
                 // The other fields still need updating.
                 core.propose(command(member))
                     .await
-                    .map_err(|e| format!("{used}; {e}"))?;
+                    .map_err(|e| format!("{name_conflict}; {e}"))?;
             }
-            Err(used)
+            Err(name_conflict)
         }
         Err(error) => Err(error.to_string()),
     }

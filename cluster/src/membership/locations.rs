@@ -33,12 +33,12 @@ pub fn crowding<'a>(
     others: impl IntoIterator<Item = &'a NodeId>,
 ) -> Crowding {
     let mut crowding = Crowding::default();
-    let Some(here) = locations.get(&node) else {
+    let Some(location) = locations.get(&node) else {
         return crowding;
     };
-    for there in others.into_iter().filter_map(|other| locations.get(other)) {
-        crowding.zones += usize::from(here.zone == there.zone);
-        crowding.machines += usize::from(here.machine == there.machine);
+    for other_location in others.into_iter().filter_map(|other| locations.get(other)) {
+        crowding.zones += usize::from(location.zone == other_location.zone);
+        crowding.machines += usize::from(location.machine == other_location.machine);
     }
     crowding
 }
@@ -77,18 +77,18 @@ pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -
         let members = topology.nodes.keys();
         return members.map(|node| (*node, Location::default())).collect();
     }
-    let mut due = core.linked_with(topology, Release::ZONES);
+    let mut outdated = core.linked_with(topology, Release::ZONES);
     {
         let cache = core.locations.0.lock();
         let is_old = |(at, _): &(Instant, Location)| at.elapsed() >= LOCATION_MAX_AGE;
-        due.retain(|node| cache.get(node).is_none_or(is_old));
+        outdated.retain(|node| cache.get(node).is_none_or(is_old));
     }
-    let calls = due
+    let calls = outdated
         .iter()
         .map(|node| core.call(*node, &Request::Location, within));
     let results = futures::future::join_all(calls).await;
     let mut cache = core.locations.0.lock();
-    for (node, response) in due.into_iter().zip(results) {
+    for (node, response) in outdated.into_iter().zip(results) {
         if let Ok(Response::Location(location)) = response {
             cache.insert(node, (Instant::now(), location));
         }

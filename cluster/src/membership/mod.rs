@@ -187,7 +187,7 @@ pub enum OperationError {
 pub struct Cluster {
     core: Arc<Core>,
     server: Option<Arc<MembershipServer>>,
-    _last: Arc<StopTasks>,
+    _stop_tasks: Arc<StopTasks>,
 }
 
 /// Stops the background tasks when the last handle is dropped. `Core` cannot do this on drop, because the tasks keep it
@@ -202,11 +202,11 @@ impl Drop for StopTasks {
 
 impl Cluster {
     fn new(core: Arc<Core>, server: Option<Arc<MembershipServer>>) -> Self {
-        let last = Arc::new(StopTasks(core.stop.clone()));
+        let stop_tasks = Arc::new(StopTasks(core.stop.clone()));
         Self {
             core,
             server,
-            _last: last,
+            _stop_tasks: stop_tasks,
         }
     }
     /// Opens the node's storage, and joins or forms its cluster. Returns when the node is a member and its metadata is

@@ -62,8 +62,8 @@ fn outliers(
     is_member: impl Fn(&NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
     let members = || ahead_ms.iter().filter(|(node, _)| is_member(node));
-    let is_outlier = |own: &i64| {
-        let agreeing = members().filter(|(_, other)| own.abs_diff(**other) <= CLOCK_SKEW_MAX_MS);
+    let is_outlier = |clock: &i64| {
+        let agreeing = members().filter(|(_, other)| clock.abs_diff(**other) <= CLOCK_SKEW_MAX_MS);
         2 * agreeing.count() < members().count()
     };
     // If every member is an outlier, the correct time is unknown, so no node is flagged.
@@ -182,7 +182,7 @@ pub(super) async fn problems(
 /// Keeps the metrics current, and logs when this node becomes unfit to lead.
 pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
     let (mut was_unstable, mut had_wrong_clock) = (false, false);
-    let mut shown = BTreeSet::new();
+    let mut exported_peers = BTreeSet::new();
     loop {
         let (topology, links) = (core.meta.topology(), Links::last_probed(&mesh));
         let gauges = &core.metrics.link_states;
@@ -195,7 +195,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
             gauges.with_label_values(&[&peer.name]).set(state);
         }
         let names = BTreeSet::from_iter(peers().map(|peer| peer.name.clone()));
-        for name in std::mem::replace(&mut shown, names).difference(&shown) {
+        for name in std::mem::replace(&mut exported_peers, names).difference(&exported_peers) {
             let _ = gauges.remove_label_values(&[name]);
         }
         let is_unstable = links.is_unstable(core.node, &topology);

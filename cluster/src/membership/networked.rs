@@ -34,7 +34,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Resumes, joins or founds a cluster. Returns when the node is a usable member.
 pub(super) async fn start(
-    opened: StartingNode,
+    starting: StartingNode,
     mesh: Mesh,
     links: LinkOptions,
 ) -> Result<Cluster, ClusterError> {
@@ -48,14 +48,14 @@ pub(super) async fn start(
         idle.subscribe(),
         stop.subscribe(),
     );
-    let started = start_core(opened, &mesh, &server, &seed_search, &links, &idle).await;
+    let started = start_core(starting, &mesh, &server, &seed_search, &links, &idle).await;
     match started {
         Ok(core) => {
-            let ended = core.stop.subscribe();
+            let core_stop = core.stop.subscribe();
             tokio::spawn(async move {
-                let mut ended = ended;
+                let mut core_stop = core_stop;
                 // This also completes if the core is dropped without being stopped.
-                let _ = ended.wait_for(|stop| *stop).await;
+                let _ = core_stop.wait_for(|stop| *stop).await;
                 stop.send_replace(true);
             });
             Ok(Cluster::new(core, Some(server)))
@@ -69,17 +69,17 @@ pub(super) async fn start(
 }
 
 async fn start_core(
-    opened: StartingNode,
+    starting: StartingNode,
     mesh: &Mesh,
     server: &Arc<MembershipServer>,
     seed_search: &SeedSearch,
     links: &LinkOptions,
     idle: &Arc<watch::Sender<bool>>,
 ) -> Result<Arc<Core>, ClusterError> {
-    let pristine = opened.groups.is_pristine(GroupId::META).map_err(storage)?;
+    let pristine = starting.groups.is_pristine(GroupId::META).map_err(storage)?;
     let choice = match pristine {
         // A worker never founds a cluster. It retries until a cluster admits it.
-        _ if opened.is_worker() => None,
+        _ if starting.is_worker() => None,
         true => Some(bootstrap::decide(mesh, server, seed_search, links).await?),
         false => None,
     };
@@ -88,8 +88,8 @@ async fn start_core(
         _ => StartMode::Wait,
     };
     // A node with state must not vote until its peers confirm that its data directory is current.
-    opened.groups.set_votes(pristine);
-    let core = opened.run_meta(mode).await?;
+    starting.groups.set_votes(pristine);
+    let core = starting.run_meta(mode).await?;
     let result = become_member(&core, mesh, server, seed_search, idle, choice, pristine).await;
     match result {
         Ok(()) => Ok(core),
@@ -111,8 +111,8 @@ async fn become_member(
 ) -> Result<(), ClusterError> {
     let topology = core.meta.topology();
     let voters = core.meta_group.view().voters;
-    let sole = voters.len() == 1 && voters.contains(&core.node);
-    let own = match topology.cluster {
+    let is_only_voter = voters.len() == 1 && voters.contains(&core.node);
+    let cluster_id = match topology.cluster {
         Some(cluster) => {
             core.watch_membership(&topology);
             // A single-node cluster could resume without any peer, so first check whether the seeds belong to another
@@ -124,7 +124,7 @@ async fn become_member(
             reject_foreign_seeds(&seed_search, cluster)?;
             cluster
         }
-        None if choice == Some(BootstrapChoice::Found) || sole => found_cluster(core).await?,
+        None if choice == Some(BootstrapChoice::Found) || is_only_voter => found_cluster(core).await?,
         None if core.options.worker => {
             server.set(State::OnlyJoins);
             join::request(core, mesh, pristine).await?
@@ -134,7 +134,7 @@ async fn become_member(
             join::request(core, mesh, pristine).await?
         }
     };
-    mesh.set_cluster_id(own);
+    mesh.set_cluster_id(cluster_id);
     server.set(State::Member(Arc::downgrade(core)));
     core.spawn(link_maintenance::run(
         Arc::clone(core),
@@ -155,17 +155,17 @@ async fn become_member(
         core,
         mesh,
         seed_search,
-        own,
-        topology.cluster.is_none() && !sole,
+        cluster_id,
+        topology.cluster.is_none() && !is_only_voter,
     )
     .await
 }
 
-fn reject_foreign_seeds(seed_search: &SeedSearch, own: ClusterId) -> Result<(), ClusterError> {
-    match seed_search.foreign(own) {
+fn reject_foreign_seeds(seed_search: &SeedSearch, cluster_id: ClusterId) -> Result<(), ClusterError> {
+    match seed_search.foreign(cluster_id) {
         None => Ok(()),
         Some((name, other)) => Err(ClusterError::Rejected(format!(
-            "this data directory belongs to cluster {own}, but the seed {name} belongs to \
+            "this data directory belongs to cluster {cluster_id}, but the seed {name} belongs to \
              {other}; use the seeds of its own cluster, or an empty directory"
         ))),
     }
@@ -182,8 +182,8 @@ async fn found_cluster(core: &Core) -> Result<ClusterId, ClusterError> {
         member: core.member(),
         replaces: None,
     };
-    for done in futures::future::join_all([core.propose(init), core.propose(put)]).await {
-        done.map_err(storage)?;
+    for result in futures::future::join_all([core.propose(init), core.propose(put)]).await {
+        result.map_err(storage)?;
     }
     let cluster = core.meta.topology().cluster;
     let cluster = cluster.ok_or_else(|| storage("the cluster has no name"))?;
@@ -196,11 +196,11 @@ async fn wait_until_member(
     core: &Arc<Core>,
     mesh: &Mesh,
     seed_search: &SeedSearch,
-    own: ClusterId,
-    joins: bool,
+    cluster_id: ClusterId,
+    is_joining: bool,
 ) -> Result<(), ClusterError> {
     let start = Instant::now();
-    let mut reported = start;
+    let mut logged_at = start;
     let mut requested_at = Instant::now();
     loop {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
@@ -221,7 +221,7 @@ async fn wait_until_member(
             }
             Ok(()) if core.is_complete() => {
                 let millis = start.elapsed().as_millis() as u64;
-                tracing::info!(cluster = %own, members = topology.nodes.len(), millis, "this node is a member");
+                tracing::info!(cluster = %cluster_id, members = topology.nodes.len(), millis, "this node is a member");
                 return Ok(());
             }
             Ok(()) => {
@@ -232,14 +232,14 @@ async fn wait_until_member(
             Err(error) => error.to_string(),
         };
         if confirmed.is_err() || !core.is_complete() {
-            reject_foreign_seeds(seed_search, own)?;
+            reject_foreign_seeds(seed_search, cluster_id)?;
         }
-        if joins && !is_member && requested_at.elapsed() >= REJOIN_DELAY {
+        if is_joining && !is_member && requested_at.elapsed() >= REJOIN_DELAY {
             requested_at = Instant::now();
             join::request(core, mesh, false).await?;
         }
-        if reported.elapsed() >= LOG_INTERVAL {
-            reported = Instant::now();
+        if logged_at.elapsed() >= LOG_INTERVAL {
+            logged_at = Instant::now();
             let linked = core.linked(&topology);
             let missing: Vec<&str> = topology
                 .nodes

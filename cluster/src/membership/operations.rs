@@ -37,7 +37,7 @@ fn find<'a>(topology: &'a Topology, text: &str) -> Result<&'a Member, OperationE
     }
 }
 
-fn failed(error: ProposeError) -> OperationError {
+fn operation_error(error: ProposeError) -> OperationError {
     match error {
         ProposeError::Rejected(MetaRejection::Missing { what, name }) => {
             OperationError::Missing(format!("{what} {name}"))
@@ -55,7 +55,7 @@ async fn set_state(
 ) -> Result<(), OperationError> {
     let command = MetaCommand::SetMemberState { node, state };
     let proposed = core.meta.propose(request_id, command).await;
-    proposed.map(drop).map_err(failed)
+    proposed.map(drop).map_err(operation_error)
 }
 
 /// See `Cluster::drain`.
@@ -91,9 +91,9 @@ pub(super) fn reason_to_stay(
     linked: &BTreeSet<NodeId>,
     node: NodeId,
 ) -> Option<String> {
-    let stay = |m: &&Member| m.id != node && m.state != NodeState::Leaving;
-    let stays: BTreeSet<NodeId> = topology.nodes.values().filter(stay).map(|m| m.id).collect();
-    if stays.is_empty() {
+    let is_staying = |m: &&Member| m.id != node && m.state != NodeState::Leaving;
+    let staying: BTreeSet<NodeId> = topology.nodes.values().filter(is_staying).map(|m| m.id).collect();
+    if staying.is_empty() {
         return Some("it is the last node".into());
     }
     let is_active = |n: &NodeId| {
@@ -102,7 +102,7 @@ pub(super) fn reason_to_stay(
             .get(n)
             .is_some_and(|m| m.state == NodeState::Active)
     };
-    if !stays.intersection(linked).any(is_active) {
+    if !staying.intersection(linked).any(is_active) {
         return Some("no other active node can be reached".into());
     }
     if !voters
@@ -154,7 +154,7 @@ pub(super) async fn leave(
     }
     let mut changes = core.meta.changes();
     let mut removed = core.removed.subscribe();
-    let gone = async {
+    let departure = async {
         while core.meta.topology().nodes.contains_key(&id) {
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return false },
@@ -165,10 +165,10 @@ pub(super) async fn leave(
         true
     };
     // After the deadline, the removal continues in the background.
-    let gone = tokio::time::timeout_at(deadline.into(), gone).await;
+    let departure = tokio::time::timeout_at(deadline.into(), departure).await;
     Ok(Departure {
         id,
-        has_left: gone.unwrap_or(false),
+        has_left: departure.unwrap_or(false),
     })
 }
 
@@ -179,12 +179,12 @@ pub(super) async fn grow_data_groups(
     total: u32,
     deadline: Instant,
 ) -> Result<bool, OperationError> {
-    let present = confirmed(core).await?.data_groups;
-    if total < present {
-        let why = format!("the cluster has {present} data groups, and groups cannot be removed");
+    let current = confirmed(core).await?.data_groups;
+    if total < current {
+        let why = format!("the cluster has {current} data groups, and groups cannot be removed");
         return Err(OperationError::Rejected(why));
     }
-    if total > present {
+    if total > current {
         if core.mesh.is_none() {
             let why = "a standalone node gains nothing from more data groups";
             return Err(OperationError::Rejected(why.into()));
@@ -193,13 +193,13 @@ pub(super) async fn grow_data_groups(
         core.meta
             .propose(request_id, command)
             .await
-            .map_err(failed)?;
+            .map_err(operation_error)?;
     }
     let mut changes = core.meta.changes();
-    let opened = async {
+    let all_open = async {
         while core.meta.topology().open_groups() < total && changes.changed().await.is_ok() {}
     };
-    Ok(tokio::time::timeout_at(deadline.into(), opened)
+    Ok(tokio::time::timeout_at(deadline.into(), all_open)
         .await
         .is_ok())
 }

@@ -103,10 +103,10 @@ impl ClusterView<'_> {
             return None;
         }
         let members = topology.nodes.keys().filter(|n| self.eligible(**n)).count();
-        let wanted = u32::try_from(members)
+        let wanted_groups = u32::try_from(members)
             .ok()
             .filter(|_| members >= MEMBERS_TO_GROW);
-        let total = topology.data_groups.max(wanted.unwrap_or(0));
+        let total = topology.data_groups.max(wanted_groups.unwrap_or(0));
         let is_replicated = |id: &u32| {
             let (view, placement) = (
                 self.groups.get(&GroupId(*id)),
@@ -117,9 +117,9 @@ impl ClusterView<'_> {
                 && view.is_some_and(|v| !v.changing && v.voters.len() >= voters)
         };
         let closed = topology.open_groups() + 1..=topology.data_groups;
-        let opened = closed.take_while(is_replicated).last();
-        let open = opened.unwrap_or(0);
-        (total > topology.data_groups || opened.is_some()).then_some(Action::Grow { total, open })
+        let last_ready = closed.take_while(is_replicated).last();
+        let open = last_ready.unwrap_or(0);
+        (total > topology.data_groups || last_ready.is_some()).then_some(Action::Grow { total, open })
     }
 
     /// Plans the removal of a leaving member that no group needs any more.
@@ -136,14 +136,14 @@ impl ClusterView<'_> {
     /// Whether a data group needs the node or may still count on it.
     fn holds(&self, node: NodeId) -> bool {
         self.topology.groups.iter().any(|(group, placement)| {
-            let named = placement.replicas.contains(&node)
+            let in_placement = placement.replicas.contains(&node)
                 || (!placement.formed && placement.founder == node);
             let in_group = match self.groups.get(group) {
                 Some(view) => view.voters.contains(&node) || view.learners.contains(&node),
                 // Without a leader to query, assume that the group still includes the node.
                 None => placement.formed,
             };
-            named || in_group
+            in_placement || in_group
         })
     }
 
@@ -200,11 +200,11 @@ impl ClusterView<'_> {
         for _ in 0..self.replicas.max(1) {
             replicas.extend(self.best_candidate(&replicas, None));
         }
-        let founded = |node: &NodeId| {
+        let groups_founded = |node: &NodeId| {
             let placements = self.topology.groups.values();
             placements.filter(|p| p.founder == *node).count()
         };
-        let founder = *replicas.iter().min_by_key(|n| (founded(n), **n))?;
+        let founder = *replicas.iter().min_by_key(|n| (groups_founded(n), **n))?;
         Some(Placement {
             replicas,
             founder,
@@ -215,16 +215,16 @@ impl ClusterView<'_> {
     /// Replaces a founder that is leaving and unreachable. This is safe because the group was never used, and a leaving
     /// node cannot return to initialize it.
     fn replace_founder(&self, current: &Placement) -> Option<Placement> {
-        let leaves = self.state(current.founder) == Some(NodeState::Leaving);
-        (leaves && !self.linked.contains(&current.founder)).then(|| self.initial_placement())?
+        let is_leaving = self.state(current.founder) == Some(NodeState::Leaving);
+        (is_leaving && !self.linked.contains(&current.founder)).then(|| self.initial_placement())?
     }
 
     /// Whether the group's members match its placement.
     fn settled(&self, group: GroupId, current: &Placement) -> bool {
         self.groups.get(&group).is_some_and(|view| {
             let in_group: BTreeSet<_> = view.voters.union(&view.learners).collect();
-            let named: BTreeSet<_> = current.replicas.iter().collect();
-            view.leader.is_some() && !view.changing && in_group == named
+            let in_placement: BTreeSet<_> = current.replicas.iter().collect();
+            view.leader.is_some() && !view.changing && in_group == in_placement
         })
     }
 
@@ -232,27 +232,27 @@ impl ClusterView<'_> {
         let view = self.groups.get(&group).filter(|v| v.leader.is_some())?;
         let settled = self.settled(group, current);
         let in_group = |n: &NodeId| view.voters.contains(n) || view.learners.contains(n);
-        let leaves = |n: &NodeId| matches!(self.state(*n), Some(NodeState::Leaving) | None);
-        let lost = |n: &NodeId| self.gone.contains(n) && !self.linked.contains(n);
+        let is_leaving = |n: &NodeId| matches!(self.state(*n), Some(NodeState::Leaving) | None);
+        let is_lost = |n: &NodeId| self.gone.contains(n) && !self.linked.contains(n);
         // A replica that has not joined the group has no data to lose, so it can be replaced during a pending change.
-        let bad = current
+        let outgoing = current
             .replicas
             .iter()
             .filter(|n| settled || !in_group(n))
-            .find(|n| leaves(n) || lost(n));
-        if let Some(bad) = bad {
+            .find(|n| is_leaving(n) || is_lost(n));
+        if let Some(outgoing) = outgoing {
             let mut replicas = current.replicas.clone();
-            match self.best_candidate(&current.replicas, Some(*bad)) {
+            match self.best_candidate(&current.replicas, Some(*outgoing)) {
                 Some(other) => {
                     for node in &mut replicas {
-                        if node == bad {
+                        if node == outgoing {
                             *node = other;
                         }
                     }
                 }
                 // The group shrinks only for a member that leaves permanently, and only if an up-to-date replica
                 // remains.
-                None if leaves(bad) => replicas.retain(|n| n != bad),
+                None if is_leaving(outgoing) => replicas.retain(|n| n != outgoing),
                 None => return None,
             }
             let is_up_to_date = |n: &NodeId| {
@@ -265,7 +265,7 @@ impl ClusterView<'_> {
                 let can_grow = settled && current.replicas.len() < self.replicas.max(2);
                 replicas = current.replicas.clone();
                 replicas.push(
-                    self.best_candidate(&current.replicas, Some(*bad))
+                    self.best_candidate(&current.replicas, Some(*outgoing))
                         .filter(|_| can_grow)?,
                 );
                 if !replicas.iter().any(is_up_to_date) {
@@ -311,13 +311,13 @@ impl ClusterView<'_> {
                     let after = crowding(self.locations, *to, staying());
                     if after < before || (after == before && *from_count >= to_count + 2) {
                         // Prefer moving a follower's replica to moving the leader's.
-                        let leads = leader == Some(*from);
+                        let is_leader = leader == Some(*from);
                         let rank = (
                             after == before,
                             after,
                             *to_count,
                             Reverse(*from_count),
-                            leads,
+                            is_leader,
                         );
                         moves.push((rank, *group, *from, *to));
                     }
@@ -333,7 +333,7 @@ impl ClusterView<'_> {
     }
 
     fn balance_leaders(&self) -> Option<Action> {
-        let mut leads: BTreeMap<NodeId, usize> = self
+        let mut leader_counts: BTreeMap<NodeId, usize> = self
             .topology
             .nodes
             .keys()
@@ -341,7 +341,7 @@ impl ClusterView<'_> {
             .map(|n| (*n, 0))
             .collect();
         for view in self.groups.values() {
-            if let Some(count) = view.leader.and_then(|n| leads.get_mut(&n)) {
+            if let Some(count) = view.leader.and_then(|n| leader_counts.get_mut(&n)) {
                 *count += 1;
             }
         }
@@ -353,7 +353,7 @@ impl ClusterView<'_> {
                 continue;
             }
             // Skip a draining or unstable leader, because it transfers its leadership itself.
-            let Some((from, from_count)) = view.leader.and_then(|n| Some((n, *leads.get(&n)?)))
+            let Some((from, from_count)) = view.leader.and_then(|n| Some((n, *leader_counts.get(&n)?)))
             else {
                 continue;
             };
@@ -361,7 +361,7 @@ impl ClusterView<'_> {
                 .voters
                 .iter()
                 .filter(|n| **n != from && view.caught_up(**n, MAX_LAG))
-                .filter_map(|n| Some((*leads.get(n)?, *n)))
+                .filter_map(|n| Some((*leader_counts.get(n)?, *n)))
                 .min();
             if let Some((count, to)) = to
                 && from_count >= count + 2

@@ -187,9 +187,9 @@ impl World {
         if before.formed {
             let view = &self.groups[&group];
             assert!(view.leader.is_some(), "{group} has no leader");
-            let full = |n: &NodeId| self.linked.contains(n) && view.matched.contains_key(n);
+            let is_up_to_date = |n: &NodeId| self.linked.contains(n) && view.matched.contains_key(n);
             assert!(
-                after.replicas.iter().any(full),
+                after.replicas.iter().any(is_up_to_date),
                 "the last up-to-date replica was removed"
             );
         }
@@ -286,9 +286,9 @@ fn zone_spread_beats_balance_and_is_restored_after_an_outage() {
 
     // A new leader may lack a member's location. It must not move replicas to or from that member.
     for silent in [5, 1] {
-        let known = world.locations.remove(&NodeId(silent)).unwrap();
+        let location = world.locations.remove(&NodeId(silent)).unwrap();
         assert_eq!(world.plan(), []);
-        world.locations.insert(NodeId(silent), known);
+        world.locations.insert(NodeId(silent), location);
     }
 }
 
@@ -298,11 +298,11 @@ fn lost_contact_alone_changes_nothing() {
     world.settle();
     world.linked.remove(&NodeId(2));
     world.follow();
-    let locations = world
+    let placement_changes = world
         .plan()
         .into_iter()
         .filter(|a| !matches!(a, Action::Lead { .. }));
-    assert_eq!(locations.count(), 0);
+    assert_eq!(placement_changes.count(), 0);
 }
 
 #[test]
@@ -327,9 +327,9 @@ fn a_dead_node_is_replaced_once_a_spare_exists() {
 fn a_group_without_a_leader_is_left_alone() {
     let mut world = World::new(4, 1);
     world.settle();
-    let held = world.topology.groups[&GroupId(1)].replicas.clone();
-    world.kill(held[0].0);
-    world.kill(held[1].0);
+    let replicas = world.topology.groups[&GroupId(1)].replicas.clone();
+    world.kill(replicas[0].0);
+    world.kill(replicas[1].0);
     world.groups.clear();
     assert!(world.plan().is_empty());
 }
@@ -434,20 +434,20 @@ proptest! {
         let mut world = World::new(3, 4);
         let mut next = 4;
         for event in events {
-            let present = |w: &World, n: u64| w.topology.nodes.contains_key(&NodeId(n));
+            let is_member = |w: &World, n: u64| w.topology.nodes.contains_key(&NodeId(n));
             match event {
                 Event::Join if next < 8 => { world.join(next); next += 1; }
                 Event::Join => {}
-                Event::Die(n) if present(&world, n) && world.linked.len() > 1 => world.kill(n),
-                Event::Return(n) if present(&world, n) => {
+                Event::Die(n) if is_member(&world, n) && world.linked.len() > 1 => world.kill(n),
+                Event::Return(n) if is_member(&world, n) => {
                     world.linked.insert(NodeId(n));
                     world.gone.remove(&NodeId(n));
                 }
-                Event::Drain(n) if present(&world, n) => world.state(n, NodeState::Draining),
-                Event::Leave(n) if present(&world, n) => {
-                    let stay = world.topology.nodes.values()
+                Event::Drain(n) if is_member(&world, n) => world.state(n, NodeState::Draining),
+                Event::Leave(n) if is_member(&world, n) => {
+                    let staying = world.topology.nodes.values()
                         .filter(|m| m.id != NodeId(n) && m.state != NodeState::Leaving).count();
-                    if stay > 0 { world.state(n, NodeState::Leaving); }
+                    if staying > 0 { world.state(n, NodeState::Leaving); }
                 }
                 Event::Step => {
                     for action in world.plan().into_iter().take(1) { world.act(action); }

@@ -157,13 +157,13 @@ impl MembershipPlanner<'_> {
         voters.iter().filter(|n| **n != self.me).find_map(|old| {
             let mut others = voters.clone();
             others.remove(old);
-            let beside = |node: &NodeId| crowding(self.locations, *node, &others);
+            let crowding_of = |node: &NodeId| crowding(self.locations, *node, &others);
             let new = self
                 .want
                 .iter()
                 .filter(may_vote)
-                .min_by_key(|n| beside(n))?;
-            (beside(new) < beside(old)).then(|| others.iter().chain([new]).copied().collect())
+                .min_by_key(|n| crowding_of(n))?;
+            (crowding_of(new) < crowding_of(old)).then(|| others.iter().chain([new]).copied().collect())
         })
     }
 
@@ -173,18 +173,18 @@ impl MembershipPlanner<'_> {
         let voters = &self.view.voters;
         let (mut candidates, mut catching_up) = (Vec::new(), 0);
         for node in self.want {
-            let gone = self.gone.contains(node);
-            let class = match (voters.contains(node), self.ready(*node)) {
-                (true, _) if !gone => 0,
+            let is_gone = self.gone.contains(node);
+            let priority = match (voters.contains(node), self.ready(*node)) {
+                (true, _) if !is_gone => 0,
                 (_, true) => 1,
                 (true, _) => 2,
                 (false, false) => {
-                    catching_up += usize::from(!gone);
+                    catching_up += usize::from(!is_gone);
                     continue;
                 }
             };
             candidates.push((
-                class,
+                priority,
                 *node != self.me,
                 !self.linked.contains(node),
                 !self.active.contains(node),
@@ -193,8 +193,8 @@ impl MembershipPlanner<'_> {
         }
         let max = self.voters_max.max(1);
         let size = round_down_to_odd(candidates.len().min(max));
-        let later = round_down_to_odd((candidates.len() + catching_up).min(max));
-        if candidates.is_empty() || (later > size && size < voters.len()) {
+        let eventual_size = round_down_to_odd((candidates.len() + catching_up).min(max));
+        if candidates.is_empty() || (eventual_size > size && size < voters.len()) {
             return None;
         }
         candidates.sort_unstable();

@@ -99,7 +99,7 @@ fn voters(nodes: &[u64]) -> Option<Step> {
 fn a_learner_replaces_a_voter_to_improve_zone_spread() {
     let case = |zones| Case::new(&[1, 2, 3], &[4], &[1, 2, 3, 4]).zones(zones);
     assert_eq!(case("aabc").step(), Some(Step::SetVoters(set(&[1, 3, 4]))));
-    for stays in [
+    for unchanged in [
         case("abca"),
         case("aabb"),
         case("aab"),
@@ -107,7 +107,7 @@ fn a_learner_replaces_a_voter_to_improve_zone_spread() {
         case("aabc").drained(4),
         case("aabc").cut(3),
     ] {
-        assert_eq!(stays.step(), None);
+        assert_eq!(unchanged.step(), None);
     }
 }
 
@@ -131,8 +131,8 @@ fn the_voter_count_stays_odd_as_the_cluster_grows() {
         Case::new(&[1, 2, 3], &[4, 5], &[1, 2, 3, 4, 5]).step(),
         voters(&[1, 2, 3, 4, 5])
     );
-    let six = Case::new(&[1, 2, 3, 4, 5], &[6, 7], &[1, 2, 3, 4, 5, 6, 7]);
-    assert_eq!(six.step(), None, "five at most");
+    let seven = Case::new(&[1, 2, 3, 4, 5], &[6, 7], &[1, 2, 3, 4, 5, 6, 7]);
+    assert_eq!(seven.step(), None, "five at most");
 }
 
 #[test]
@@ -214,11 +214,11 @@ proptest! {
         let view = GroupView {
             leader: Some(me), last: 1000, voters, learners, matched, ..GroupView::default()
         };
-        let wanted = MembershipPlanner {
+        let planner = MembershipPlanner {
             me, view: &view, want: &want, hold: &hold, linked: &linked, gone: &gone,
             active: &active, locations: &Locations::new(), voters_max: 5,
         };
-        match wanted.step() {
+        match planner.step() {
             None => {}
             Some(Step::AddLearner(node)) => prop_assert!(hold.contains(&node) && !all.contains(&node)),
             Some(Step::RemoveLearner(node)) => {

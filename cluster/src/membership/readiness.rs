@@ -40,18 +40,18 @@ pub(super) async fn usable(core: &Core) {
     let mut missing: Vec<GroupId> = (1..=core.meta.topology().data_groups)
         .map(GroupId)
         .collect();
-    let mut progress = Instant::now();
+    let mut progress_at = Instant::now();
     let mut last_progress = None;
     loop {
         let checks = missing.iter().map(|group| check_group(core, *group));
-        let found = futures::future::join_all(checks).await;
-        let lagging: Vec<u64> = found
+        let results = futures::future::join_all(checks).await;
+        let lagging: Vec<u64> = results
             .iter()
             .filter_map(GroupCheck::replica_progress)
             .collect();
-        let before = missing.len();
-        let mut found = found.into_iter();
-        missing.retain(|_| found.next() != Some(GroupCheck::Usable));
+        let missing_before = missing.len();
+        let mut results = results.into_iter();
+        missing.retain(|_| results.next() != Some(GroupCheck::Usable));
         if missing.is_empty() {
             return;
         }
@@ -59,11 +59,11 @@ pub(super) async fn usable(core: &Core) {
             true => PROGRESS_TIMEOUT,
             false => CATCH_UP_TIMEOUT,
         };
-        if missing.len() < before || last_progress.as_ref() != Some(&lagging) {
-            progress = Instant::now();
+        if missing.len() < missing_before || last_progress.as_ref() != Some(&lagging) {
+            progress_at = Instant::now();
             last_progress = Some(lagging);
         }
-        if progress.elapsed() >= timeout {
+        if progress_at.elapsed() >= timeout {
             let groups: Vec<String> = missing.iter().map(GroupId::to_string).collect();
             tracing::warn!(
                 ?groups,

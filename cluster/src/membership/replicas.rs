@@ -31,10 +31,10 @@ pub(super) async fn run(core: Arc<Core>) {
         let topology = core.meta.topology();
         start_replicas(&core, &topology).await;
         announce_founded(&core).await;
-        let mut done = reconcile_members(&core).await;
-        done |= drop_replicas(&core).await;
+        let mut has_changed = reconcile_members(&core).await;
+        has_changed |= drop_replicas(&core).await;
         count_leaderless(&core);
-        if done {
+        if has_changed {
             tokio::time::sleep(RETRY_DELAY).await;
             continue;
         }
@@ -64,12 +64,12 @@ pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
     let missing = groups.filter(|g| core.groups.get(*g).is_none());
     let starts = missing.filter_map(|group| {
         let placement = topology.groups.get(&group);
-        let here = placement.is_some_and(|p| p.replicas.contains(&core.node));
-        let found = placement.is_some_and(|p| !p.formed && p.founder == core.node);
-        (here || stored(core, group)).then_some((group, found))
+        let is_placed_here = placement.is_some_and(|p| p.replicas.contains(&core.node));
+        let is_founder = placement.is_some_and(|p| !p.formed && p.founder == core.node);
+        (is_placed_here || stored(core, group)).then_some((group, is_founder))
     });
-    let starts = starts.map(|(group, found)| async move {
-        let result = if found && !stored(core, group) {
+    let starts = starts.map(|(group, is_founder)| async move {
+        let result = if is_founder && !stored(core, group) {
             found_group(core, group).await
         } else {
             core.data.start(group, StartMode::Wait).await.map(drop)
@@ -149,7 +149,7 @@ async fn reconcile_members(core: &Core) -> bool {
         let group = core.groups.get(*id)?;
         let view = group.view();
         let want: BTreeSet<NodeId> = placement.replicas.iter().copied().collect();
-        let wanted = MembershipPlanner {
+        let planner = MembershipPlanner {
             me: core.node,
             view: &view,
             want: &want,
@@ -161,18 +161,18 @@ async fn reconcile_members(core: &Core) -> bool {
             locations: &Locations::new(),
             voters_max: want.len(),
         };
-        let step = wanted.step()?;
+        let step = planner.step()?;
         let remaining = remaining(&view, &step, &linked);
         // Wait until the remaining replicas have the live state, or removing a replica could lose it.
-        let safe = remaining.is_none_or(|remaining| core.live.can_rely_on(*id, &remaining));
-        safe.then_some((*id, group, step))
+        let is_safe = remaining.is_none_or(|remaining| core.live.can_rely_on(*id, &remaining));
+        is_safe.then_some((*id, group, step))
     });
     let steps: Vec<_> = steps.collect();
     let results = steps
         .iter()
         .map(|(id, group, step)| controller::take_step(core, *id, group, step.clone()));
     let results = futures::future::join_all(results).await;
-    results.into_iter().any(|done| done)
+    results.into_iter().any(|succeeded| succeeded)
 }
 
 /// The reachable voters that remain after a step that removes a member. `None` for other steps.
@@ -216,7 +216,7 @@ async fn drop_replicas(core: &Core) -> bool {
         return false;
     }
     let topology = core.meta.topology();
-    let mut done = false;
+    let mut has_changed = false;
     for group in candidates {
         let is_removed = views.get(&group).is_some_and(|v| {
             !v.changing && !v.voters.contains(&core.node) && !v.learners.contains(&core.node)
@@ -227,12 +227,12 @@ async fn drop_replicas(core: &Core) -> bool {
         match core.data.remove(group).await {
             Ok(()) => {
                 tracing::info!(%group, "deleted the replica of a group that moved to other nodes");
-                done = true;
+                has_changed = true;
             }
             Err(error) => tracing::warn!(%group, %error, "cannot delete an unneeded replica"),
         }
     }
-    done
+    has_changed
 }
 
 fn count_leaderless(core: &Core) {

@@ -52,14 +52,14 @@ impl SeedSearch {
         stop: watch::Receiver<bool>,
     ) -> Self {
         let seen = Arc::<Mutex<SearchResult>>::default();
-        let (announce, rounds) = watch::channel(0);
+        let (round_counter, rounds) = watch::channel(0);
         let count = seeds.len();
         let state = Arc::clone(&seen);
         tokio::spawn(async move {
-            let mut ended = stop.clone();
+            let mut stop_signal = stop.clone();
             tokio::select! {
-                () = search(mesh, seeds, idle, state, announce) => {}
-                _ = ended.wait_for(|stop| *stop) => {}
+                () = search(mesh, seeds, idle, state, round_counter) => {}
+                _ = stop_signal.wait_for(|stop| *stop) => {}
             }
         });
         Self {
@@ -88,13 +88,13 @@ impl SeedSearch {
 
     /// Another cluster that responds at the seed addresses, if no member of this node's own cluster does.
     pub(super) fn foreign(&self, own: ClusterId) -> Option<(String, String)> {
-        let seen = self.seen.lock();
-        if seen.clusters.values().any(|(_, cluster)| *cluster == own) {
+        let result = self.seen.lock();
+        if result.clusters.values().any(|(_, cluster)| *cluster == own) {
             return None;
         }
-        let named = seen.clusters.values().next();
+        let named = result.clusters.values().next();
         let named = named.map(|(name, cluster)| (name.clone(), format!("cluster {cluster}")));
-        let unnamed = || Some((seen.foreign.clone()?, "another one".to_owned()));
+        let unnamed = || Some((result.foreign.clone()?, "another one".to_owned()));
         named.or_else(unnamed)
     }
 }
@@ -104,46 +104,46 @@ async fn search(
     seeds: Vec<Seed>,
     mut idle: watch::Receiver<bool>,
     state: Arc<Mutex<SearchResult>>,
-    announce: watch::Sender<u64>,
+    round_counter: watch::Sender<u64>,
 ) {
-    let (mut pause, longest) = ROUND_DELAY;
+    let (mut pause, max_pause) = ROUND_DELAY;
     loop {
         if idle.wait_for(|idle| !*idle).await.is_err() {
             return;
         }
-        let mut seen = round(&mesh, &seeds).await;
-        for failure in &seen.failures {
+        let mut result = round(&mesh, &seeds).await;
+        for failure in &result.failures {
             tracing::debug!(failure, "a seed did not respond");
         }
-        let found = !seen.peers.is_empty();
-        for peer in &seen.peers {
+        let found_peers = !result.peers.is_empty();
+        for peer in &result.peers {
             // The members are not known yet, so stay linked to every node found.
             mesh.keep_connected(peer.id, &peer.addresses);
         }
-        seen.clusters = std::mem::take(&mut state.lock().clusters);
-        let known = seen.peers.iter();
+        result.clusters = std::mem::take(&mut state.lock().clusters);
+        let known = result.peers.iter();
         let known = known.filter_map(|p| Some((p.id, (p.name.clone(), p.cluster?))));
-        seen.clusters.extend(known);
-        *state.lock() = seen;
-        announce.send_modify(|n| *n += 1);
+        result.clusters.extend(known);
+        *state.lock() = result;
+        round_counter.send_modify(|n| *n += 1);
         tokio::time::sleep(pause).await;
-        pause = if found {
+        pause = if found_peers {
             Duration::from_secs(1)
         } else {
-            (pause * 2).min(longest)
+            (pause * 2).min(max_pause)
         };
     }
 }
 
 async fn round(mesh: &Mesh, seeds: &[Seed]) -> SearchResult {
-    let mut seen = SearchResult::default();
+    let mut result = SearchResult::default();
     let mut addresses = Vec::new();
     for seed in seeds {
         match seed.resolve().await {
             Ok(found) => addresses.extend(found),
             Err(why) => {
-                seen.other_seeds += 1;
-                seen.failures.push(why);
+                result.other_seeds += 1;
+                result.failures.push(why);
             }
         }
     }
@@ -162,17 +162,17 @@ async fn round(mesh: &Mesh, seeds: &[Seed]) -> SearchResult {
                 if !peer.addresses.contains(&address) {
                     peer.addresses.push(address);
                 }
-                seen.other_seeds += 1;
-                seen.peers.push(peer);
+                result.other_seeds += 1;
+                result.peers.push(peer);
             }
             Err(why) => {
-                seen.other_seeds += usize::from(why != DialError::OwnAddress);
+                result.other_seeds += usize::from(why != DialError::OwnAddress);
                 if why == DialError::OtherCluster {
-                    seen.foreign = Some(address.to_string());
+                    result.foreign = Some(address.to_string());
                 }
-                seen.failures.push(format!("{address}: {why}"));
+                result.failures.push(format!("{address}: {why}"));
             }
         }
     }
-    seen
+    result
 }

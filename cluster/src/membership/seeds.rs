@@ -38,22 +38,22 @@ enum Target {
 /// Parses `/ip4|ip6|dns|dns4|dns6/HOST/tcp/PORT`. A trailing `/p2p/…` is ignored, because admission authenticates the
 /// peer, and a member with a new disk has a new key.
 fn target(text: &str) -> Result<Target, String> {
-    let wrong = |why: &str| format!("{text:?} is not a valid member address: {why}");
-    let address = Multiaddr::from_str(text).map_err(|e| wrong(&e.to_string()))?;
+    let invalid = |why: &str| format!("{text:?} is not a valid member address: {why}");
+    let address = Multiaddr::from_str(text).map_err(|e| invalid(&e.to_string()))?;
     let mut parts = address.iter();
     let host = parts.next();
     let Some(Protocol::Tcp(port)) = parts.next() else {
-        return Err(wrong("expected an address such as /ip4/HOST/tcp/PORT"));
+        return Err(invalid("expected an address such as /ip4/HOST/tcp/PORT"));
     };
     match parts.next() {
         None | Some(Protocol::P2p(_)) => {}
-        Some(_) => return Err(wrong("only TCP is supported")),
+        Some(_) => return Err(invalid("only TCP is supported")),
     }
     if parts.next().is_some() {
-        return Err(wrong("unexpected text after the address"));
+        return Err(invalid("unexpected text after the address"));
     }
     if port == 0 {
-        return Err(wrong("port 0"));
+        return Err(invalid("port 0"));
     }
     match host {
         Some(Protocol::Ip4(ip)) => Ok(Target::Socket((IpAddr::V4(ip), port).into())),
@@ -61,7 +61,7 @@ fn target(text: &str) -> Result<Target, String> {
         Some(Protocol::Dns(name)) => Ok(Target::Name(name.into_owned(), port, None)),
         Some(Protocol::Dns4(name)) => Ok(Target::Name(name.into_owned(), port, Some(true))),
         Some(Protocol::Dns6(name)) => Ok(Target::Name(name.into_owned(), port, Some(false))),
-        _ => Err(wrong("expected ip4, ip6, dns, dns4 or dns6")),
+        _ => Err(invalid("expected ip4, ip6, dns, dns4 or dns6")),
     }
 }
 
@@ -73,13 +73,13 @@ impl FromStr for Seed {
             target(text)?;
             return Ok(Self::Address(text.to_owned()));
         }
-        let wrong = || format!("{text:?} is neither a multiaddress nor dns:NAME:PORT");
-        let rest = text.strip_prefix("dns:").ok_or_else(wrong)?;
-        let (name, port) = rest.rsplit_once(':').ok_or_else(wrong)?;
-        let port: u16 = port.parse().map_err(|_| wrong())?;
+        let invalid = || format!("{text:?} is neither a multiaddress nor dns:NAME:PORT");
+        let rest = text.strip_prefix("dns:").ok_or_else(invalid)?;
+        let (name, port) = rest.rsplit_once(':').ok_or_else(invalid)?;
+        let port: u16 = port.parse().map_err(|_| invalid())?;
         let valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if name.is_empty() || name.len() > 253 || !name.chars().all(valid) || port == 0 {
-            return Err(wrong());
+            return Err(invalid());
         }
         Ok(Self::Dns {
             name: name.to_owned(),
@@ -98,18 +98,18 @@ impl Seed {
                 Target::Name(name, port, family) => (name, port, family),
             },
         };
-        let found = tokio::net::lookup_host((name.as_str(), port)).await;
-        let mut found: Vec<SocketAddr> = found
+        let addresses = tokio::net::lookup_host((name.as_str(), port)).await;
+        let mut addresses: Vec<SocketAddr> = addresses
             .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?
             .filter(|a| family.is_none_or(|v4| a.is_ipv4() == v4))
             .collect();
-        found.sort();
-        found.dedup();
-        found.truncate(ADDRESSES_MAX);
-        if found.is_empty() {
+        addresses.sort();
+        addresses.dedup();
+        addresses.truncate(ADDRESSES_MAX);
+        if addresses.is_empty() {
             return Err(format!("{name} has no address"));
         }
-        Ok(found)
+        Ok(addresses)
     }
 }
 
@@ -164,8 +164,8 @@ mod tests {
             ["127.0.0.1:7".parse().unwrap()]
         );
         let seed: Seed = "dns:localhost:7".parse().unwrap();
-        let found = seed.resolve().await.unwrap();
-        assert!(found.iter().all(|a| a.ip().is_loopback() && a.port() == 7));
+        let addresses = seed.resolve().await.unwrap();
+        assert!(addresses.iter().all(|a| a.ip().is_loopback() && a.port() == 7));
         let seed: Seed = "/dns4/localhost/tcp/7".parse().unwrap();
         assert!(seed.resolve().await.unwrap().iter().all(|a| a.is_ipv4()));
         let seed: Seed = "dns:no-such-host.invalid:7".parse().unwrap();

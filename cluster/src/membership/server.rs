@@ -146,8 +146,8 @@ impl MembershipServer {
                 now: Timestamp::now(),
             }),
             (Request::Started(start), Some(core)) => {
-                let noted = move || core.starts.record(from, start, &core.meta.topology());
-                match tokio::task::spawn_blocking(noted).await {
+                let record_start = move || core.starts.record(from, start, &core.meta.topology());
+                match tokio::task::spawn_blocking(record_start).await {
                     Ok(true) => Ok(Response::Done),
                     Ok(false) => Ok(Response::Rejected(
                         "a later start of this node is already known".into(),
@@ -197,14 +197,14 @@ impl MembershipServer {
                 known: core.known_addresses(),
             };
         }
-        let knows = || core.meta.topology().knows(from);
-        let status = if knows() {
+        let is_known = || core.meta.topology().knows(from);
+        let status = if is_known() {
             MemberStatus::Member
         } else {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
             // Check again with confirmed metadata, because the caller may have just been admitted.
             match core.meta.confirm(deadline).await {
-                _ if knows() => MemberStatus::Member,
+                _ if is_known() => MemberStatus::Member,
                 Ok(()) if core.is_complete() => MemberStatus::NotMember,
                 _ => MemberStatus::Unknown,
             }

@@ -12,9 +12,9 @@ use super::{Cluster, ClusterError, replicas};
 use orama_raft::StartMode;
 
 /// Runs the metadata and every data group here.
-pub(super) async fn start(opened: StartingNode) -> Result<Cluster, ClusterError> {
-    let groups = opened.groups.clone();
-    let core = match opened.run_meta(StartMode::Bootstrap).await {
+pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterError> {
+    let groups = starting.groups.clone();
+    let core = match starting.run_meta(StartMode::Bootstrap).await {
         Ok(core) => core,
         Err(error) => return Err(error),
     };
@@ -37,8 +37,8 @@ pub(super) async fn start(opened: StartingNode) -> Result<Cluster, ClusterError>
 async fn initialize(core: &Core) -> Result<(), ClusterError> {
     let topology = core.meta.topology();
     let voters = core.meta_group.view().voters;
-    let others = topology.nodes.keys().any(|n| *n != core.node);
-    if others || voters.iter().any(|n| *n != core.node) {
+    let has_other_members = topology.nodes.keys().any(|n| *n != core.node);
+    if has_other_members || voters.iter().any(|n| *n != core.node) {
         return Err(ClusterError::Settings(format!(
             "this node belongs to a cluster of {}: it needs the cluster secret and a mesh",
             topology.nodes.len().max(voters.len())
@@ -94,8 +94,8 @@ async fn initialize(core: &Core) -> Result<(), ClusterError> {
     }
     // The commands reach the log in this order, and each depends on the previous command.
     let proposals = commands.into_iter().map(|command| core.propose(command));
-    for done in futures::future::join_all(proposals).await {
-        done.map_err(storage)?;
+    for result in futures::future::join_all(proposals).await {
+        result.map_err(storage)?;
     }
     Ok(())
 }

@@ -19,8 +19,8 @@ use crate::pubsub::PubSub;
 use orama_mesh::{Mesh, MeshError, MeshOptions, NodeKey};
 use orama_raft::{GroupOptions, Groups, OpenFault, Paths, StartMode, StorageFault};
 
-pub(super) fn storage(what: impl ToString) -> ClusterError {
-    ClusterError::Storage(what.to_string())
+pub(super) fn storage(message: impl ToString) -> ClusterError {
+    ClusterError::Storage(message.to_string())
 }
 
 pub(super) fn open_error(fault: OpenFault) -> ClusterError {
@@ -34,7 +34,7 @@ pub(super) fn open_error(fault: OpenFault) -> ClusterError {
 }
 
 fn check(options: &ClusterOptions) -> Result<(), ClusterError> {
-    let settings = |what: &str| Err(ClusterError::Settings(what.into()));
+    let settings = |message: &str| Err(ClusterError::Settings(message.into()));
     if options.name.is_empty() || options.name.len() > limits::ADDRESS_MAX_BYTES {
         return settings("the node's name must have 1 to 256 bytes");
     }
@@ -67,18 +67,18 @@ impl StartingNode {
         self.options.worker
     }
 
-    pub(super) async fn run_meta(self, begin: StartMode) -> Result<Arc<Core>, ClusterError> {
+    pub(super) async fn run_meta(self, mode: StartMode) -> Result<Arc<Core>, ClusterError> {
         let group_options = GroupOptions {
             snapshot_every: self.options.snapshot_every,
             ready_within: self.options.ready_within,
             heartbeat: self.options.raft_heartbeat,
         };
         let machine = Arc::<MetaMachine>::default();
-        let shared = Arc::clone(&machine) as Arc<dyn orama_raft::Machine>;
-        let shared = orama_raft::Backend::Pairs(shared);
+        let backend = Arc::clone(&machine) as Arc<dyn orama_raft::Machine>;
+        let backend = orama_raft::Backend::Pairs(backend);
         let group = self
             .groups
-            .start(GroupId::META, shared, &group_options, begin)
+            .start(GroupId::META, backend, &group_options, mode)
             .await
             .map_err(open_error)?;
         let meta = MetaStore::new(group.clone(), machine);
@@ -138,18 +138,18 @@ pub(super) async fn start(
     options: ClusterOptions,
     registry: &prometheus::Registry,
 ) -> Result<Cluster, ClusterError> {
-    let home = NodeFiles {
+    let files = NodeFiles {
         dir: dir.path().to_owned(),
         paths: dir.groups(),
         node: dir.node_id(),
         key: options.links.is_some().then(|| dir.key().clone()),
     };
-    start_in(home, options, registry).await
+    start_in(files, options, registry).await
 }
 
 /// Like [`start`], but without a data directory's lock and key file.
 pub(super) async fn start_in(
-    home: NodeFiles,
+    files: NodeFiles,
     options: ClusterOptions,
     registry: &prometheus::Registry,
 ) -> Result<Cluster, ClusterError> {
@@ -158,7 +158,7 @@ pub(super) async fn start_in(
         paths,
         node,
         key,
-    } = home;
+    } = files;
     check(&options)?;
     let metrics_error = |e: prometheus::Error| ClusterError::Mesh(MeshError::Metrics(e));
     let metrics = Metrics::register(registry).map_err(metrics_error)?;
@@ -198,7 +198,7 @@ pub(super) async fn start_in(
         true => Starts::uncounted(&dir, node),
         false => Starts::count(&dir, node),
     });
-    let opened = StartingNode {
+    let starting = StartingNode {
         starts: starts.await.map_err(storage)?,
         node,
         groups: groups.clone(),
@@ -209,8 +209,8 @@ pub(super) async fn start_in(
         registry: registry.clone(),
     };
     let started = match (mesh.clone(), options.links) {
-        (Some(mesh), Some(links)) => networked::start(opened, mesh, links).await,
-        _ => single_node::start(opened).await,
+        (Some(mesh), Some(links)) => networked::start(starting, mesh, links).await,
+        _ => single_node::start(starting).await,
     };
     let started = started.and_then(|cluster| {
         backup_age::register(&cluster.core, registry).map_err(metrics_error)?;

@@ -142,7 +142,7 @@ impl Starts {
 }
 
 fn count(dir: &Path, node: NodeId) -> io::Result<(Start, BTreeMap<NodeId, Start>)> {
-    let (known, before) = match fs::read_to_string(dir.join(NAME)) {
+    let (known, previous_number) = match fs::read_to_string(dir.join(NAME)) {
         Ok(text) => {
             let mut known = parse(&text).ok_or_else(damaged)?;
             let own = known.remove(&node).ok_or_else(damaged)?;
@@ -155,7 +155,7 @@ fn count(dir: &Path, node: NodeId) -> io::Result<(Start, BTreeMap<NodeId, Start>
     let mut mark = [0; 8];
     getrandom::fill(&mut mark)?;
     let own = Start {
-        number: before + 1,
+        number: previous_number + 1,
         mark: u64::from_be_bytes(mark),
     };
     write(dir, node, own, &known)?;
@@ -172,8 +172,8 @@ fn parse(text: &str) -> Option<BTreeMap<NodeId, Start>> {
         let node = NodeId(u64::from_str_radix(words.next()?, 16).ok()?);
         let number = words.next()?.parse().ok()?;
         let mark = words.next()?.parse().ok()?;
-        let ends = words.next().is_none();
-        ends.then_some((node, Start { number, mark }))
+        let is_at_end = words.next().is_none();
+        is_at_end.then_some((node, Start { number, mark }))
     };
     text.lines().map(line).collect()
 }

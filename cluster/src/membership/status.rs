@@ -16,7 +16,7 @@ use orama_raft::GroupView;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The groups that run here, `meta` first.
-fn own(core: &Core) -> Vec<(GroupId, GroupView)> {
+fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
     let groups = (1..=core.meta.topology().data_groups).map(GroupId);
     let data = groups.filter_map(|g| Some((g, core.groups.get(g)?.view())));
     [(GroupId::META, core.meta_group.view())]
@@ -27,8 +27,8 @@ fn own(core: &Core) -> Vec<(GroupId, GroupView)> {
 
 /// The same views in their wire format.
 pub(super) fn own_views(core: &Core) -> Vec<(GroupId, View)> {
-    let own = own(core).into_iter();
-    own.map(|(group, view)| (group, view.into())).collect()
+    let local_views = local_views(core).into_iter();
+    local_views.map(|(group, view)| (group, view.into())).collect()
 }
 
 /// Collects each member's view of each group, and the members that did not respond.
@@ -52,12 +52,12 @@ async fn gather(
     });
     let responses = futures::future::join_all(responses).await;
     let mut silent = BTreeSet::new();
-    let own = own(core).into_iter();
-    let mut views: Vec<_> = own.map(|(g, v)| (core.node, g, v)).collect();
+    let local_views = local_views(core).into_iter();
+    let mut views: Vec<_> = local_views.map(|(g, v)| (core.node, g, v)).collect();
     for (node, response) in others.into_iter().zip(responses) {
         match response {
-            Some(Response::Views(theirs)) => {
-                views.extend(theirs.into_iter().map(|(g, v)| (node, g, v.into())));
+            Some(Response::Views(peer_views)) => {
+                views.extend(peer_views.into_iter().map(|(g, v)| (node, g, v.into())));
             }
             _ => {
                 silent.insert(node);
@@ -72,10 +72,10 @@ fn best(views: Vec<(NodeId, GroupId, GroupView)>) -> BTreeMap<GroupId, (NodeId, 
     let mut best: BTreeMap<GroupId, (NodeId, GroupView)> = BTreeMap::new();
     let rank = |node: NodeId, v: &GroupView| (v.leader == Some(node), v.term, v.applied);
     for (node, group, view) in views {
-        let better = best
+        let is_better = best
             .get(&group)
-            .is_none_or(|(other, present)| rank(node, &view) > rank(*other, present));
-        if better {
+            .is_none_or(|(other, current)| rank(node, &view) > rank(*other, current));
+        if is_better {
             best.insert(group, (node, view));
         }
     }

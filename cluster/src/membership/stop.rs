@@ -46,9 +46,9 @@ pub(super) async fn hand_over_all(core: &Core) {
     if linked.len() < 2 {
         return;
     }
-    let fit = network_health::may_lead(core, &topology);
+    let may_lead = network_health::may_lead(core, &topology);
     let ids = (0..=topology.data_groups).map(GroupId);
-    let moves = ids.filter_map(|id| {
+    let transfers = ids.filter_map(|id| {
         let group = replicas::running(core, id)?;
         let view = group.view();
         let successors = view.voters.iter().filter(|n| {
@@ -56,7 +56,7 @@ pub(super) async fn hand_over_all(core: &Core) {
         });
         let successor = successors.min_by_key(|n| {
             let state = topology.nodes.get(n).map(|m| m.state);
-            (state != Some(NodeState::Active), !fit.contains(n), **n)
+            (state != Some(NodeState::Active), !may_lead.contains(n), **n)
         })?;
         let successor = *successor;
         (view.leader == Some(core.node)).then_some(async move {
@@ -69,6 +69,6 @@ pub(super) async fn hand_over_all(core: &Core) {
             }
         })
     });
-    let moves = futures::future::join_all(moves);
-    let _ = tokio::time::timeout(HAND_OVER_TIMEOUT, moves).await;
+    let transfers = futures::future::join_all(transfers);
+    let _ = tokio::time::timeout(HAND_OVER_TIMEOUT, transfers).await;
 }

@@ -50,10 +50,10 @@ pub(super) async fn admit(core: &Core, from: NodeId, worker: Member) -> Response
         tracing::warn!(node = %from, name = worker.name, why, "rejected a worker's request to join");
         return Response::Rejected(why);
     }
-    let (name, known) = (worker.name.clone(), topology.workers.get(&from));
+    let (name, existing) = (worker.name.clone(), topology.workers.get(&from));
     let record = Member {
         state: NodeState::Active,
-        joined_at: known.map_or_else(Timestamp::now, |known| known.joined_at),
+        joined_at: existing.map_or_else(Timestamp::now, |existing| existing.joined_at),
         ..worker
     };
     match core
@@ -121,7 +121,7 @@ pub(super) async fn remove_unreachable(core: &Core, topology: &Topology) -> bool
         workers.filter(|n| !linked.contains(n) && core.unreachable_for(*n) >= REMOVE_AFTER);
     let removed = silent.map(|node| remove(core, node));
     let removed = futures::future::join_all(removed).await;
-    removed.into_iter().any(|done| done)
+    removed.into_iter().any(|was_removed| was_removed)
 }
 
 /// Removes a worker that announced its shutdown. Only the leader acts on the announcement.

@@ -74,7 +74,7 @@ pub(super) fn apply(
     match applier.run(envelope.command) {
         Ok(reply) => Ok(reply),
         Err(ApplyError::Rejected(rejection)) => Ok(MetaResponse::Rejected(rejection)),
-        Err(ApplyError::Fault(what)) => Err(what),
+        Err(ApplyError::Fault(message)) => Err(message),
     }
 }
 
@@ -124,8 +124,8 @@ impl Applier<'_> {
             MetaCommand::RewrapPlatformKeys { replaces, sealed } => {
                 match self.catalog.platform.as_deref() {
                     None => return Err(missing("platform keys", "cluster")),
-                    Some(present) if *present == sealed => return Ok(MetaResponse::Unchanged),
-                    Some(present) if *present != replaces => return Err(conflict("platform keys")),
+                    Some(current) if *current == sealed => return Ok(MetaResponse::Unchanged),
+                    Some(current) if *current != replaces => return Err(conflict("platform keys")),
                     Some(_) => {}
                 }
                 put(self.changes, keys::PLATFORM.to_vec(), &sealed)?;

@@ -37,14 +37,14 @@ impl Catalog {
 
 impl Applier<'_> {
     pub(super) fn run_audited(self, command: MetaCommand, mut record: AuditRecord) -> Outcome {
-        let before = self.catalog.namespace_created_at(&record);
+        let created_at_before = self.catalog.namespace_created_at(&record);
         let applier = Applier {
             catalog: &mut *self.catalog,
             at: self.at,
             changes: &mut *self.changes,
         };
         let response = applier.run(command)?;
-        let created_at = before.or_else(|| self.catalog.namespace_created_at(&record));
+        let created_at = created_at_before.or_else(|| self.catalog.namespace_created_at(&record));
         record.namespace_created_at = created_at.unwrap_or_default();
         let outbox = &mut self.catalog.outbox;
         for record in record.for_response(&response) {

@@ -112,7 +112,7 @@ impl Catalog {
     /// Reads a stored state.
     pub(super) fn load(pairs: &mut dyn Iterator<Item = (&[u8], &[u8])>) -> Result<Self, String> {
         let mut catalog = Self::default();
-        let mut later = Vec::new();
+        let mut deferred = Vec::new();
         let mut topology = Topology::default();
         for (key, value) in pairs {
             match keys::decode(key, value)? {
@@ -145,13 +145,13 @@ impl Catalog {
                     catalog.outbox.records.insert(position, record.into());
                 }
                 Item::AuditDrained(position) => catalog.outbox.drained = position,
-                other => later.push(other),
+                other => deferred.push(other),
             }
         }
         catalog.topology = Arc::new(topology);
         // All namespaces are loaded by now. In key order, names precede their versions, and versions precede their
         // options.
-        for item in later {
+        for item in deferred {
             catalog.insert_into_namespace(item)?;
         }
         catalog.index_domains();

@@ -33,8 +33,8 @@ impl Applier<'_> {
             namespace, name, ..
         }) = &deploy
         else {
-            let what = format!("{} deploys nothing", super::command_name(&deploy));
-            return Err(ApplyError::Fault(what));
+            let message = format!("{} deploys nothing", super::command_name(&deploy));
+            return Err(ApplyError::Fault(message));
         };
         let (namespace, name) = (namespace.clone(), name.clone());
         if let Some(wanted) = &triggers {
@@ -63,7 +63,7 @@ impl Applier<'_> {
                 return Err(conflict(&format!("function {name}")));
             }
         }
-        let (before, unchanged) = (contents.clone(), self.changes.len());
+        let (old_contents, old_changes_len) = (contents.clone(), self.changes.len());
         let mut versions = Vec::with_capacity(commands.len());
         for command in commands {
             let applier = Applier {
@@ -75,8 +75,8 @@ impl Applier<'_> {
                 Ok(MetaResponse::Version(version)) => versions.push(*version),
                 Ok(_) => {}
                 Err(error) => {
-                    self.catalog.namespaces.insert(namespace.clone(), before);
-                    self.changes.truncate(unchanged);
+                    self.catalog.namespaces.insert(namespace.clone(), old_contents);
+                    self.changes.truncate(old_changes_len);
                     return Err(error);
                 }
             }
@@ -103,19 +103,19 @@ impl Applier<'_> {
             } => {
                 spec.options = options.unwrap_or_default();
                 let contents = self.namespace_mut(&namespace)?;
-                let known = contents.functions.get(&name);
-                if known.is_none_or(|f| f.versions.is_empty()) {
+                let existing = contents.functions.get(&name);
+                if existing.is_none_or(|f| f.versions.is_empty()) {
                     let (count, max) = (
                         contents.deployed_functions().count(),
                         limits::FUNCTIONS_PER_NAMESPACE,
                     );
                     check_limit("functions of a namespace", count, max)?;
                 }
-                let record = match known {
+                let record = match existing {
                     Some(function) => function.record.clone(),
                     None => {
-                        let what = "function names a namespace ever used";
-                        check_limit(what, contents.functions.len(), NAMES_PER_NAMESPACE)?;
+                        let limit_name = "function names a namespace ever used";
+                        check_limit(limit_name, contents.functions.len(), NAMES_PER_NAMESPACE)?;
                         NameRecord {
                             function_id: new_function_id,
                             next_version: 1,

@@ -194,93 +194,93 @@ fn split<T>(rest: &[u8], parse: impl Fn(&str) -> Option<T>) -> Option<(Namespace
 /// # Errors
 /// The message names the key, never the value.
 pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
-    let shown = || String::from_utf8_lossy(key).replace('\0', "/");
-    let wrong = || format!("the key {:?} is not known", shown());
-    let bad = |e: String| format!("the value of {:?}: {e}", shown());
-    let (tag, rest) = key.split_first().ok_or_else(wrong)?;
+    let key_text = || String::from_utf8_lossy(key).replace('\0', "/");
+    let unknown_key = || format!("the key {:?} is not known", key_text());
+    let bad_value = |e: String| format!("the value of {:?}: {e}", key_text());
+    let (tag, rest) = key.split_first().ok_or_else(unknown_key)?;
     match tag {
-        b'p' if rest.is_empty() => value(bytes).map(Item::Platform).map_err(bad),
+        b'p' if rest.is_empty() => value(bytes).map(Item::Platform).map_err(bad_value),
         b'n' | b'q' => {
-            let name = std::str::from_utf8(rest).map_err(|_| wrong())?;
-            let name = Namespace::parse(name).map_err(|_| wrong())?;
+            let name = std::str::from_utf8(rest).map_err(|_| unknown_key())?;
+            let name = Namespace::parse(name).map_err(|_| unknown_key())?;
             Ok(match tag {
-                b'n' => Item::Namespace(name, value(bytes).map_err(bad)?),
-                _ => Item::Group(name, value(bytes).map_err(bad)?),
+                b'n' => Item::Namespace(name, value(bytes).map_err(bad_value)?),
+                _ => Item::Group(name, value(bytes).map_err(bad_value)?),
             })
         }
-        b'h' if rest.is_empty() => value(bytes).map(Item::AddedGroups).map_err(bad),
-        b'b' if rest.is_empty() => value(bytes).map(Item::NewestDeleted).map_err(bad),
-        b'l' if rest.is_empty() => value(bytes).map(Item::DefaultLimits).map_err(bad),
+        b'h' if rest.is_empty() => value(bytes).map(Item::AddedGroups).map_err(bad_value),
+        b'b' if rest.is_empty() => value(bytes).map(Item::NewestDeleted).map_err(bad_value),
+        b'l' if rest.is_empty() => value(bytes).map(Item::DefaultLimits).map_err(bad_value),
         b'c' => {
             let (namespace, name) =
-                split(rest, |text| FunctionName::parse(text).ok()).ok_or_else(wrong)?;
-            Ok(Item::Name(namespace, name, value(bytes).map_err(bad)?))
+                split(rest, |text| FunctionName::parse(text).ok()).ok_or_else(unknown_key)?;
+            Ok(Item::Name(namespace, name, value(bytes).map_err(bad_value)?))
         }
         b'f' => {
-            let item: FunctionVersion = value(bytes).map_err(bad)?;
+            let item: FunctionVersion = value(bytes).map_err(bad_value)?;
             if version(&item.namespace, &item.name, item.version) != key {
-                return Err(bad("it belongs to another key".into()));
+                return Err(bad_value("it belongs to another key".into()));
             }
             Ok(Item::Version(Box::new(item)))
         }
         b'k' => {
-            let item: ApiKeyRecord = value(bytes).map_err(bad)?;
+            let item: ApiKeyRecord = value(bytes).map_err(bad_value)?;
             if api_key(&item.namespace, &item.id) != key {
-                return Err(bad("it belongs to another key".into()));
+                return Err(bad_value("it belongs to another key".into()));
             }
             Ok(Item::Key(item))
         }
         b's' => {
             let (namespace, name) =
-                split(rest, |text| SecretName::parse(text).ok()).ok_or_else(wrong)?;
-            Ok(Item::Secret(namespace, name, value(bytes).map_err(bad)?))
+                split(rest, |text| SecretName::parse(text).ok()).ok_or_else(unknown_key)?;
+            Ok(Item::Secret(namespace, name, value(bytes).map_err(bad_value)?))
         }
         b'o' => {
-            let (name, number) = rest.split_last_chunk::<8>().ok_or_else(wrong)?;
-            let name = name.strip_suffix(&[0]).ok_or_else(wrong)?;
+            let (name, number) = rest.split_last_chunk::<8>().ok_or_else(unknown_key)?;
+            let name = name.strip_suffix(&[0]).ok_or_else(unknown_key)?;
             let (namespace, name) =
-                split(name, |text| FunctionName::parse(text).ok()).ok_or_else(wrong)?;
-            let options = FunctionOptions::read(value(bytes).map_err(bad)?);
+                split(name, |text| FunctionName::parse(text).ok()).ok_or_else(unknown_key)?;
+            let options = FunctionOptions::read(value(bytes).map_err(bad_value)?);
             let number = u64::from_be_bytes(*number);
             Ok(Item::Options(namespace, name, number, options))
         }
         b'r' => {
-            let item: TriggerRecord = value(bytes).map_err(bad)?;
+            let item: TriggerRecord = value(bytes).map_err(bad_value)?;
             if trigger(&item.namespace, &item.id) != key {
-                return Err(bad("it belongs to another key".into()));
+                return Err(bad_value("it belongs to another key".into()));
             }
             Ok(Item::Trigger(item))
         }
         b'x' => {
             let (namespace, name) =
-                split(rest, |text| SecretName::parse(text).ok()).ok_or_else(wrong)?;
-            Ok(Item::Setting(namespace, name, value(bytes).map_err(bad)?))
+                split(rest, |text| SecretName::parse(text).ok()).ok_or_else(unknown_key)?;
+            Ok(Item::Setting(namespace, name, value(bytes).map_err(bad_value)?))
         }
-        b't' if rest.is_empty() => value(bytes).map(Item::Topology).map_err(bad),
+        b't' if rest.is_empty() => value(bytes).map(Item::Topology).map_err(bad_value),
         b'm' => {
-            let item: Member = value(bytes).map_err(bad)?;
+            let item: Member = value(bytes).map_err(bad_value)?;
             if member(item.id) != key {
-                return Err(bad("it belongs to another key".into()));
+                return Err(bad_value("it belongs to another key".into()));
             }
             Ok(Item::Member(item))
         }
         b'w' => {
-            let item: Member = value(bytes).map_err(bad)?;
+            let item: Member = value(bytes).map_err(bad_value)?;
             if worker(item.id) != key {
-                return Err(bad("it belongs to another key".into()));
+                return Err(bad_value("it belongs to another key".into()));
             }
             Ok(Item::Worker(item))
         }
         b'g' => {
-            let group: [u8; 4] = rest.try_into().map_err(|_| wrong())?;
+            let group: [u8; 4] = rest.try_into().map_err(|_| unknown_key())?;
             let group = GroupId(u32::from_be_bytes(group));
-            Ok(Item::Placement(group, value(bytes).map_err(bad)?))
+            Ok(Item::Placement(group, value(bytes).map_err(bad_value)?))
         }
         b'a' => {
-            let position = u64::from_be_bytes(rest.try_into().map_err(|_| wrong())?);
-            Ok(Item::AuditRecord(position, value(bytes).map_err(bad)?))
+            let position = u64::from_be_bytes(rest.try_into().map_err(|_| unknown_key())?);
+            Ok(Item::AuditRecord(position, value(bytes).map_err(bad_value)?))
         }
-        b'd' if rest.is_empty() => value(bytes).map(Item::AuditDrained).map_err(bad),
-        _ => Err(wrong()),
+        b'd' if rest.is_empty() => value(bytes).map(Item::AuditDrained).map_err(bad_value),
+        _ => Err(unknown_key()),
     }
 }

@@ -83,9 +83,9 @@ impl Applier<'_> {
     }
 
     pub(super) fn create_key(&mut self, key: ApiKeyRecord) -> Outcome {
-        let taken = self.catalog.keys_by_hash.contains_key(&key.hash);
+        let is_hash_taken = self.catalog.keys_by_hash.contains_key(&key.hash);
         let contents = self.namespace_mut(&key.namespace)?;
-        if taken || contents.keys.contains_key(&key.id) {
+        if is_hash_taken || contents.keys.contains_key(&key.id) {
             return Err(exists("API key", &key.id));
         }
         let count = contents.keys.len();

@@ -219,17 +219,17 @@ impl MetaStore {
         namespace: &Namespace,
         function: Option<&FunctionName>,
     ) -> Vec<Arc<Trigger>> {
-        let mut found = self.read(|c| {
+        let mut triggers = self.read(|c| {
             let contents = c.namespaces.get(namespace);
             let all = contents.into_iter().flat_map(|s| s.triggers.values());
             let wanted = all.filter(|t| function.is_none_or(|f| t.record.function == *f));
             wanted.cloned().collect::<Vec<_>>()
         });
-        found.sort_by(|a, b| {
+        triggers.sort_by(|a, b| {
             let order = |t: &Trigger| (t.record.created_at, t.record.id.clone());
             order(a).cmp(&order(b))
         });
-        found
+        triggers
     }
 
     /// The triggers whose pattern matches a topic.
@@ -285,8 +285,8 @@ impl MetaStore {
         self.read(|c| {
             let contents = c.namespaces.get(namespace);
             let mut functions = contents.into_iter().flat_map(|s| s.functions.values());
-            let has = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
-            functions.any(|f| f.versions.values().any(has))
+            let uses_module = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
+            functions.any(|f| f.versions.values().any(uses_module))
         })
     }
 

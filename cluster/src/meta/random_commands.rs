@@ -76,15 +76,15 @@ fn functions() -> impl Strategy<Value = FunctionName> {
 /// Commands that create a version, with options and triggers.
 fn deploys_with(namespace: Namespace) -> impl Strategy<Value = MetaCommand> {
     let triggers = prop::option::of(prop::collection::vec(source(), 0..3));
-    let back = prop::option::weighted(0.3, 1u64..6);
-    (functions(), any::<u8>(), any::<bool>(), back, triggers).prop_map(
-        move |(name, n, raw, back, triggers)| {
-            let named = |(at, source)| NewTrigger {
+    let rollback_to = prop::option::weighted(0.3, 1u64..6);
+    (functions(), any::<u8>(), any::<bool>(), rollback_to, triggers).prop_map(
+        move |(name, n, raw, rollback_to, triggers)| {
+            let new_trigger = |(at, source)| NewTrigger {
                 id: format!("{namespace}-{name}-{n}-{at}"),
                 source,
             };
             MetaCommand::DeployFunctionWith {
-                deploy: Box::new(match back {
+                deploy: Box::new(match rollback_to {
                     None => deploy(&namespace, &name, n),
                     Some(to) => MetaCommand::RollbackFunction {
                         namespace: namespace.clone(),
@@ -98,7 +98,7 @@ fn deploys_with(namespace: Namespace) -> impl Strategy<Value = MetaCommand> {
                     false => String::new(),
                 },
                 triggers: triggers
-                    .map(|sources| sources.into_iter().enumerate().map(named).collect()),
+                    .map(|sources| sources.into_iter().enumerate().map(new_trigger).collect()),
             }
         },
     )

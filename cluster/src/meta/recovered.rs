@@ -15,13 +15,13 @@ use super::keys::{self, TopologyRecord};
 use super::restore::PAUSED;
 
 /// Gives the cluster a new id, which excludes the lost members, and makes this node the only member, with all groups.
-/// Groups that are not in `here` restart empty. All namespaces are paused, because nodes of the old cluster may still
-/// run their schedules and events.
+/// Groups that are not in `available_groups` restart empty. All namespaces are paused, because nodes of the old cluster
+/// may still run their schedules and events.
 pub(crate) fn single_node_metadata(
     pairs: Manifest,
     node: NodeId,
     cluster: ClusterId,
-    here: &BTreeSet<GroupId>,
+    available_groups: &BTreeSet<GroupId>,
 ) -> Result<Manifest, String> {
     let catalog = Catalog::load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))?;
     let topology = &catalog.topology;
@@ -34,8 +34,8 @@ pub(crate) fn single_node_metadata(
         first_voters: 1,
         epoch: topology.epoch.saturating_add(1),
     };
-    let ours = |key: &[u8]| matches!(key.first(), Some(b't' | b'm' | b'w' | b'g'));
-    let others = pairs.into_iter().filter(|(key, _)| !ours(key));
+    let is_topology_key = |key: &[u8]| matches!(key.first(), Some(b't' | b'm' | b'w' | b'g'));
+    let others = pairs.into_iter().filter(|(key, _)| !is_topology_key(key));
     let mut pairs: BTreeMap<_, _> = others.collect();
     pairs.insert(keys::TOPOLOGY.to_vec(), keys::encode(&record)?);
     pairs.insert(keys::member(node), keys::encode(&member)?);
@@ -43,7 +43,7 @@ pub(crate) fn single_node_metadata(
         let placement = Placement {
             replicas: vec![node],
             founder: node,
-            formed: here.contains(&group),
+            formed: available_groups.contains(&group),
         };
         pairs.insert(keys::placement(group), keys::encode(&placement)?);
     }

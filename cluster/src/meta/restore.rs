@@ -79,8 +79,8 @@ impl MetaStore {
     }
 }
 
-fn values(of: &BTreeMap<SecretName, Arc<SealedValue>>) -> Vec<(SecretName, SealedValue)> {
-    let values = of.iter();
+fn values(map: &BTreeMap<SecretName, Arc<SealedValue>>) -> Vec<(SecretName, SealedValue)> {
+    let values = map.iter();
     values
         .map(|(name, value)| (name.clone(), (**value).clone()))
         .collect()
@@ -104,23 +104,23 @@ pub(super) fn version(
     next_version: u64,
     changes: &mut Vec<Change>,
 ) -> Outcome {
-    let known = contents.functions.get(&version.name);
-    let record = match known {
+    let existing = contents.functions.get(&version.name);
+    let record = match existing {
         Some(function) if function.versions.contains_key(&version.version) => {
             let name = format!("{}@{}", version.name, version.version);
             return Err(exists("version", name));
         }
         Some(function) => function.record.clone(),
         None => {
-            let what = "function names a namespace ever used";
-            check_limit(what, contents.functions.len(), NAMES_PER_NAMESPACE)?;
+            let limit_name = "function names a namespace ever used";
+            check_limit(limit_name, contents.functions.len(), NAMES_PER_NAMESPACE)?;
             NameRecord {
                 function_id: version.function_id.clone(),
                 next_version: 1,
             }
         }
     };
-    if known.is_none_or(|function| function.versions.is_empty()) {
+    if existing.is_none_or(|function| function.versions.is_empty()) {
         let (count, max) = (
             contents.deployed_functions().count(),
             limits::FUNCTIONS_PER_NAMESPACE,

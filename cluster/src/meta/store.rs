@@ -23,7 +23,7 @@ pub struct MetaStore {
     group: Group,
     machine: Arc<MetaMachine>,
     /// Set if this store opened the groups itself, and so must shut them down.
-    own: Option<Groups>,
+    owned_groups: Option<Groups>,
 }
 
 impl MetaStore {
@@ -57,12 +57,12 @@ impl MetaStore {
             ready_within: options.ready_within,
             heartbeat: orama_raft::HEARTBEAT_DEFAULT,
         };
-        let shared = Backend::Pairs(Arc::clone(&machine) as Arc<dyn Machine>);
+        let backend = Backend::Pairs(Arc::clone(&machine) as Arc<dyn Machine>);
         let groups = Groups::open(paths, node, None, metrics)
             .await
             .map_err(|fault| OpenError::Storage(fault.to_string()))?;
         let group = match groups
-            .start(GroupId::META, shared, &options, StartMode::Bootstrap)
+            .start(GroupId::META, backend, &options, StartMode::Bootstrap)
             .await
         {
             Ok(group) => group,
@@ -77,7 +77,7 @@ impl MetaStore {
         Ok(Self {
             group,
             machine,
-            own: Some(groups),
+            owned_groups: Some(groups),
         })
     }
 
@@ -86,7 +86,7 @@ impl MetaStore {
         Self {
             group,
             machine,
-            own: None,
+            owned_groups: None,
         }
     }
 
@@ -98,16 +98,16 @@ impl MetaStore {
         command: MetaCommand,
     ) -> Result<MetaResponse, ProposeError> {
         let name = command_name(&command);
-        let since = command.since();
+        let min_release = command.since();
         let has_older_worker = || {
             let topology = self.topology();
             let mut workers = topology.workers.values();
-            workers.any(|worker| Release::from_version(&worker.version) < since)
+            workers.any(|worker| Release::from_version(&worker.version) < min_release)
         };
-        if (since > Release::FIRST && !self.topology().members_support(since))
+        if (min_release > Release::FIRST && !self.topology().members_support(min_release))
             || (command.needs_upgraded_workers() && has_older_worker())
         {
-            return Err(ProposeError::UpgradeRequired(since));
+            return Err(ProposeError::UpgradeRequired(min_release));
         }
         let envelope = MetaEnvelope {
             request_id: request_id.clone(),
@@ -190,7 +190,7 @@ impl MetaStore {
 
     /// Stops the group and flushes.
     pub async fn shutdown(&self) {
-        match &self.own {
+        match &self.owned_groups {
             Some(groups) => groups.shutdown().await,
             None => self.group.shutdown().await,
         }

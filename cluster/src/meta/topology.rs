@@ -84,12 +84,12 @@ fn depends_on(placement: &Placement, node: NodeId) -> bool {
 }
 
 fn check_sizes(member: &Member) -> Result<(), ApplyError> {
-    let bytes =
+    let check_length =
         |what: &str, text: &str| check_limit(what, text.len(), limits::ADDRESS_MAX_BYTES + 1);
-    bytes("bytes of a member's name", &member.name)?;
-    bytes("bytes of a member's version", &member.version)?;
+    check_length("bytes of a member's name", &member.name)?;
+    check_length("bytes of a member's version", &member.version)?;
     for address in &member.addresses {
-        bytes("bytes of an address", address)?;
+        check_length("bytes of an address", address)?;
     }
     let count = member.addresses.len();
     check_limit(
@@ -165,8 +165,8 @@ impl Draft {
     ) -> Result<bool, ApplyError> {
         self.require_cluster()?;
         check_sizes(&member)?;
-        let known = self.topology.nodes.get(&member.id);
-        if replaces == Some(member.id) && known.is_none() {
+        let existing = self.topology.nodes.get(&member.id);
+        if replaces == Some(member.id) && existing.is_none() {
             return Err(missing("member", member.id));
         }
         // If the old member is missing, an earlier attempt of this join has replaced it.
@@ -184,13 +184,13 @@ impl Draft {
         if name_is_taken {
             return Err(exists("member", &member.name));
         }
-        match known {
-            Some(known) => {
+        match existing {
+            Some(existing) => {
                 // Keep the stored state, because a node that updates its own record may not know yet that it is
                 // draining.
-                member.state = known.state;
-                member.joined_at = known.joined_at;
-                if replaced.is_none() && *known == member {
+                member.state = existing.state;
+                member.joined_at = existing.joined_at;
+                if replaced.is_none() && *existing == member {
                     return Ok(false);
                 }
             }
@@ -271,7 +271,7 @@ impl Draft {
         }
         let workers = &mut self.topology.workers;
         match workers.get(&worker.id) {
-            Some(known) if *known == worker => return Ok(false),
+            Some(existing) if *existing == worker => return Ok(false),
             Some(_) => {}
             None => check_limit("workers", workers.len(), limits::WORKERS_MAX)?,
         }
@@ -281,11 +281,11 @@ impl Draft {
     }
 
     fn remove_worker(&mut self, node: NodeId) -> bool {
-        let known = self.topology.workers.remove(&node).is_some();
-        if known {
+        let existed = self.topology.workers.remove(&node).is_some();
+        if existed {
             remove(&mut self.changes, keys::worker(node));
         }
-        known
+        existed
     }
 
     fn place(
@@ -298,8 +298,8 @@ impl Draft {
         if group == GroupId::META || group.0 > topology.data_groups {
             return Err(missing("data group", group.0));
         }
-        let before = topology.groups.get(&group);
-        if before == Some(&placement) {
+        let current = topology.groups.get(&group);
+        if current == Some(&placement) {
             return Ok(false);
         }
         if epoch != topology.epoch {
@@ -321,12 +321,12 @@ impl Draft {
         if !(placement.formed || placement.replicas.contains(&founder)) {
             return Err(conflict("founder"));
         }
-        if let Some(before) = before {
+        if let Some(current) = current {
             // The founder may change only if it is leaving or removed. Otherwise it could return and initialize the
             // group's log a second time.
-            let old = topology.nodes.get(&before.founder);
-            let final_founder = before.formed || old.is_some_and(|m| m.state != NodeState::Leaving);
-            if (before.formed && !placement.formed) || (final_founder && founder != before.founder)
+            let old = topology.nodes.get(&current.founder);
+            let is_founder_fixed = current.formed || old.is_some_and(|m| m.state != NodeState::Leaving);
+            if (current.formed && !placement.formed) || (is_founder_fixed && founder != current.founder)
             {
                 return Err(conflict("founder"));
             }

@@ -14,7 +14,7 @@ pub(super) struct QueueBudget(IntGauge);
 #[derive(Debug)]
 pub(super) struct Reservation {
     bytes: i64,
-    all: IntGauge,
+    total: IntGauge,
 }
 
 impl QueueBudget {
@@ -24,20 +24,20 @@ impl QueueBudget {
 
     /// Whether a message of this length fits in the budget.
     pub(super) fn has_capacity(&self, bytes: usize) -> bool {
-        let held = usize::try_from(self.0.get()).unwrap_or_default();
-        held + bytes <= NODE_BYTES
+        let used = usize::try_from(self.0.get()).unwrap_or_default();
+        used + bytes <= NODE_BYTES
     }
 
     pub(super) fn reserve(&self, bytes: usize) -> Reservation {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         self.0.add(bytes);
-        let all = self.0.clone();
-        Reservation { bytes, all }
+        let total = self.0.clone();
+        Reservation { bytes, total }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.all.sub(self.bytes);
+        self.total.sub(self.bytes);
     }
 }

@@ -51,7 +51,7 @@ pub(super) enum Command {
 struct FollowedBucket {
     since: Instant,
     /// When its last subscriber left.
-    idle: Option<Instant>,
+    idle_since: Option<Instant>,
     waiting: Vec<oneshot::Sender<()>>,
     requested: Instant,
 }
@@ -71,7 +71,7 @@ struct Publisher {
 struct BucketStream {
     sequence: Sequence,
     /// When the current gap was detected.
-    gap: Option<Instant>,
+    gap_since: Option<Instant>,
 }
 
 /// The result of a call or a pause that the task waits for.
@@ -137,7 +137,7 @@ impl Follower {
                     .entry(bucket)
                     .or_insert_with(|| FollowedBucket {
                         since: now,
-                        idle: None,
+                        idle_since: None,
                         waiting: Vec::new(),
                         requested: now,
                     });
@@ -171,9 +171,9 @@ impl Follower {
         };
         let (origin, bucket) = (frame.origin, frame.bucket);
         let topology = self.network.meta.topology();
-        let member = |node: &NodeId| topology.knows(*node);
-        let wanted = origin != self.network.node && self.buckets.contains_key(&bucket);
-        if !wanted || !member(&origin) || !member(&gossip.from) {
+        let is_member = |node: &NodeId| topology.knows(*node);
+        let is_followed = origin != self.network.node && self.buckets.contains_key(&bucket);
+        if !is_followed || !is_member(&origin) || !is_member(&gossip.from) {
             return;
         }
         let publisher = self.publishers.entry(origin).or_default();
@@ -206,8 +206,8 @@ impl Follower {
         let publisher = self.publishers.get_mut(&origin);
         let stream = publisher.and_then(|publisher| publisher.buckets.get_mut(&bucket));
         if let Some(stream) = stream {
-            let due = stream.sequence.accept(frame);
-            self.deliver(bucket, &due);
+            let ready = stream.sequence.accept(frame);
+            self.deliver(bucket, &ready);
         }
     }
 
@@ -222,8 +222,8 @@ impl Follower {
         let Some(stream) = self.stream(node, bucket) else {
             return;
         };
-        if stream.gap.is_none() && stream.sequence.missing().is_some() {
-            stream.gap = Some(Instant::now());
+        if stream.gap_since.is_none() && stream.sequence.missing().is_some() {
+            stream.gap_since = Some(Instant::now());
             self.check_gap_later(node, bucket, delay);
         }
     }
@@ -261,7 +261,7 @@ impl Follower {
         let linked = self.network.mesh.linked(node);
         while let Some(stream) = self.stream(node, bucket) {
             let Some(missing) = stream.sequence.missing() else {
-                stream.gap = None;
+                stream.gap_since = None;
                 return;
             };
             if linked {
@@ -278,7 +278,7 @@ impl Follower {
                 return;
             }
             if stream
-                .gap
+                .gap_since
                 .is_none_or(|since| since.elapsed() < UNREACHABLE_TIMEOUT)
             {
                 return self.check_gap_later(node, bucket, FETCH_RETRY_DELAY);
@@ -320,11 +320,11 @@ impl Follower {
         let Some(stream) = self.stream(node, bucket) else {
             return;
         };
-        let (lost, due) = stream.sequence.skip_to(next);
+        let (lost, ready) = stream.sequence.skip_to(next);
         if lost > 0 {
             self.network.subscribers.lost(bucket, lost);
         }
-        self.deliver(bucket, &due);
+        self.deliver(bucket, &ready);
     }
 
     fn on_positions(&mut self, node: NodeId, response: Result<Response, String>) {
@@ -376,9 +376,9 @@ impl Follower {
         });
         for node in &members {
             let publisher = self.publishers.entry(*node).or_default();
-            let known =
+            let has_position =
                 |bucket| !publisher.may_have_restarted && publisher.buckets.contains_key(bucket);
-            let unknown = self.buckets.iter().filter(|(bucket, _)| !known(bucket));
+            let unknown = self.buckets.iter().filter(|(bucket, _)| !has_position(bucket));
             let wanted: Vec<(u32, u64)> = unknown
                 .map(|(bucket, followed)| (*bucket, followed.since.elapsed().as_millis() as u64))
                 .collect();
@@ -398,11 +398,11 @@ impl Follower {
             if followed.waiting.is_empty() {
                 continue;
             }
-            let known = |node: &NodeId| {
+            let has_position = |node: &NodeId| {
                 let publisher = self.publishers.get(node);
                 publisher.is_some_and(|publisher| publisher.buckets.contains_key(bucket))
             };
-            if members.iter().all(known) || followed.requested.elapsed() >= FOLLOW_TIMEOUT {
+            if members.iter().all(has_position) || followed.requested.elapsed() >= FOLLOW_TIMEOUT {
                 self.network.subscribers.set_followed(*bucket);
                 for waiting in followed.waiting.drain(..) {
                     // The subscriber may have been cancelled.
@@ -414,16 +414,16 @@ impl Follower {
 
     /// Stops following buckets that had no subscribers for a while.
     async fn leave_idle(&mut self) {
-        let mut left = Vec::new();
+        let mut idle_buckets = Vec::new();
         for (bucket, followed) in &mut self.buckets {
             if !followed.waiting.is_empty() || !self.network.subscribers.unfollow_if_empty(*bucket)
             {
-                followed.idle = None;
-            } else if followed.idle.get_or_insert_with(Instant::now).elapsed() >= UNFOLLOW_DELAY {
-                left.push(*bucket);
+                followed.idle_since = None;
+            } else if followed.idle_since.get_or_insert_with(Instant::now).elapsed() >= UNFOLLOW_DELAY {
+                idle_buckets.push(*bucket);
             }
         }
-        for bucket in left {
+        for bucket in idle_buckets {
             self.buckets.remove(&bucket);
             for publisher in self.publishers.values_mut() {
                 publisher.buckets.remove(&bucket);
@@ -438,7 +438,7 @@ impl BucketStream {
     fn starting_at(next: u64) -> Self {
         Self {
             sequence: Sequence::starting_at(next),
-            gap: None,
+            gap_since: None,
         }
     }
 }

@@ -91,8 +91,8 @@ impl Frame {
             count: bytes.get_u32_le(),
             messages: bytes,
         };
-        let whole = frame.messages().count() == frame.count as usize;
-        whole.then_some(frame)
+        let is_complete = frame.messages().count() == frame.count as usize;
+        is_complete.then_some(frame)
     }
 
     /// The frame's messages, in order.
@@ -103,18 +103,18 @@ impl Frame {
                 return None;
             }
             let at = Timestamp(rest.get_u64_le());
-            let namespace = usize::from(rest.get_u8());
-            let topic = usize::from(rest.get_u16_le());
-            let data = rest.get_u32_le() as usize;
-            if rest.len() < namespace + topic + data {
+            let namespace_len = usize::from(rest.get_u8());
+            let topic_len = usize::from(rest.get_u16_le());
+            let data_len = rest.get_u32_le() as usize;
+            if rest.len() < namespace_len + topic_len + data_len {
                 rest.clear();
                 return None;
             }
             Some(FrameMessage {
                 at,
-                namespace: rest.split_to(namespace),
-                topic: rest.split_to(topic),
-                data: rest.split_to(data),
+                namespace: rest.split_to(namespace_len),
+                topic: rest.split_to(topic_len),
+                data: rest.split_to(data_len),
             })
         })
     }
@@ -269,11 +269,11 @@ mod tests {
             let frame = Frame::decode(bytes).unwrap();
             prop_assert_eq!((frame.origin, frame.epoch, frame.bucket), (NodeId(1), 2, 3));
             prop_assert_eq!((frame.first, frame.count, count as usize), (first, count, messages.len()));
-            let back: Vec<(String, Vec<u8>)> = frame
+            let decoded: Vec<(String, Vec<u8>)> = frame
                 .messages()
                 .map(|m| (m.topic().to_owned(), m.data.to_vec()))
                 .collect();
-            prop_assert_eq!(back, messages);
+            prop_assert_eq!(decoded, messages);
         }
 
         #[test]

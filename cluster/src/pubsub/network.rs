@@ -127,8 +127,8 @@ impl Network {
         let topology = self.meta.topology();
         let members = topology.all_nodes().filter(|member| {
             // Earlier releases would reject every request.
-            let knows = Release::from_version(&member.version) >= Release::EVENTS;
-            member.id != self.node && knows && self.mesh.linked(member.id)
+            let supports_pubsub = Release::from_version(&member.version) >= Release::EVENTS;
+            member.id != self.node && supports_pubsub && self.mesh.linked(member.id)
         });
         members.map(|member| member.id).collect()
     }

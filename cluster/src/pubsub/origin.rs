@@ -159,14 +159,14 @@ impl Origin {
     /// The position of a bucket now and some time ago, as far as it is known.
     pub(super) fn position(&self, bucket: u32, ago: Duration) -> Option<Position> {
         let state = self.state.lock();
-        let found = state.buckets.get(bucket as usize)?;
-        let now = found.next;
+        let bucket_state = state.buckets.get(bucket as usize)?;
+        let now = bucket_state.next;
         let then = match Instant::now().checked_sub(ago) {
-            Some(then) if then > self.started_at => match found.last_evicted {
+            Some(then) if then > self.started_at => match bucket_state.last_evicted {
                 // Report the evicted frame's position, so that the receiver requests it and detects the loss.
                 Some((first, at)) if at >= then => first,
                 _ => {
-                    let later = found.retained.iter().find(|retained| retained.at >= then);
+                    let later = bucket_state.retained.iter().find(|retained| retained.at >= then);
                     later.map_or(now, |retained| retained.first)
                 }
             },

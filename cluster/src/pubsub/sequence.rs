@@ -127,7 +127,7 @@ mod tests {
         fn every_message_arrives_once_in_order_or_is_counted_as_lost(
             sizes in proptest::collection::vec(1usize..4, 1..12),
             gossiped in proptest::collection::vec(any::<prop::sample::Index>(), 0..24),
-            kept_from in any::<prop::sample::Index>(),
+            retained_from in any::<prop::sample::Index>(),
         ) {
             let frames = frames(&sizes);
             let end = frames.last().unwrap().end();
@@ -137,16 +137,16 @@ mod tests {
                 received.extend(sequence.accept(index.get(&frames).clone()));
             }
             sequence.extend_to(end);
-            let kept = &frames[kept_from.index(frames.len())..];
+            let retained = &frames[retained_from.index(frames.len())..];
             let mut lost = 0;
             while let Some(missing) = sequence.missing() {
-                let (skipped, due) = match kept[0].first > missing.start {
-                    true => sequence.skip_to(kept[0].first.min(missing.end)),
+                let (skipped, due) = match retained[0].first > missing.start {
+                    true => sequence.skip_to(retained[0].first.min(missing.end)),
                     false => (0, Vec::new()),
                 };
                 lost += skipped;
                 received.extend(due);
-                for frame in kept.iter().filter(|f| missing.contains(&f.first)) {
+                for frame in retained.iter().filter(|f| missing.contains(&f.first)) {
                     received.extend(sequence.accept(frame.clone()));
                 }
             }
@@ -154,7 +154,7 @@ mod tests {
             prop_assert!(received.is_sorted_by(|a, b| a < b), "{received:?}");
             prop_assert_eq!(received.len() as u64 + lost, end - 10);
             prop_assert_eq!(sequence.early_bytes, 0);
-            prop_assert!(lost == 0 || kept.len() < frames.len());
+            prop_assert!(lost == 0 || retained.len() < frames.len());
         }
     }
 }

@@ -117,7 +117,7 @@ impl Subscribers {
             return;
         };
         let budget = &self.metrics.budget;
-        let shared = messages.map(|(kind, data, at)| {
+        let deliveries = messages.map(|(kind, data, at)| {
             if !budget.has_capacity(data.len()) {
                 return None;
             }
@@ -133,11 +133,11 @@ impl Subscribers {
             };
             Some(Arc::new(Delivery::new(message, at, budget)))
         });
-        let shared: Vec<_> = shared.collect();
-        let delivered: usize = mailboxes.iter().map(|mailbox| mailbox.put(&shared)).sum();
-        let slow = mailboxes.len() * shared.len() - delivered;
+        let deliveries: Vec<_> = deliveries.collect();
+        let delivered: usize = mailboxes.iter().map(|mailbox| mailbox.put(&deliveries)).sum();
+        let dropped = mailboxes.len() * deliveries.len() - delivered;
         self.metrics.delivered.inc_by(delivered as u64);
-        self.metrics.slow.inc_by(slow as u64);
+        self.metrics.slow.inc_by(dropped as u64);
     }
 
     /// Tells all subscribers of a bucket how many of its messages were lost. Their topics are not
@@ -155,8 +155,8 @@ impl Subscribers {
         for bucket in &self.buckets {
             let bucket = bucket.lock();
             let found = bucket.topics.get(namespace).into_iter();
-            let left = max - topics.len();
-            topics.extend(found.flat_map(HashMap::keys).take(left).cloned());
+            let remaining = max - topics.len();
+            topics.extend(found.flat_map(HashMap::keys).take(remaining).cloned());
         }
         topics
     }

@@ -156,13 +156,13 @@ async fn a_node_crash_loses_no_messages_of_other_nodes() {
     // The restarted node numbers its messages from zero, and they are delivered at once.
     let others: Vec<&TestNode> = sites.iter().take(2).collect();
     let third = sites[2].join(&others).await;
-    let mut own = subscribe(&third, "shop", "t").await;
+    let mut on_restarted = subscribe(&third, "shop", "t").await;
     count(&third, 0..500).await;
-    for subscription in [&mut first, &mut second, &mut own] {
+    for subscription in [&mut first, &mut second, &mut on_restarted] {
         check(subscription, BTreeMap::from([("c", 499)])).await;
     }
     publish(&nodes[0], "shop", "t", "end").await;
-    assert_eq!(next(&mut own).await, "end");
+    assert_eq!(next(&mut on_restarted).await, "end");
     nodes.push(third);
     stop(nodes).await;
 }

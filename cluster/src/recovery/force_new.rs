@@ -30,25 +30,25 @@ pub async fn force_new_cluster(
         .chain(others.iter().map(PathBuf::as_path));
     let dirs: Result<Vec<DataDir>, _> = paths.map(DataDir::open_existing).collect();
     let dirs = dirs?;
-    let all: Result<Vec<DirectoryReport>, _> = dirs.iter().map(inspect_dir).collect();
-    let all = all?;
-    require_same_cluster(&all)?;
-    let (target, report) = (&dirs[0], &all[0]);
-    let lost = missing(report, &all).map(|g| g.group);
+    let reports: Result<Vec<DirectoryReport>, _> = dirs.iter().map(inspect_dir).collect();
+    let reports = reports?;
+    require_same_cluster(&reports)?;
+    let (target, report) = (&dirs[0], &reports[0]);
+    let lost = missing(report, &reports).map(|g| g.group);
     let lost: Vec<GroupId> = lost.filter(|g| !accepted_losses.contains(g)).collect();
     if !lost.is_empty() {
         return Err(RecoveryError::Missing { missing: lost });
     }
     let node = target.node_id();
-    let mut here = BTreeSet::from([GroupId::META]);
-    let mut wanted: BTreeMap<&Path, Vec<GroupId>> = BTreeMap::new();
+    let mut available_groups = BTreeSet::from([GroupId::META]);
+    let mut groups_by_source: BTreeMap<&Path, Vec<GroupId>> = BTreeMap::new();
     for group in report.groups.iter().map(|g| g.group) {
         if group != GroupId::META
-            && let Some(source) = most_recent(&all, group)
+            && let Some(source) = most_recent(&reports, group)
         {
-            here.insert(group);
+            available_groups.insert(group);
             // A tie goes to the first directory, which is the node's own.
-            wanted.entry(&source.path).or_default().push(group);
+            groups_by_source.entry(&source.path).or_default().push(group);
         }
     }
     let metrics_error = |e: prometheus::Error| RecoveryError::Storage(e.to_string());
@@ -58,14 +58,14 @@ pub async fn force_new_cluster(
     recovery_marker::begin(path)?;
     let mut exports: Vec<ExportedGroups> = Vec::new();
     for dir in &dirs[1..] {
-        if let Some(groups) = wanted.get(dir.path()) {
+        if let Some(groups) = groups_by_source.get(dir.path()) {
             recovery_marker::begin(dir.path())?;
             let recovery = reset_groups(dir, node, groups, &metrics).await?;
             exports.push(recovery.export_groups().await?);
         }
     }
-    let own = wanted.get(path).map_or(&[][..], Vec::as_slice);
-    let mut recovery = reset_groups(target, node, own, &metrics).await?;
+    let local_groups = groups_by_source.get(path).map_or(&[][..], Vec::as_slice);
+    let mut recovery = reset_groups(target, node, local_groups, &metrics).await?;
     for exported in exports {
         recovery.import_groups(exported).await?;
     }
@@ -76,7 +76,7 @@ pub async fn force_new_cluster(
         }
     }
     let machine = Arc::<MetaMachine>::default();
-    let rewrite = move |pairs| meta::recovered::single_node_metadata(pairs, node, cluster, &here);
+    let rewrite = move |pairs| meta::recovered::single_node_metadata(pairs, node, cluster, &available_groups);
     recovery
         .reset_pairs_group(GroupId::META, machine, rewrite)
         .await?;
@@ -100,8 +100,8 @@ async fn reset_groups(
     for &group in groups {
         let machine = data::recovered::state_machine(group, paths.files_of(group))
             .map_err(|e| RecoveryError::Storage(e.to_string()))?;
-        let last = data::recovered::pause_orphan_cleanup(target).map_err(RecoveryError::Storage)?;
-        recovery.reset_disk_group(group, machine, last).await?;
+        let last_command = data::recovered::pause_orphan_cleanup(target).map_err(RecoveryError::Storage)?;
+        recovery.reset_disk_group(group, machine, last_command).await?;
     }
     Ok(recovery)
 }

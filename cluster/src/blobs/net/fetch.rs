@@ -80,7 +80,7 @@ impl Inner {
         cid: ContentId,
         first: Option<NodeId>,
     ) -> Result<Bytes, BlobError> {
-        let failed = |kind, reason: &str| BlobError::Io {
+        let io_error = |kind, reason: &str| BlobError::Io {
             cid,
             source: Error::new(kind, reason.to_owned()),
         };
@@ -90,16 +90,16 @@ impl Inner {
                 Some(receiver) => receiver.clone(),
                 None if running.len() >= FETCHES_MAX => {
                     let reason = "too many blobs are being fetched";
-                    return Err(failed(ErrorKind::ResourceBusy, reason));
+                    return Err(io_error(ErrorKind::ResourceBusy, reason));
                 }
                 None => {
-                    let (done, receiver) = watch::channel(None);
+                    let (sender, receiver) = watch::channel(None);
                     running.insert(cid, receiver.clone());
                     let guard = FetchGuard(Arc::clone(self), cid);
                     // The transfer has its own task, because this caller may be cancelled while others still wait.
                     self.runtime.spawn(async move {
                         let outcome = guard.0.transfer(cid, first).await;
-                        done.send_replace(Some(outcome));
+                        sender.send_replace(Some(outcome));
                         drop(guard);
                     });
                     receiver
@@ -114,8 +114,8 @@ impl Inner {
             Some(Ok(bytes)) => Ok(bytes),
             Some(Err(Failure::Missing)) => Err(BlobError::Missing(cid)),
             Some(Err(Failure::Full)) => Err(BlobError::Full(cid)),
-            Some(Err(Failure::Other(reason))) => Err(failed(ErrorKind::Other, &reason)),
-            None => Err(failed(ErrorKind::Interrupted, "the transfer was stopped")),
+            Some(Err(Failure::Other(reason))) => Err(io_error(ErrorKind::Other, &reason)),
+            None => Err(io_error(ErrorKind::Interrupted, "the transfer was stopped")),
         }
     }
 

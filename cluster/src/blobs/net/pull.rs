@@ -87,7 +87,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                 if single_source {
                     partial = Partial::default();
                 }
-                let before = partial.bytes.len();
+                let len_before = partial.bytes.len();
                 let mut outcome = self.download_from(&mut partial, holder).await;
                 if matches!(outcome, DownloadOutcome::SizeMismatch) {
                     // Restart the download, because it is unknown which of the two holders is wrong.
@@ -95,23 +95,23 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                     partial = Partial::default();
                     outcome = self.download_from(&mut partial, holder).await;
                 }
-                made_progress |= partial.bytes.len() > before;
+                made_progress |= partial.bytes.len() > len_before;
                 match outcome {
                     DownloadOutcome::Full => return Err(PullError::Full),
                     DownloadOutcome::Interrupted | DownloadOutcome::SizeMismatch => continue,
                     DownloadOutcome::Complete => {}
                 }
-                let whole = std::mem::take(&mut partial);
-                let bytes = Bytes::from(whole.bytes);
+                let download = std::mem::take(&mut partial);
+                let bytes = Bytes::from(download.bytes);
                 if self.verify(bytes.clone()).await {
                     return Ok(bytes);
                 }
                 self.metrics.wrong.inc();
-                tracing::warn!(blob = %self.cid, from = ?whole.from, "the received blob does not match its hash");
+                tracing::warn!(blob = %self.cid, from = ?download.from, "the received blob does not match its hash");
                 single_source = true;
                 made_progress = true;
-                if whole.from.len() == 1 {
-                    faulty.extend(whole.from);
+                if download.from.len() == 1 {
+                    faulty.extend(download.from);
                 }
             }
             if !made_progress {

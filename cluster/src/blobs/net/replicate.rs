@@ -29,25 +29,25 @@ impl Inner {
         }
         let since = Instant::now();
         let bytes = self.store.size(cid).await.ok().flatten().unwrap_or(0);
-        let (done, mut holding) = mpsc::channel(voters.len());
+        let (ack_sender, mut acks) = mpsc::channel(voters.len());
         for voter in voters.into_iter().filter(|node| *node != me) {
-            let (inner, done) = (Arc::clone(self), done.clone());
+            let (inner, ack_sender) = (Arc::clone(self), ack_sender.clone());
             // Each voter has its own task, which continues after a quorum has responded.
             self.runtime.spawn(async move {
                 if inner.retry_until_stored(voter, cid, bytes, deadline).await {
                     // The receiver is dropped once there is a quorum.
-                    let _ = done.send(()).await;
+                    let _ = ack_sender.send(()).await;
                 }
             });
         }
-        drop(done);
-        let count = async {
-            while held < needed && holding.recv().await.is_some() {
+        drop(ack_sender);
+        let wait_for_quorum = async {
+            while held < needed && acks.recv().await.is_some() {
                 held += 1;
             }
         };
         // The tasks observe the deadline themselves. This timeout covers an overloaded runtime.
-        let _ = tokio::time::timeout_at(deadline.into(), count).await;
+        let _ = tokio::time::timeout_at(deadline.into(), wait_for_quorum).await;
         let (label, result) = if held >= needed {
             let took = since.elapsed().as_secs_f64();
             self.metrics.spread_seconds.observe(took);

@@ -69,12 +69,12 @@ impl Histories<'_> {
             database: database.clone(),
         };
         let wait = deadline.saturating_duration_since(Instant::now());
-        let (here, others) = tokio::join!(
+        let (local_response, others) = tokio::join!(
             self.history_here(group, database, deadline),
             self.groups
                 .call_replicas(group, &request, wait.min(CATCH_UP_TIMEOUT)),
         );
-        let responses = here.into_iter().chain(others);
+        let responses = local_response.into_iter().chain(others);
         let histories = responses.filter_map(|response| match response {
             Response::History(history) => Some(history),
             _ => None,
@@ -159,8 +159,8 @@ impl Histories<'_> {
         if at > Timestamp::now() {
             return Err(HistoryError::Future);
         }
-        let (group, here) = (self.groups.group_of(database)?, self.groups.0.node);
-        let restores = matches!(purpose, PointInTimeOperation::Restore { .. });
+        let (group, local_node) = (self.groups.group_of(database)?, self.groups.0.node);
+        let is_restore = matches!(purpose, PointInTimeOperation::Restore { .. });
         let request = Request::Past {
             group,
             database: database.clone(),
@@ -168,8 +168,8 @@ impl Histories<'_> {
             purpose: purpose.clone(),
         };
         let body = wire::encode(&request).map_err(|why| DataError::Stopped { group, why })?;
-        let local = self.groups.replica(group).map(|_| here);
-        let (mut failed, mut earliest_times) = (None, Vec::new());
+        let local = self.groups.replica(group).map(|_| local_node);
+        let (mut last_error, mut earliest_times) = (None, Vec::new());
         for node in local
             .into_iter()
             .chain(self.groups.peers_with_replica(group))
@@ -177,8 +177,8 @@ impl Histories<'_> {
             if Instant::now() >= deadline {
                 break;
             }
-            let response = if node == here {
-                self.past_here(group, database, at, &purpose, here, deadline)
+            let response = if node == local_node {
+                self.past_here(group, database, at, &purpose, local_node, deadline)
                     .await
             } else {
                 match self.groups.call_node(node, body.clone(), deadline).await {
@@ -188,7 +188,7 @@ impl Histories<'_> {
                     Ok(Response::Stale(why)) => Err(DataError::Stale(why)),
                     Ok(Response::Fenced(why)) => Err(DataError::Fenced(why)),
                     Ok(response) => Ok(response),
-                    Err(error) if restores && error.maybe_handled() => {
+                    Err(error) if is_restore && error.maybe_handled() => {
                         Err(DataError::Unknown(group))
                     }
                     Err(_) => Err(DataError::Unavailable(group)),
@@ -203,11 +203,11 @@ impl Histories<'_> {
                 Err(error @ (DataError::Unknown(_) | DataError::Busy(_))) => {
                     return Err(error.into());
                 }
-                Err(error) => failed = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
         // Report a failure rather than `Before`, because the failed replica may have a long enough history.
-        Err(match failed {
+        Err(match last_error {
             Some(error) => error.into(),
             None if earliest_times.is_empty() => DataError::Unavailable(group).into(),
             None => HistoryError::Before(earliest_times.into_iter().flatten().min()),

@@ -91,8 +91,8 @@ impl Histories<'_> {
                 }
             }
         };
-        let served = tokio::time::timeout_at(deadline.into(), Box::pin(serve)).await;
-        served.unwrap_or_else(|_| match purpose {
+        let result = tokio::time::timeout_at(deadline.into(), Box::pin(serve)).await;
+        result.unwrap_or_else(|_| match purpose {
             PointInTimeOperation::Restore { .. } => Err(DataError::Unknown(group)),
             _ => Err(unavailable()),
         })
@@ -109,14 +109,14 @@ impl Histories<'_> {
         let unavailable = || DataError::Unavailable(group);
         let databases = replica.machine.databases().ok_or_else(unavailable)?;
         let (groups, id) = (self.groups.clone(), database.clone());
-        let billed = move || {
+        let billed_work = move || {
             let began = Instant::now();
             let result = work(&databases);
             groups.bill(&id, began);
             result
         };
-        let done = self.groups.0.threads.run(billed).await;
-        done.ok_or_else(unavailable)?.map_err(|error| {
+        let outcome = self.groups.0.threads.run(billed_work).await;
+        outcome.ok_or_else(unavailable)?.map_err(|error| {
             tracing::warn!(%group, %database, %error, "cannot use the history of a database");
             match error.kind() {
                 io::ErrorKind::StorageFull => DataError::Full(group),
@@ -193,7 +193,7 @@ impl Histories<'_> {
             own: false,
         };
         let queries: Vec<Query> = queries.iter().map(tenant_query).collect();
-        let rows = match queries.len() {
+        let max_rows = match queries.len() {
             1 => limits::SQL_ROWS_ALONE_MAX,
             _ => limits::SQL_ROWS_MAX,
         };
@@ -202,7 +202,7 @@ impl Histories<'_> {
         let _cancel = CancelOnDrop(Arc::clone(&cancelled));
         let read = move |_: &Databases| {
             let (_slot, bytes) = (slot, limits::SQL_RESULT_MAX_BYTES);
-            read_copy(copy.path(), &queries, rows, bytes, until, &cancelled)
+            read_copy(copy.path(), &queries, max_rows, bytes, until, &cancelled)
                 .map_err(io::Error::other)
         };
         self.run_blocking(replica, id, read)
@@ -232,8 +232,8 @@ impl Histories<'_> {
                 return Some(cached);
             }
         }
-        let same = |now: &mut CachedCopy| Arc::ptr_eq(&now.copy, &cached.copy);
-        self.groups.0.past_cache.lock().take_if(same);
+        let is_same_copy = |current: &mut CachedCopy| Arc::ptr_eq(&current.copy, &cached.copy);
+        self.groups.0.past_cache.lock().take_if(is_same_copy);
         None
     }
 }

@@ -32,9 +32,9 @@ pub(in crate::data) async fn sweep(inner: Weak<Inner>, every: Duration) {
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
         groups.histories().evict_past_copy().await;
-        let here: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
-        let mut kept = 0;
-        for group in here {
+        let local_groups: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
+        let mut copies = 0;
+        for group in local_groups {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
             match groups
                 .restores()
@@ -46,14 +46,14 @@ pub(in crate::data) async fn sweep(inner: Weak<Inner>, every: Duration) {
                 }
                 _ => {}
             }
-            kept += groups
+            copies += groups
                 .restores()
                 .advance_snapshots(group)
                 .await
                 .unwrap_or(0);
         }
-        let kept = i64::try_from(kept).unwrap_or(i64::MAX);
-        groups.0.metrics.restore_copies.set(kept);
+        let copies = i64::try_from(copies).unwrap_or(i64::MAX);
+        groups.0.metrics.restore_copies.set(copies);
     }
 }
 
@@ -85,12 +85,12 @@ impl Restores<'_> {
             let message = format!("a restore may name at most {TABLES_MAX} tables");
             return Ok(Response::Rejected(SqlError::invalid(message)));
         }
-        let kept = self
+        let copy_owners = self
             .groups
             .histories()
             .run_blocking(replica, id, |databases| databases.restore_files().owners())
             .await?;
-        if kept.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
+        if copy_owners.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
             let message = format!(
                 "the database has had {FILES_MAX} restores since its oldest Raft snapshot; nothing was restored; \
                  try again in 15 minutes"
@@ -106,8 +106,8 @@ impl Restores<'_> {
             Err(error) => return Ok(Response::Rejected(error)),
         };
         let deadline = deadline.min(Instant::now() + PROPOSE_TIMEOUT);
-        let left = deadline.saturating_duration_since(Instant::now()) + CLOCK_SKEW;
-        let expires = Timestamp(Timestamp::now().0 + left.as_secs() * 1_000_000);
+        let ttl = deadline.saturating_duration_since(Instant::now()) + CLOCK_SKEW;
+        let expires = Timestamp(Timestamp::now().0 + ttl.as_secs() * 1_000_000);
         let file = RestoreFile {
             sum,
             expires,
@@ -191,9 +191,9 @@ impl Restores<'_> {
 
     /// Checks disk space in advance, because a full disk while applying would stop the group. The merged database is
     /// written twice: to a new file, and to the write-ahead log.
-    fn check_room(self, databases: &Databases, id: &DatabaseId, past: u64) -> io::Result<()> {
-        let merged = past + databases.bytes_of(id);
-        match disk::has_space_for_files(&self.groups.0.options.dir, 2 * merged) {
+    fn check_room(self, databases: &Databases, id: &DatabaseId, past_bytes: u64) -> io::Result<()> {
+        let merged_bytes = past_bytes + databases.bytes_of(id);
+        match disk::has_space_for_files(&self.groups.0.options.dir, 2 * merged_bytes) {
             true => Ok(()),
             false => Err(io::ErrorKind::StorageFull.into()),
         }
@@ -278,18 +278,18 @@ impl Restores<'_> {
     async fn advance_snapshots(self, group: GroupId) -> Option<usize> {
         let replica = self.groups.replica(group)?;
         let databases = replica.machine.databases()?;
-        let kept = tokio::task::spawn_blocking(move || databases.restore_files().owners());
-        let kept = kept.await.ok()?.ok()?.len();
+        let copies = tokio::task::spawn_blocking(move || databases.restore_files().owners());
+        let copies = copies.await.ok()?.ok()?.len();
         let newest = || replica.machine.saved().first().map(|saved| saved.at);
-        if kept > 0 && newest() >= Some(replica.group.applied_index()) {
-            let never = Expect::Value(String::new());
+        if copies > 0 && newest() >= Some(replica.group.applied_index()) {
+            let never_matches = Expect::Value(String::new());
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
             let _ = self
                 .groups
-                .set_register(group, "no-op", "", never, deadline)
+                .set_register(group, "no-op", "", never_matches, deadline)
                 .await;
         }
-        Some(kept)
+        Some(copies)
     }
 
     /// Deletes the past copies that no entry can use. The log is known to be purged through `purged`.

@@ -35,12 +35,12 @@ impl QueueBudget {
 
     /// Reserves memory for a write of this many bytes; `None` if the budget is exhausted.
     pub(super) fn enter(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        let more = bytes.saturating_add(WAITER_BYTES);
-        let fits = |used: usize| used.checked_add(more).filter(|sum| *sum <= self.limit);
+        let cost = bytes.saturating_add(WAITER_BYTES);
+        let fits = |used: usize| used.checked_add(cost).filter(|sum| *sum <= self.limit);
         self.used
             .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits)
             .ok()?;
-        self.gauge.add(i64::try_from(more).unwrap_or(i64::MAX));
+        self.gauge.add(i64::try_from(cost).unwrap_or(i64::MAX));
         let budget = Arc::clone(self);
         Some(Reservation { budget, bytes })
     }
@@ -48,10 +48,10 @@ impl QueueBudget {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let less = self.bytes.saturating_add(WAITER_BYTES);
-        self.budget.used.fetch_sub(less, Ordering::AcqRel);
+        let cost = self.bytes.saturating_add(WAITER_BYTES);
+        self.budget.used.fetch_sub(cost, Ordering::AcqRel);
         self.budget
             .gauge
-            .sub(i64::try_from(less).unwrap_or(i64::MAX));
+            .sub(i64::try_from(cost).unwrap_or(i64::MAX));
     }
 }

@@ -39,7 +39,7 @@ impl Fixture {
         }
     }
 
-    fn pass(&mut self, time: Duration) {
+    fn advance(&mut self, time: Duration) {
         self.now += time;
     }
 
@@ -50,12 +50,12 @@ impl Fixture {
             .decide(&id(name), shape, 100, self.now, &self.budget)
         {
             Decision::Admitted(ticket) => self.in_flight.push(ticket),
-            Decision::Wait(pass, _) => {
-                self.waiting.push((name.into(), pass));
+            Decision::Wait(permit, _) => {
+                self.waiting.push((name.into(), permit));
                 return Some(false);
             }
             Decision::Rejected(_) => return None,
-            Decision::Unknown | Decision::QueueFull => panic!("there is room"),
+            Decision::Unknown | Decision::QueueFull => panic!("the scheduler should have capacity"),
         }
         Some(true)
     }
@@ -71,13 +71,13 @@ impl Fixture {
     /// Completes a database's in-flight writes, each in `took`. Returns the databases of the writes admitted next.
     fn apply(&mut self, name: &str, shape: Shape, took: Duration) -> Vec<String> {
         let all = std::mem::take(&mut self.in_flight);
-        let (done, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|t| t.id == id(name));
+        let (finished, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|t| t.id == id(name));
         self.in_flight = rest;
-        self.pass(took * u32::try_from(done.len()).unwrap());
-        let costs = vec![(shape, took); done.len()];
+        self.advance(took * u32::try_from(finished.len()).unwrap());
+        let costs = vec![(shape, took); finished.len()];
         self.state.applied(&id(name), &costs);
         let mut names = Vec::new();
-        for ticket in done {
+        for ticket in finished {
             let granted = self.state.finish_write(&ticket, self.now);
             names.extend(self.granted(granted));
         }
@@ -85,8 +85,8 @@ impl Fixture {
     }
 
     fn count(&self, name: &str) -> usize {
-        let of = |t: &&Ticket| t.id == id(name);
-        self.in_flight.iter().filter(of).count()
+        let is_of_database = |t: &&Ticket| t.id == id(name);
+        self.in_flight.iter().filter(is_of_database).count()
     }
 }
 
@@ -98,9 +98,9 @@ fn admission_window_starts_small_and_grows_with_cheap_writes() {
     let mut applied = 0;
     while fixture.count("busy") < WINDOW_MAX {
         applied += fixture.count("busy");
-        assert!(applied < WINDOW_MAX, "{applied} writes did not open it");
+        assert!(applied < WINDOW_MAX, "{applied} writes did not open the window");
         fixture.apply("busy", QUICK, CHEAP);
-        // As many clients come again.
+        // Refill the queue.
         while fixture.state.accounts[&id("busy")].waiting.len() < WINDOW_MAX {
             assert_eq!(fixture.decide("busy", QUICK), Some(false));
         }
@@ -166,8 +166,8 @@ fn databases_divide_the_backlog() {
             fixture.decide(name, QUICK);
         }
     }
-    let all: Duration = fixture.in_flight.iter().map(|t| t.expected).sum();
-    assert!(all <= BACKLOG + took, "{all:?}");
+    let backlog: Duration = fixture.in_flight.iter().map(|t| t.expected).sum();
+    assert!(backlog <= BACKLOG + took, "{backlog:?}");
     for name in &names {
         assert!(fixture.count(name) >= 4, "{name}: {}", fixture.count(name));
     }
@@ -198,14 +198,14 @@ fn accounts_are_bounded_and_expire() {
     };
     assert!(
         matches!(decide(&mut fixture), Decision::Unknown),
-        "let through"
+        "an untracked database is not throttled"
     );
     assert_eq!(fixture.state.accounts.len(), ACCOUNTS_MAX);
     for ticket in std::mem::take(&mut fixture.in_flight) {
         fixture.state.finish_write(&ticket, fixture.now);
     }
     assert_eq!(fixture.state.active, 0);
-    fixture.pass(FORGET_DELAY);
+    fixture.advance(FORGET_DELAY);
     assert!(matches!(decide(&mut fixture), Decision::Admitted(_)));
     assert_eq!(fixture.state.accounts.len(), 1);
 }
@@ -221,20 +221,20 @@ fn queue_is_bounded_in_count_and_bytes() {
     // Abandoned writes free their slots.
     fixture.waiting.truncate(10);
     assert_eq!(fixture.decide("busy", QUICK), Some(false));
-    let large = |fixture: &mut Fixture| {
+    let queue_large_write = |fixture: &mut Fixture| {
         let bytes = WAITING_BYTES_MAX / 2 + 1;
         let budget = Arc::clone(&fixture.budget);
         match fixture
             .state
             .decide(&id("busy"), QUICK, bytes, fixture.now, &budget)
         {
-            Decision::Wait(pass, _) => fixture.waiting.push(("busy".into(), pass)),
+            Decision::Wait(permit, _) => fixture.waiting.push(("busy".into(), permit)),
             _ => return false,
         }
         true
     };
-    assert!(large(&mut fixture));
-    assert!(!large(&mut fixture), "the byte limit applies");
+    assert!(queue_large_write(&mut fixture));
+    assert!(!queue_large_write(&mut fixture), "the byte limit applies");
 }
 
 fn scheduler() -> (Arc<WriteScheduler>, Metrics) {
@@ -246,17 +246,17 @@ fn scheduler() -> (Arc<WriteScheduler>, Metrics) {
     )
 }
 
-fn now(admission: Admission) -> AdmissionPermit {
+fn expect_admitted(admission: Admission) -> AdmissionPermit {
     match admission {
-        Admission::Now(Some(pass)) => pass,
-        _ => panic!("its turn should be now"),
+        Admission::Now(Some(permit)) => permit,
+        _ => panic!("the write should be admitted"),
     }
 }
 
-fn later(admission: Admission) -> oneshot::Receiver<AdmissionPermit> {
+fn expect_queued(admission: Admission) -> oneshot::Receiver<AdmissionPermit> {
     match admission {
-        Admission::Later { permit: pass, .. } => pass,
-        _ => panic!("it should wait"),
+        Admission::Later { permit, .. } => permit,
+        _ => panic!("the write should be queued"),
     }
 }
 
@@ -264,10 +264,10 @@ fn later(admission: Admission) -> oneshot::Receiver<AdmissionPermit> {
 async fn dropped_permit_admits_the_next_live_waiter() {
     let (scheduler, metrics) = scheduler();
     let decide = || scheduler.admit(id("acme"), QUICK, 10, 1);
-    let mut permits: Vec<AdmissionPermit> = (0..4).map(|_| now(decide())).collect();
-    let (gone, next, last) = (later(decide()), later(decide()), later(decide()));
+    let mut permits: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide())).collect();
+    let (abandoned, next, last) = (expect_queued(decide()), expect_queued(decide()), expect_queued(decide()));
     assert_eq!(metrics.databases_limited.get(), 1);
-    drop(gone);
+    drop(abandoned);
     drop(permits.pop());
     let next = next.await.unwrap();
     drop((next, permits));
@@ -282,22 +282,22 @@ async fn dropped_permit_admits_the_next_live_waiter() {
 async fn new_term_resets_accounts_and_wakes_waiters() {
     let (scheduler, metrics) = scheduler();
     let decide = |term| scheduler.admit(id("acme"), QUICK, 10, term);
-    let before: Vec<AdmissionPermit> = (0..4).map(|_| now(decide(1))).collect();
-    let waits = later(decide(1));
-    let after = now(decide(2));
-    assert!(waits.await.is_err());
+    let before: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide(1))).collect();
+    let queued = expect_queued(decide(1));
+    let after = expect_admitted(decide(2));
+    assert!(queued.await.is_err());
     drop(before);
-    drop(now(decide(1)));
+    drop(expect_admitted(decide(1)));
     assert_eq!(
         scheduler.state.lock().active,
         1,
-        "the old ones are not counted"
+        "the old term's writes are not counted"
     );
     drop(after);
     assert_eq!(scheduler.state.lock().active, 0);
-    let held = now(decide(2));
+    let permit = expect_admitted(decide(2));
     drop(scheduler);
-    drop(held);
+    drop(permit);
     assert_eq!(metrics.databases_limited.get(), 0);
 }
 
@@ -311,34 +311,34 @@ async fn queue_budget_is_shared_by_all_groups() {
     let decide = |n: usize, name| groups[n].admit(id(name), QUICK, LARGE, 1);
     let permits: Vec<AdmissionPermit> = [(0, "da"), (1, "db")]
         .iter()
-        .flat_map(|(n, name)| (0..4).map(|_| now(decide(*n, name))))
+        .flat_map(|(n, name)| (0..4).map(|_| expect_admitted(decide(*n, name))))
         .collect();
-    let mut waits: Vec<_> = [(0, "da"), (1, "db"), (0, "da")]
+    let mut queued: Vec<_> = [(0, "da"), (1, "db"), (0, "da")]
         .iter()
-        .map(|(n, name)| later(decide(*n, name)))
+        .map(|(n, name)| expect_queued(decide(*n, name)))
         .collect();
     assert!(metrics.waiting_bytes.get() >= 3 * LARGE as i64);
     // No database may queue another write, but a write that need not wait is admitted.
-    let crowded =
-        |admission| matches!(admission, Admission::Busy(again) if again >= RETRY_DELAY[0]);
-    assert!(crowded(decide(0, "da")) && crowded(decide(1, "db")));
+    let is_busy =
+        |admission| matches!(admission, Admission::Busy(retry_after) if retry_after >= RETRY_DELAY[0]);
+    assert!(is_busy(decide(0, "da")) && is_busy(decide(1, "db")));
     assert_eq!(metrics.share_waits.with_label_values(&["crowded"]).get(), 2);
-    drop(now(decide(0, "dc")));
+    drop(expect_admitted(decide(0, "dc")));
     // Abandoned and admitted writes free the budget for every group.
-    drop(waits.pop());
+    drop(queued.pop());
     drop(permits);
-    for pass in waits {
-        drop(pass.await.unwrap());
+    for permit in queued {
+        drop(permit.await.unwrap());
     }
     while metrics.waiting_bytes.get() > 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    drop(now(decide(1, "db")));
-    let permits: Vec<AdmissionPermit> = (0..4).map(|_| now(decide(0, "dd"))).collect();
+    drop(expect_admitted(decide(1, "db")));
+    let permits: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide(0, "dd"))).collect();
     // A new term frees the budget of the old term's queue.
-    let left = later(decide(0, "dd"));
-    drop(now(groups[0].admit(id("dd"), QUICK, LARGE, 2)));
-    assert!(left.await.is_err());
+    let old_waiter = expect_queued(decide(0, "dd"));
+    drop(expect_admitted(groups[0].admit(id("dd"), QUICK, LARGE, 2)));
+    assert!(old_waiter.await.is_err());
     assert_eq!(metrics.waiting_bytes.get(), 0);
     drop(permits);
 }

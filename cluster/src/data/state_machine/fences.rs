@@ -14,12 +14,12 @@ impl DataStateMachine {
     /// Fences a database until it is rebuilt.
     pub(in crate::data) fn fence(&self, id: &DatabaseId, why: &str) -> io::Result<()> {
         self.awaiting_repair.lock().insert(id.clone());
-        let done = self
+        let result = self
             .opened()?
             .fence(id, why)
             .map_err(super::super::apply::fault);
         self.fenced.notify_one();
-        done
+        result
     }
 
     /// Queues a database for repair if it is fenced, such as after a read found damage.

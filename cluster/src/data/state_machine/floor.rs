@@ -60,8 +60,8 @@ impl DataStateMachine {
         let progress = self.progress.lock().clone();
         let due = {
             let floor = self.floor.lock();
-            let new = progress.index().saturating_sub(floor.0);
-            new >= FLOOR_ENTRIES || (new > 0 && floor.1.elapsed() >= FLOOR_INTERVAL)
+            let new_entries = progress.index().saturating_sub(floor.0);
+            new_entries >= FLOOR_ENTRIES || (new_entries > 0 && floor.1.elapsed() >= FLOOR_INTERVAL)
         };
         if due {
             self.raise(&databases, &progress)

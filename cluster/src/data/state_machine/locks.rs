@@ -9,7 +9,7 @@ use parking_lot::{Condvar, Mutex};
 #[derive(Default)]
 pub(in crate::data) struct DatabaseLocks {
     /// Databases that are locked, or ahead of the group's applied index.
-    known: Mutex<HashMap<DatabaseId, LockState>>,
+    states: Mutex<HashMap<DatabaseId, LockState>>,
     released: Condvar,
 }
 
@@ -29,44 +29,44 @@ pub(in crate::data) struct DatabaseGuard<'a> {
 impl DatabaseLocks {
     /// Blocks while the database is locked.
     pub(in crate::data) fn lock<'a>(&'a self, id: &'a DatabaseId) -> DatabaseGuard<'a> {
-        let mut known = self.known.lock();
-        while known.get(id).is_some_and(|known| known.is_locked) {
-            self.released.wait(&mut known);
+        let mut states = self.states.lock();
+        while states.get(id).is_some_and(|state| state.is_locked) {
+            self.released.wait(&mut states);
         }
-        known.entry(id.clone()).or_default().is_locked = true;
+        states.entry(id.clone()).or_default().is_locked = true;
         DatabaseGuard { locks: self, id }
     }
 
     #[cfg(test)]
     pub(in crate::data) fn is_locked(&self, id: &DatabaseId) -> bool {
-        let known = self.known.lock();
-        known.get(id).is_some_and(|known| known.is_locked)
+        let states = self.states.lock();
+        states.get(id).is_some_and(|state| state.is_locked)
     }
 
     pub(super) fn last(&self, id: &DatabaseId) -> u64 {
-        self.known.lock().get(id).map_or(0, |known| known.last)
+        self.states.lock().get(id).map_or(0, |state| state.last)
     }
 
     /// Forgets the databases that are not ahead of the group's applied index.
     pub(super) fn forget_up_to(&self, index: u64) {
-        let mut known = self.known.lock();
-        known.retain(|_, known| known.is_locked || known.last > index);
+        let mut states = self.states.lock();
+        states.retain(|_, state| state.is_locked || state.last > index);
     }
 }
 
 impl DatabaseGuard<'_> {
     /// Records that the database has applied or skipped its entries up to this one.
     pub(in crate::data) fn passed(&self, index: u64) {
-        if let Some(known) = self.locks.known.lock().get_mut(self.id) {
-            known.last = index;
+        if let Some(state) = self.locks.states.lock().get_mut(self.id) {
+            state.last = index;
         }
     }
 }
 
 impl Drop for DatabaseGuard<'_> {
     fn drop(&mut self) {
-        if let Some(known) = self.locks.known.lock().get_mut(self.id) {
-            known.is_locked = false;
+        if let Some(state) = self.locks.states.lock().get_mut(self.id) {
+            state.is_locked = false;
         }
         self.locks.released.notify_all();
     }

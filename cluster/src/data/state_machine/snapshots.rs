@@ -61,12 +61,12 @@ impl DataStateMachine {
     /// Whether a snapshot that is due waits for a fenced database.
     fn should_postpone(&self, entries: u64, bytes: u64, unsaved: u64) -> bool {
         let fenced = self.fenced_count();
-        let end = match fenced {
+        let stop_reason = match fenced {
             0 => Some(""),
             _ => self.reason_to_stop_postponing(entries, bytes, unsaved),
         };
         let mut postponed = self.postponed.lock();
-        if let Some(why) = end {
+        if let Some(why) = stop_reason {
             if postponed.take().is_some() && fenced > 0 {
                 tracing::warn!(group = %self.group, fenced, why, "taking a snapshot without the fenced databases; their last copies are kept");
             }
@@ -97,8 +97,8 @@ impl DataStateMachine {
             return Some("too many bytes of entries since the last snapshot");
         }
         // The log is on the same disk.
-        let room = disk::leaves_free(&self.dir, unsaved, self.options.postpone_min_free);
-        (!room).then_some("the disk is nearly full")
+        let has_room = disk::leaves_free(&self.dir, unsaved, self.options.postpone_min_free);
+        (!has_room).then_some("the disk is nearly full")
     }
 
     /// How long the due snapshot has been postponed.

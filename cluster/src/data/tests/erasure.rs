@@ -19,7 +19,7 @@ fn files_with(dir: &Path, markers: &[&str]) -> String {
     String::from_utf8(found.unwrap().stdout).unwrap()
 }
 
-async fn erased(site: &TestNode, markers: &[&str]) {
+async fn wait_until_erased(site: &TestNode, markers: &[&str]) {
     let deadline = soon(90);
     // Require two clean searches in a row, because a search misses a file that is being renamed.
     let mut clean = 0;
@@ -59,17 +59,17 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
     );
     settled(&one, 3).await;
     let all = [&one, &two, &three];
-    let (gone, stays) = (
+    let (deleted, surviving) = (
         namespace(&all, "gone").await,
         namespace(&all, "stays").await,
     );
     let secret = MetaCommand::PutSecret {
-        namespace: gone.namespace.clone(),
+        namespace: deleted.namespace.clone(),
         name: SecretName::parse(DELETED_SECRET).unwrap(),
         value: SealedValue::flag(),
     };
     change(&one, secret).await;
-    for (id, row) in [(&gone, DELETED_ROW), (&stays, SCRUBBED_ROW)] {
+    for (id, row) in [(&deleted, DELETED_ROW), (&surviving, SCRUBBED_ROW)] {
         write(&one, id, "CREATE TABLE t(a)").await;
         write(
             &one,
@@ -78,27 +78,27 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
         )
         .await;
     }
-    // An earlier erasure puts all of it into both snapshots.
+    // An earlier erasure puts all markers into both snapshots.
     delete(&one, &namespace(&all, "first").await).await;
-    one.scrub(&stays, &rid(), soon(60)).await.unwrap();
-    let is_in = |site: &TestNode, dir: &str, marker| {
+    one.scrub(&surviving, &rid(), soon(60)).await.unwrap();
+    let has_marker = |site: &TestNode, dir: &str, marker| {
         !files_with(&site.dir.path().join(dir), &[marker]).is_empty()
     };
     for site in &sites {
-        until("it is in the snapshots and in sled", || {
-            is_in(site, "snapshots", DELETED_SECRET)
-                && is_in(site, "state", DELETED_SECRET)
-                && is_in(site, "databases/00000001/backups", DELETED_ROW)
+        until("the markers are in the snapshots and in sled", || {
+            has_marker(site, "snapshots", DELETED_SECRET)
+                && has_marker(site, "state", DELETED_SECRET)
+                && has_marker(site, "databases/00000001/backups", DELETED_ROW)
         })
         .await;
     }
     write(
         &one,
-        &gone,
+        &deleted,
         &format!("INSERT INTO t VALUES ('{DELETED_ROW}')"),
     )
     .await;
-    read(&three, &gone, "SELECT 1", at(ReadLevel::Linearizable)).await;
+    read(&three, &deleted, "SELECT 1", at(ReadLevel::Linearizable)).await;
     three.shutdown().await;
     drop(three);
     for aside in [
@@ -113,22 +113,22 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
 
     write(
         &one,
-        &stays,
+        &surviving,
         &format!("DELETE FROM t WHERE a = '{SCRUBBED_ROW}'"),
     )
     .await;
-    one.scrub(&stays, &rid(), soon(60)).await.unwrap();
-    delete(&one, &gone).await;
+    one.scrub(&surviving, &rid(), soon(60)).await.unwrap();
+    delete(&one, &deleted).await;
     let markers = [DELETED_ROW, DELETED_SECRET, SCRUBBED_ROW];
-    erased(a, &markers).await;
-    erased(b, &markers).await;
+    wait_until_erased(a, &markers).await;
+    wait_until_erased(b, &markers).await;
 
     let three = start(c, &seeds[2][..]).await;
-    erased(c, &markers).await;
-    equal(&three, GroupId(1), 3).await;
+    wait_until_erased(c, &markers).await;
+    replicas_agree(&three, GroupId(1), 3).await;
     let rows = read(
         &three,
-        &stays,
+        &surviving,
         "SELECT a FROM t",
         at(ReadLevel::Linearizable),
     )
@@ -140,30 +140,30 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
     let site = TestNode::new("a");
-    let alone = || ClusterOptions {
+    let standalone = || ClusterOptions {
         links: None,
         ..options(&site, &[], 0)
     };
-    let node = site.start(alone()).await.unwrap();
-    let (gone, stays) = (
+    let node = site.start(standalone()).await.unwrap();
+    let (deleted, surviving) = (
         namespace(&[&node], "gone").await,
         namespace(&[&node], "stays").await,
     );
-    for (id, row) in [(&gone, DELETED_ROW), (&stays, KEPT_ROW)] {
+    for (id, row) in [(&deleted, DELETED_ROW), (&surviving, KEPT_ROW)] {
         write(&node, id, "CREATE TABLE t(a)").await;
         write(&node, id, &format!("INSERT INTO t VALUES ('{row}')")).await;
     }
     // Block the erasure with a directory, on which deleting a snapshot file fails.
     let obstacle = site.dir.path().join("snapshots/00000001-1.damaged");
     std::fs::create_dir(&obstacle).unwrap();
-    delete(&node, &gone).await;
+    delete(&node, &deleted).await;
     until("the database is dropped", || {
         node.data().undropped().is_empty()
     })
     .await;
     let deadline = soon(60);
     while node.status(soon(2)).await.nodes[0].erasure_overdue != ["log and snapshots"] {
-        assert!(Instant::now() < deadline, "it is not reported");
+        assert!(Instant::now() < deadline, "the overdue erasure is not reported");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let progress = site.dir.path().join("erased-raft");
@@ -175,15 +175,15 @@ async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
     drop(node);
 
     std::fs::remove_dir(obstacle).unwrap();
-    let left = site.dir.path().join("snapshots/00000001-2.damaged");
-    std::fs::write(left, DELETED_ROW).unwrap();
+    let leftover = site.dir.path().join("snapshots/00000001-2.damaged");
+    std::fs::write(leftover, DELETED_ROW).unwrap();
     // As if the node had been killed in the middle of rewriting sled.
     let old = site.dir.path().join("state.old");
     std::fs::rename(site.dir.path().join("state"), &old).unwrap();
     std::fs::write(old.join("page"), DELETED_ROW).unwrap();
     std::fs::remove_file(progress).unwrap();
-    let node = site.start(alone()).await.unwrap();
-    erased(&site, &[DELETED_ROW]).await;
+    let node = site.start(standalone()).await.unwrap();
+    wait_until_erased(&site, &[DELETED_ROW]).await;
     until("the old state is deleted", || !old.exists()).await;
     until("nothing is overdue", || node.erasure().overdue().is_empty()).await;
     node.shutdown().await;
@@ -192,11 +192,11 @@ async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
     // What is left suffices to rebuild the metadata and the databases.
     std::fs::remove_dir_all(site.dir.path().join("state")).unwrap();
     std::fs::remove_file(site.dir.path().join("databases/00000001/group.db")).unwrap();
-    let node = site.start(alone()).await.unwrap();
-    assert!(node.meta().namespace(&stays.namespace).is_some());
+    let node = site.start(standalone()).await.unwrap();
+    assert!(node.meta().namespace(&surviving.namespace).is_some());
     let rows = read(
         &node,
-        &stays,
+        &surviving,
         "SELECT a FROM t",
         at(ReadLevel::Linearizable),
     )

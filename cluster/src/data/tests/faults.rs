@@ -27,9 +27,9 @@ async fn lead(nodes: &[Cluster], group: GroupId, to: usize) {
     }
 }
 
-async fn fenced_once(node: &Cluster) {
+async fn wait_for_divergence(node: &Cluster) {
     let metrics = &node.data().0.metrics;
-    until("it is fenced", || metrics.divergences.get() > 0).await;
+    until("the divergence is detected", || metrics.divergences.get() > 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -46,14 +46,14 @@ async fn a_replica_that_differs_is_found_fenced_and_rebuilt() {
     )
     .await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (1, 10), (2, 20)").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     // A diverged leader must transfer leadership and be repaired like any replica.
     lead(&nodes, group, 1).await;
     let path = files_of(&sites[1], group).remove(0);
     tamper(&path, "UPDATE t SET n = 11 WHERE k = 1");
     write(&nodes[0], &id, "UPDATE t SET n = n + 1").await;
-    fenced_once(&nodes[1]).await;
-    equal(&nodes[0], group, 3).await;
+    wait_for_divergence(&nodes[1]).await;
+    replicas_agree(&nodes[0], group, 3).await;
     for node in &nodes {
         let sum = "SELECT sum(n) AS s FROM t";
         assert_eq!(
@@ -61,11 +61,11 @@ async fn a_replica_that_differs_is_found_fenced_and_rebuilt() {
             r#"[{"s":32}]"#
         );
     }
-    for innocent in [0, 2] {
-        assert_eq!(nodes[innocent].data().0.metrics.divergences.get(), 0);
+    for healthy in [0, 2] {
+        assert_eq!(nodes[healthy].data().0.metrics.divergences.get(), 0);
     }
     write(&nodes[1], &id, "UPDATE t SET n = n + 1").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     stop(nodes).await;
 }
 
@@ -83,7 +83,7 @@ async fn divergence_is_detected_under_constant_writes() {
     )
     .await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (1, 10)").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     // A fenced leader could not report the outcomes of in-flight writes.
     lead(&nodes, group, 0).await;
     let path = files_of(&sites[1], group).remove(0);
@@ -93,11 +93,11 @@ async fn divergence_is_detected_under_constant_writes() {
             write(&nodes[0], &id, "UPDATE t SET n = n + 1").await;
         }
     });
-    let found = futures::future::join_all(writers);
-    tokio::time::timeout(Duration::from_secs(60), found)
+    let until_detected = futures::future::join_all(writers);
+    tokio::time::timeout(Duration::from_secs(60), until_detected)
         .await
         .unwrap();
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     stop(nodes).await;
 }
 
@@ -110,8 +110,8 @@ async fn other_replicas_serve_a_fenced_database() {
     let group = group_of(&nodes[0], &id);
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (7)").await;
-    // A read without freshness may go to any sound replica.
-    equal(&nodes[0], group, 3).await;
+    // A read without freshness may go to any healthy replica.
+    replicas_agree(&nodes[0], group, 3).await;
     lead(&nodes, group, 2).await;
     let machine = nodes[2].data().replica(group).unwrap().machine;
     machine.fence(&id, "for a test").unwrap();
@@ -120,7 +120,7 @@ async fn other_replicas_serve_a_fenced_database() {
         assert_eq!(rows, r#"[{"n":7}]"#);
     }
     write(&nodes[2], &id, "INSERT INTO t VALUES (8)").await;
-    equal(&nodes[2], group, 3).await;
+    replicas_agree(&nodes[2], group, 3).await;
     assert!(!machine.is_fenced(&id));
     stop(nodes).await;
 }
@@ -134,7 +134,7 @@ async fn replicas_rebuild_locally_when_all_are_fenced() {
     let group = group_of(&nodes[0], &id);
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (7)").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     let machines: Vec<_> = nodes
         .iter()
         .map(|node| node.data().replica(group).unwrap().machine)
@@ -144,11 +144,11 @@ async fn replicas_rebuild_locally_when_all_are_fenced() {
             scope.spawn(|| machine.fence(&id, "for a test").unwrap());
         }
     });
-    until("all are sound again", || {
+    until("no replica is fenced", || {
         machines.iter().all(|machine| !machine.is_fenced(&id))
     })
     .await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     write(&nodes[1], &id, "INSERT INTO t VALUES (8)").await;
     for node in &nodes {
         let sum = "SELECT sum(n) AS s FROM t";
@@ -180,7 +180,7 @@ async fn single_node_rebuilds_from_its_backup_and_log() {
         "{rejected:?}"
     );
     let extra = usize::from(rejected.is_ok());
-    equal(&node, group, 1).await;
+    replicas_agree(&node, group, 1).await;
     let count = read(
         &node,
         &id,
@@ -193,7 +193,7 @@ async fn single_node_rebuilds_from_its_backup_and_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_whose_outcome_is_unknown_is_not_made_twice() {
+async fn write_with_unknown_outcome_is_not_applied_twice() {
     let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let spare = TestNode::new("d");
@@ -203,11 +203,11 @@ async fn a_write_whose_outcome_is_unknown_is_not_made_twice() {
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
     let writer = nodes.pop().unwrap();
     let victim = nodes.pop().unwrap();
-    let mut kill_it = Some(victim);
+    let mut to_kill = Some(victim);
     let (mut acknowledged, mut unknown) = (0, 0);
     for n in 0..60 {
         if n == 20
-            && let Some(victim) = kill_it.take()
+            && let Some(victim) = to_kill.take()
         {
             tokio::spawn(kill(victim));
         }
@@ -224,7 +224,7 @@ async fn a_write_whose_outcome_is_unknown_is_not_made_twice() {
         .split(|c: char| !c.is_ascii_digit())
         .filter_map(|n| n.parse().ok())
         .collect();
-    assert_eq!(rows[0], rows[1], "nothing is there twice");
+    assert_eq!(rows[0], rows[1], "no row is duplicated");
     assert!(
         (acknowledged..=acknowledged + unknown).contains(&rows[0]),
         "{rows:?}"

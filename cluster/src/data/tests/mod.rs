@@ -69,8 +69,8 @@ fn at(level: ReadLevel) -> ReadOptions {
 async fn change(node: &Cluster, command: MetaCommand) {
     let deadline = soon(30);
     while let Err(error) = node.meta().propose(&rid(), command.clone()).await {
-        let again = matches!(error, ProposeError::NoLeader) && Instant::now() < deadline;
-        assert!(again, "{error}");
+        let may_retry = matches!(error, ProposeError::NoLeader) && Instant::now() < deadline;
+        assert!(may_retry, "{error}");
     }
 }
 
@@ -167,7 +167,7 @@ fn files_of(site: &TestNode, group: GroupId) -> Vec<PathBuf> {
 }
 
 /// Every replica has the same databases with the same hashes, and none is fenced.
-async fn equal(node: &Cluster, group: GroupId, replicas: usize) {
+async fn replicas_agree(node: &Cluster, group: GroupId, replicas: usize) {
     let deadline = soon(40);
     loop {
         let all = node
@@ -182,13 +182,13 @@ async fn equal(node: &Cluster, group: GroupId, replicas: usize) {
                 .or_default()
                 .push(status);
         }
-        let same = by_id.values().all(|of| {
-            of.len() == replicas
-                && of
+        let all_agree = by_id.values().all(|statuses| {
+            statuses.len() == replicas
+                && statuses
                     .iter()
-                    .all(|s| s.fenced.is_none() && s.hash == of[0].hash)
+                    .all(|s| s.fenced.is_none() && s.hash == statuses[0].hash)
         });
-        if same && !by_id.is_empty() {
+        if all_agree && !by_id.is_empty() {
             return;
         }
         assert!(Instant::now() < deadline, "{all:#?}");

@@ -28,23 +28,23 @@ async fn a_replica_that_moves_takes_the_databases_with_it() {
     let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
     let dead = nodes.remove(2);
-    let gone = dead.node_id();
+    let dead_id = dead.node_id();
     kill(dead).await;
     until("the replicas moved", || {
         let topology = nodes[0].topology();
         topology
             .groups
             .values()
-            .all(|p| !p.replicas.contains(&gone))
+            .all(|p| !p.replicas.contains(&dead_id))
     })
     .await;
     settled(&nodes[0], 3).await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     for node in &nodes {
         assert_eq!(read(node, &id, sum, ReadOptions::default()).await, before);
     }
     write(&nodes[2], &id, "INSERT INTO t (n) VALUES (100)").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     stop(nodes).await;
 }
 
@@ -79,7 +79,7 @@ async fn data_survives_a_full_cluster_restart() {
         .await;
         assert_eq!(found, r#"[{"s":45}]"#);
     }
-    equal(&nodes[1], group, 3).await;
+    replicas_agree(&nodes[1], group, 3).await;
     stop(nodes).await;
 }
 
@@ -91,25 +91,25 @@ async fn deleting_a_namespace_drops_its_database_on_every_replica() {
     let id = namespace(&all, "acme").await;
     let group = group_of(&nodes[0], &id);
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     let command = MetaCommand::DeleteNamespace {
         namespace: id.namespace.clone(),
     };
     change(&nodes[1], command).await;
-    let again = namespace(&all, "acme").await;
-    assert_ne!(id, again);
-    let of_new = read(
+    let recreated = namespace(&all, "acme").await;
+    assert_ne!(id, recreated);
+    let table_count = read(
         &nodes[0],
-        &again,
+        &recreated,
         "SELECT count(*) AS c FROM sqlite_master",
         ReadOptions::default(),
     );
     assert_eq!(
-        of_new.await,
+        table_count.await,
         r#"[{"c":0}]"#,
-        "nothing of the old one is seen"
+        "the recreated namespace has no old tables"
     );
-    until("its files are deleted", || {
+    until("the old database's files are deleted", || {
         sites.iter().all(|s| files_of(s, group).is_empty())
     })
     .await;
@@ -122,12 +122,12 @@ async fn deleting_a_namespace_drops_its_database_on_every_replica() {
                 // Retry after a timeout or an election.
                 Err(DataError::Unavailable(_) | DataError::Unknown(_))
                     if Instant::now() < deadline => {}
-                late => panic!("{}: {late:?}", node.name()),
+                other => panic!("{}: {other:?}", node.name()),
             }
         }
     }
     assert!(sites.iter().all(|s| files_of(s, group).is_empty()));
-    write(&nodes[0], &again, "CREATE TABLE u (n INTEGER)").await;
-    equal(&nodes[0], group, 3).await;
+    write(&nodes[0], &recreated, "CREATE TABLE u (n INTEGER)").await;
+    replicas_agree(&nodes[0], group, 3).await;
     stop(nodes).await;
 }

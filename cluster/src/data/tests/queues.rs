@@ -32,13 +32,13 @@ async fn blocked_entry_does_not_block_other_databases() {
     let queue = replicas[0].machine.queue_of(&slow);
     let deadline = soon(30);
     let mut rows = 0;
-    // Until the held entry is in the log, and once more.
-    let mut is_held = false;
-    while !is_held {
-        assert!(Instant::now() < deadline, "the entry is never held");
+    // Until the blocked entry is in the log, and once more.
+    let mut is_blocked = false;
+    while !is_blocked {
+        assert!(Instant::now() < deadline, "the entry is never blocked");
         let last = replicas[0].group.view().last;
-        let brief = Instant::now() + Duration::from_millis(100);
-        is_held = !replicas[0].group.wait_applied_in(queue, last, brief).await
+        let short_deadline = Instant::now() + Duration::from_millis(100);
+        is_blocked = !replicas[0].group.wait_applied_in(queue, last, short_deadline).await
             && replicas[0].group.behind_in(QueueKey::GROUP) == 0
             && replicas[0].group.behind_in(queue) > 0;
         for node in &nodes {
@@ -62,20 +62,20 @@ async fn blocked_entry_does_not_block_other_databases() {
     let value = nodes[2].data().register(group, "k", soon(10)).await;
     assert_eq!(value.unwrap().as_deref(), Some("v"));
 
-    // A read of the held database must not overtake the entry.
-    let brief = Instant::now() + Duration::from_millis(300);
-    let early = data.query(&slow, query(COUNT), ReadOptions::default(), brief);
+    // A read of the blocked database must not overtake the entry.
+    let short_deadline = Instant::now() + Duration::from_millis(300);
+    let early = data.query(&slow, query(COUNT), ReadOptions::default(), short_deadline);
     assert!(early.await.is_err());
     drop(locks);
     for node in &nodes {
         let count = read(node, &slow, COUNT, ReadOptions::default()).await;
         assert_eq!(count, r#"[{"c":1}]"#);
     }
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_the_group() {
+async fn backlog_behind_a_blocked_entry_does_not_stall_the_group() {
     let site = TestNode::new("a");
     let node = site.start(site.options(&[], 1)).await.unwrap();
     settled(&node, 1).await;
@@ -88,7 +88,7 @@ async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_th
     let data = node.data().clone();
     let insert = transaction(&slow, vec![op("INSERT INTO t VALUES (1)", Vec::new())]);
     tokio::spawn(async move { data.execute(insert, soon(10)).await });
-    until("the entry is held", || replica.group.is_applying(queue)).await;
+    until("the entry is blocked", || replica.group.is_applying(queue)).await;
 
     // Send more than the apply queues hold. Writes beyond the scheduler's window and queue are rejected.
     let large = SqlValue::Text("x".repeat(1_000_000));
@@ -108,8 +108,8 @@ async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_th
     assert_eq!(files_of(&site, group).len(), 2);
 
     drop(lock);
-    until("the entry ends", || !replica.group.is_applying(queue)).await;
+    until("the entry is applied", || !replica.group.is_applying(queue)).await;
     node.data().drop_orphans(group).await;
-    until("it is dropped", || files_of(&site, group).len() == 1).await;
+    until("the database is dropped", || files_of(&site, group).len() == 1).await;
     stop(vec![node]).await;
 }

@@ -63,22 +63,22 @@ async fn writes_are_visible_on_every_node() {
         ..at(ReadLevel::None)
     };
     until_read(&nodes[0], &id, fresh).await;
-    let never = ReadOptions {
+    let unreachable_index = ReadOptions {
         at_least: index + 1_000_000,
         ..at(ReadLevel::None)
     };
-    let late = nodes[0]
+    let stale = nodes[0]
         .data()
-        .query(&id, query("SELECT 1"), never, soon(1))
+        .query(&id, query("SELECT 1"), unreachable_index, soon(1))
         .await;
-    assert!(matches!(late, Err(DataError::Stale(_))), "{late:?}");
-    equal(&nodes[3], group, 3).await;
+    assert!(matches!(stale, Err(DataError::Stale(_))), "{stale:?}");
+    replicas_agree(&nodes[3], group, 3).await;
 
-    let wrong = try_write(&nodes[0], &id, "INSERT INTO nowhere VALUES (1)")
+    let invalid = try_write(&nodes[0], &id, "INSERT INTO nowhere VALUES (1)")
         .await
         .unwrap();
     assert!(matches!(
-        wrong.outcome,
+        invalid.outcome,
         SqlOutcome::RolledBack { failed: 0, .. }
     ));
     let large = op(
@@ -120,9 +120,9 @@ async fn large_results_and_exports_transfer_between_nodes() {
         INSERT INTO t SELECT n, printf('%01000d', n) FROM c";
     write(&nodes[3], &id, fill).await;
     let sql = "SELECT v FROM t ORDER BY n";
-    let here = read(&nodes[0], &id, sql, ReadOptions::default()).await;
-    let there = read(&nodes[3], &id, sql, ReadOptions::default()).await;
-    assert!(here.len() > super::super::wire::INLINE_MAX_BYTES && here == there);
+    let local_rows = read(&nodes[0], &id, sql, ReadOptions::default()).await;
+    let remote_rows = read(&nodes[3], &id, sql, ReadOptions::default()).await;
+    assert!(local_rows.len() > super::super::wire::INLINE_MAX_BYTES && local_rows == remote_rows);
 
     for node in [&nodes[0], &nodes[3]] {
         let mut export = node.data().export(&id, soon(20)).await.unwrap();
@@ -145,22 +145,22 @@ async fn large_results_and_exports_transfer_between_nodes() {
     // Stalled exports use up the namespace's slots, but do not block copies for replicas.
     let group = group_of(&nodes[0], &id);
     // On a busy machine the replicas may have moved since the beginning.
-    let holds = |node: &&Cluster| node.data().replica(group).is_some();
-    let holder = nodes.iter().find(holds).expect("a replica");
+    let has_replica = |node: &&Cluster| node.data().replica(group).is_some();
+    let holder = nodes.iter().find(has_replica).expect("a replica");
     let groups = holder.data();
-    let mut idle = Vec::new();
+    let mut stalled = Vec::new();
     let copy_limits = super::super::copies::CLIENT_COPIES;
-    let taken = || copy_limits.per_node - groups.0.copies.free_for_clients();
+    let used_slots = || copy_limits.per_node - groups.0.copies.free_for_clients();
     // A finished export frees its slot when its file is deleted.
-    until("all slots are free", || taken() == 0).await;
+    until("all slots are free", || used_slots() == 0).await;
     let deadline = soon(120);
-    while idle.len() < copy_limits.per_namespace {
-        assert!(Instant::now() < deadline, "no copy is made here");
+    while stalled.len() < copy_limits.per_namespace {
+        assert!(Instant::now() < deadline, "this node made no copy");
         let mut export = groups.export(&id, soon(20)).await.unwrap();
         assert!(export.next().await.unwrap().is_some());
         // A node that is too busy has another one make the copy.
-        if taken() > idle.len() {
-            idle.push(export);
+        if used_slots() > stalled.len() {
+            stalled.push(export);
         }
     }
     let mut ids = nodes.iter().map(Cluster::node_id);
@@ -172,7 +172,7 @@ async fn large_results_and_exports_transfer_between_nodes() {
         "{copied:?}"
     );
     groups.0.transfers.sweep_idle(Duration::ZERO);
-    for export in &mut idle {
+    for export in &mut stalled {
         let lost = export.next().await;
         assert!(matches!(lost, Err(DataError::Unavailable(_))), "{lost:?}");
     }
@@ -180,7 +180,7 @@ async fn large_results_and_exports_transfer_between_nodes() {
         groups.0.copies.free_for_clients() == copy_limits.per_node
     })
     .await;
-    drop(idle);
+    drop(stalled);
     let unwritten = DatabaseId {
         created_at: orama_proto::Timestamp(1),
         ..id.clone()
@@ -215,7 +215,7 @@ async fn reads_stop_on_cancellation_and_at_the_deadline() {
             .data()
             .query(&id, query(endless), at(ReadLevel::None), soon(10));
         let stopped = tokio::time::timeout(Duration::from_millis(20), read).await;
-        assert!(stopped.is_err(), "it does not end by itself");
+        assert!(stopped.is_err(), "the query should be endless");
     }
     let started = Instant::now();
     read(&nodes[0], &id, "SELECT 1", at(ReadLevel::None)).await;
@@ -224,10 +224,10 @@ async fn reads_stop_on_cancellation_and_at_the_deadline() {
         "{:?}",
         started.elapsed()
     );
-    let ended = nodes[0]
+    let timed_out = nodes[0]
         .data()
         .query(&id, query(endless), at(ReadLevel::None), soon(1));
-    let ended = ended.await.unwrap().results.remove(0).unwrap_err();
-    assert_eq!(ended.code, orama_proto::sql::SqlCode::DeadlineExceeded);
+    let timed_out = timed_out.await.unwrap().results.remove(0).unwrap_err();
+    assert_eq!(timed_out.code, orama_proto::sql::SqlCode::DeadlineExceeded);
     stop(nodes).await;
 }

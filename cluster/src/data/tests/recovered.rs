@@ -6,7 +6,7 @@ use super::*;
 use crate::data::Expect;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unknown_databases_stay_until_the_operator_has_deleted_the_mark() {
+async fn orphan_cleanup_is_paused_until_the_recovery_marker_is_removed() {
     let site = TestNode::new("a");
     let node = site.start(site.options(&[], 1)).await.unwrap();
     settled(&node, 1).await;
@@ -21,25 +21,25 @@ async fn unknown_databases_stay_until_the_operator_has_deleted_the_mark() {
             group.insert(id);
         }
     }
-    let (kept, _) = ids.first_key_value().unwrap();
-    let (dropped, _) = ids.last_key_value().unwrap();
-    let mark = site.dir.path().join("recovered");
-    std::fs::write(&mark, "").unwrap();
-    let by = node.node_id().0.to_string();
+    let (paused_group, _) = ids.first_key_value().unwrap();
+    let (other_group, _) = ids.last_key_value().unwrap();
+    let marker = site.dir.path().join("recovered");
+    std::fs::write(&marker, "").unwrap();
+    let node_id = node.node_id().0.to_string();
     let set = node
         .data()
-        .set_register(*kept, "_orama/recovered", &by, Expect::Anything, soon(10));
+        .set_register(*paused_group, "_orama/recovered", &node_id, Expect::Anything, soon(10));
     set.await.unwrap();
     for id in ids.values() {
         let namespace = id.namespace.clone();
         change(&node, MetaCommand::DeleteNamespace { namespace }).await;
     }
-    until("the other one is dropped", || {
-        files_of(&site, *dropped).is_empty()
+    until("the other group drops its database", || {
+        files_of(&site, *other_group).is_empty()
     })
     .await;
-    assert_eq!(files_of(&site, *kept).len(), 1);
-    std::fs::remove_file(mark).unwrap();
-    until("it is dropped too", || files_of(&site, *kept).is_empty()).await;
+    assert_eq!(files_of(&site, *paused_group).len(), 1);
+    std::fs::remove_file(marker).unwrap();
+    until("the paused group drops its database", || files_of(&site, *paused_group).is_empty()).await;
     stop(vec![node]).await;
 }

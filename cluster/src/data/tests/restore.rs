@@ -65,7 +65,7 @@ fn files_in(site: &TestNode, dir: &str) -> usize {
 }
 
 /// Creates a table and deletes most of its rows. Returns a time between the two.
-async fn mistake(node: &Cluster, id: &DatabaseId) -> Timestamp {
+async fn fill_then_delete_rows(node: &Cluster, id: &DatabaseId) -> Timestamp {
     write(node, id, "CREATE TABLE t(n, pad)").await;
     // More than one chunk of a transfer.
     let rows = "INSERT INTO t VALUES (1, ''), (2, zeroblob(700000)), (4, zeroblob(700000))";
@@ -76,7 +76,7 @@ async fn mistake(node: &Cluster, id: &DatabaseId) -> Timestamp {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_a_replica_reads_restores_and_undoes() {
+async fn history_and_restore_work_through_a_node_without_a_replica() {
     let (sites, mut nodes) = start_three_nodes().await;
     settled(&nodes[0], 3).await;
     let spare = TestNode::new("d");
@@ -84,9 +84,9 @@ async fn a_node_without_a_replica_reads_restores_and_undoes() {
     settled(&nodes[0], 3).await;
     let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
     let group = group_of(&nodes[0], &id);
-    let without = |node: &&Cluster| node.data().replica(group).is_none();
-    let node = nodes.iter().find(without).unwrap();
-    let before = mistake(node, &id).await;
+    let has_no_replica = |node: &&Cluster| node.data().replica(group).is_none();
+    let node = nodes.iter().find(has_no_replica).unwrap();
+    let before = fill_then_delete_rows(node, &id).await;
 
     assert_eq!(sum_at(node, &id, before).await, r#"[{"s":7}]"#);
     let export = retried(|| node.data().histories().export_at(&id, before, soon(60))).await;
@@ -112,7 +112,7 @@ async fn a_node_without_a_replica_reads_restores_and_undoes() {
     assert_eq!((newest.kind, newest.at), (ChangeKind::Restore, undo_at));
     restore(node, &id, undo_at, &[]).await.unwrap();
     assert_eq!(sum(node, &id).await, r#"[{"s":1}]"#);
-    equal(node, group, 3).await;
+    replicas_agree(node, group, 3).await;
 
     // No copy outlives the namespace.
     let restores = format!("{:08x}/restores", group.0);
@@ -161,11 +161,11 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
         matches!(&busy, Err(HistoryError::Rejected(e)) if e.message.contains("32 restores"));
     assert!(is_busy, "{busy:?}");
     let gauge = &data.0.metrics.restore_copies;
-    until("they are counted", || gauge.get() == FILES_MAX as i64).await;
+    until("the copies are counted", || gauge.get() == FILES_MAX as i64).await;
     let is_due = || replica.group.applied_index() > snapshots()[0].at;
     until("the idle group has an entry for its next snapshot", is_due).await;
     scrub().await;
-    until("they are deleted", || files_in(&site, &restores) == 0).await;
+    until("the copies are deleted", || files_in(&site, &restores) == 0).await;
 
     // Every concurrent write is either kept, or comes back with the undo.
     let (before, restored) = (Timestamp::now(), AtomicBool::new(false));
@@ -181,9 +181,9 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
         0
     };
     let restoring = async {
-        let done = restore(&node, &id, before, &[]).await;
+        let result = restore(&node, &id, before, &[]).await;
         restored.store(true, Ordering::Relaxed);
-        done.unwrap().undo_at
+        result.unwrap().undo_at
     };
     let (written, undo_at) = tokio::join!(writes, restoring);
     let number = |json: String| -> u64 {
@@ -195,8 +195,8 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
 
     // The used copy, and the one that was cached for the query.
     scrub().await;
-    let left = || files_in(&site, &restores) + files_in(&site, "copies");
-    until("no copy is left", || left() == 0).await;
+    let remaining_copies = || files_in(&site, &restores) + files_in(&site, "copies");
+    until("no copy is left", || remaining_copies() == 0).await;
     drop(replica);
     stop(vec![node]).await;
 }
@@ -207,14 +207,14 @@ async fn a_replica_that_missed_the_copy_is_rebuilt() {
     settled(&nodes[0], 3).await;
     let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
     let group = group_of(&nodes[0], &id);
-    let before = mistake(&nodes[0], &id).await;
-    equal(&nodes[0], group, 3).await;
+    let before = fill_then_delete_rows(&nodes[0], &id).await;
+    replicas_agree(&nodes[0], group, 3).await;
     nodes.pop().unwrap().shutdown().await;
     restore(&nodes[0], &id, before, &[]).await.unwrap();
     write(&nodes[1], &id, "INSERT INTO t VALUES (8, '')").await;
 
     nodes.push(sites[2].join(&[&sites[0]]).await);
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     let local = read(&nodes[2], &id, SUM, at(ReadLevel::None)).await;
     assert_eq!(local, r#"[{"s":15}]"#);
     // Its own history now begins after that time, so another replica responds.

@@ -24,7 +24,7 @@ fn last_rules(node: &Cluster, group: GroupId) -> Option<SqlRules> {
 }
 
 /// Writes to a table of the platform's own.
-async fn own(node: &Cluster, id: &DatabaseId) -> Result<Written, DataError> {
+async fn write_platform_table(node: &Cluster, id: &DatabaseId) -> Result<Written, DataError> {
     let op = SqlOp {
         kind: OpKind::Own,
         sql: "UPDATE _orama_queue SET sequence = 7".into(),
@@ -53,12 +53,12 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     let group = group_of(&nodes[0], &id);
     write(&nodes[0], &id, "CREATE TABLE t(a)").await;
     write(&nodes[1], &id, "INSERT INTO t VALUES (1)").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     for node in &nodes {
         assert_eq!(last_rules(node, group), Some(SqlRules::First));
     }
     // Platform writes are rejected, because the old node could not decode them.
-    let rejected = own(&nodes[0], &id).await.unwrap_err();
+    let rejected = write_platform_table(&nodes[0], &id).await.unwrap_err();
     assert!(rejected.to_string().contains("older release"), "{rejected}");
     let history = nodes[0].data().histories().describe(&id, soon(10)).await;
     assert!(matches!(history, Err(crate::HistoryError::Unsupported)));
@@ -66,28 +66,28 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     // Upgrade the last old node. It keeps its old entries, and new entries use the new rules.
     nodes.pop().unwrap().shutdown().await;
     nodes.push(sites[2].join(&[&sites[0]]).await);
-    until("all hear that the last member is new", || {
-        let new = |n: &Cluster| n.topology().sql_rules() == SqlRules::NEWEST;
-        nodes.iter().all(new)
+    until("all nodes use the newest rules", || {
+        let uses_newest_rules = |n: &Cluster| n.topology().sql_rules() == SqlRules::NEWEST;
+        nodes.iter().all(uses_newest_rules)
     })
     .await;
     settled(&nodes[0], 3).await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (2)").await;
     write(&nodes[2], &id, "DELETE FROM t WHERE a = 1").await;
-    equal(&nodes[0], group, 3).await;
+    replicas_agree(&nodes[0], group, 3).await;
     for node in &nodes {
         assert_eq!(last_rules(node, group), Some(SqlRules::NEWEST));
     }
 
-    own(&nodes[1], &id).await.unwrap();
-    equal(&nodes[0], group, 3).await;
+    write_platform_table(&nodes[1], &id).await.unwrap();
+    replicas_agree(&nodes[0], group, 3).await;
 
     // An older release cannot join, because it could not apply the log.
     for (version, reason) in [("0.2.12", "newer SQL rules"), ("0.2.11", "cannot keep")] {
-        let late = TestNode::new("d");
-        let mut options = late.options(&[&sites[0]], 0);
+        let joiner = TestNode::new("d");
+        let mut options = joiner.options(&[&sites[0]], 0);
         options.version = version.into();
-        match late.start(options).await {
+        match joiner.start(options).await {
             Err(ClusterError::Rejected(why)) => assert!(why.contains(reason), "{why}"),
             Err(other) => panic!("{other}"),
             Ok(_) => panic!("an old node was let in"),

@@ -44,29 +44,29 @@ async fn long_writes_of_one_database_do_not_hold_up_another() {
             data.execute(transaction(&id, ops), soon(10)).await
         }));
     }
-    let mut short = Vec::new();
+    let mut short_indexes = Vec::new();
     for n in 0..60 {
         let sql = format!("INSERT INTO t VALUES ({n})");
         let written = write(&nodes[n % 3], &quick, &sql).await;
-        short.push(written.index);
+        short_indexes.push(written.index);
     }
-    let mut long = Vec::new();
+    let mut long_indexes = Vec::new();
     let mut rejected = 0;
     for task in tasks {
         match task.await.unwrap() {
-            Ok(written) => long.push(written.index),
-            Err(DataError::Busy(again)) => {
-                assert!(again >= Duration::from_secs(1));
+            Ok(written) => long_indexes.push(written.index),
+            Err(DataError::Busy(retry_after)) => {
+                assert!(retry_after >= Duration::from_secs(1));
                 rejected += 1;
             }
             Err(error) => panic!("{error}"),
         }
     }
-    assert!(rejected > 0, "all of them had their turn in time");
-    for pair in short.windows(2) {
-        let between = long.iter().filter(|at| (pair[0]..pair[1]).contains(at));
+    assert!(rejected > 0, "no long write was throttled");
+    for pair in short_indexes.windows(2) {
+        let between = long_indexes.iter().filter(|at| (pair[0]..pair[1]).contains(at));
         let between = between.count();
-        assert!(between <= 4, "{between} long ones between {pair:?}");
+        assert!(between <= 4, "{between} long writes between {pair:?}");
     }
     // Rejected writes had no effect.
     let count = read(
@@ -76,6 +76,6 @@ async fn long_writes_of_one_database_do_not_hold_up_another() {
         ReadOptions::default(),
     )
     .await;
-    assert_eq!(count, format!(r#"[{{"c":{}}}]"#, long.len() + 1));
-    equal(&nodes[0], group_of(&nodes[0], &slow), 3).await;
+    assert_eq!(count, format!(r#"[{{"c":{}}}]"#, long_indexes.len() + 1));
+    replicas_agree(&nodes[0], group_of(&nodes[0], &slow), 3).await;
 }

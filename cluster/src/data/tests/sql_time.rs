@@ -19,27 +19,27 @@ async fn the_statements_of_a_tenant_and_of_the_platform_are_reported_once() {
             .on_sql_time(move |id, time| reports.lock().push((id.clone(), time)));
     }
     write(all[0], &id, "CREATE TABLE t (n)").await;
-    let own = SqlOp {
+    let platform_statement = SqlOp {
         kind: OpKind::Own,
         ..op("SELECT 1", Vec::new())
     };
-    let own = all[0].data().execute(transaction(&id, vec![own]), soon(30));
-    own.await.unwrap();
+    let platform_statement = all[0].data().execute(transaction(&id, vec![platform_statement]), soon(30));
+    platform_statement.await.unwrap();
     // After these reads, every replica has applied both entries.
     for node in &all {
         let level = at(ReadLevel::Linearizable);
         read(node, &id, "SELECT * FROM t", level).await;
-        let own = node
+        let platform_statement = node
             .data()
             .query_own(&id, query("SELECT 1"), level, soon(30));
-        own.await.unwrap();
+        platform_statement.await.unwrap();
     }
     let reports = reports.lock().clone();
     assert_eq!(reports.len(), 2 * (1 + all.len()), "{reports:?}");
     assert!(
         reports
             .iter()
-            .all(|(of, time)| *of == id && !time.is_zero())
+            .all(|(database, time)| *database == id && !time.is_zero())
     );
     stop(nodes).await;
 }

@@ -58,11 +58,11 @@ struct Fixture {
 
 impl Fixture {
     fn open(dir: &Path, log: &Log) -> Self {
-        Self::open_leaving(dir, log, 0)
+        Self::open_with_min_free(dir, log, 0)
     }
 
     /// Snapshots are postponed only while this many bytes are free.
-    fn open_leaving(dir: &Path, log: &Log, postpone_min_free: u64) -> Self {
+    fn open_with_min_free(dir: &Path, log: &Log, postpone_min_free: u64) -> Self {
         let registry = prometheus::Registry::new();
         let metrics = Metrics::register(&registry).unwrap();
         let options = StateMachineOptions {
@@ -213,11 +213,11 @@ fn a_batch_keeps_the_order_within_each_database() {
         sql(&one, "CREATE TABLE t (n)"),
     ]);
     assert!(committed(&replies[0]) && committed(&replies[3]));
-    assert!(!committed(&replies[2]), "it came before its table");
+    assert!(!committed(&replies[2]), "the insert precedes its table");
     assert!(committed(&replies[6]));
     assert_eq!(replies[4], Reply::Done);
     assert_eq!(replies[5], Reply::Differs(Some("2".into())));
-    assert!(!committed(&replies[8]), "it was dropped");
+    assert!(!committed(&replies[8]), "the database was dropped");
     let databases = fixture.machine.databases().unwrap();
     assert_eq!(databases.list().len(), 1);
     assert_eq!(databases.register("k").as_deref(), Some("2"));
@@ -234,7 +234,7 @@ fn late_entries_do_not_recreate_a_dropped_database() {
         sql(&two, "CREATE TABLE t (n)"),
     ]);
     fixture.apply(&[Command::Drop(one.clone())]);
-    let late = |fixture: &mut Fixture| {
+    let assert_late_write_fails = |fixture: &mut Fixture| {
         let replies = fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
         let Reply::Outcome(SqlOutcome::RolledBack { error, .. }) = &replies[0] else {
             panic!("{replies:?}");
@@ -244,31 +244,31 @@ fn late_entries_do_not_recreate_a_dropped_database() {
         let listed = fixture.machine.databases().unwrap().list();
         assert_eq!(listed.len(), 1, "{listed:?}");
     };
-    late(&mut fixture);
+    assert_late_write_fails(&mut fixture);
     let hash = fixture.machine.hash();
     // After a kill, the whole log is replayed in one batch.
     drop(fixture);
-    let mut again = Fixture::open(dir.path(), &log);
-    again.next = 1;
-    again.replay();
-    assert_eq!(again.machine.hash(), hash);
-    late(&mut again);
-    // A snapshot has it too.
+    let mut restarted = Fixture::open(dir.path(), &log);
+    restarted.next = 1;
+    restarted.replay();
+    assert_eq!(restarted.machine.hash(), hash);
+    assert_late_write_fails(&mut restarted);
+    // A snapshot has the tombstone too.
     let at = ResumePoint {
-        at: Some(Fixture::at(again.next - 1)),
+        at: Some(Fixture::at(restarted.next - 1)),
         ..ResumePoint::default()
     };
-    let manifest = again.machine.save(&at).unwrap();
-    again.machine.rebuild(Some((&manifest, &at))).unwrap();
-    late(&mut again);
+    let manifest = restarted.machine.save(&at).unwrap();
+    restarted.machine.rebuild(Some((&manifest, &at))).unwrap();
+    assert_late_write_fails(&mut restarted);
     let recreated = DatabaseId {
         created_at: orama_proto::Timestamp(2),
         ..one.clone()
     };
     assert!(committed(
-        &again.apply(&[sql(&recreated, "CREATE TABLE t (n)")])[0]
+        &restarted.apply(&[sql(&recreated, "CREATE TABLE t (n)")])[0]
     ));
-    again.machine.close();
+    restarted.machine.close();
 }
 
 #[test]
@@ -318,22 +318,22 @@ fn nothing_is_applied_twice_after_a_restart() {
     let hash = fixture.machine.hash();
     // A kill leaves all data in the files, but no floor.
     drop(fixture);
-    let mut again = Fixture::open(dir.path(), &log);
-    again.replay();
-    assert_eq!(again.count(&one), r#"[{"c":1}]"#);
-    assert_eq!(again.machine.hash(), hash);
-    again.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
+    let mut restarted = Fixture::open(dir.path(), &log);
+    restarted.replay();
+    assert_eq!(restarted.count(&one), r#"[{"c":1}]"#);
+    assert_eq!(restarted.machine.hash(), hash);
+    restarted.apply(&[sql(&one, "INSERT INTO t VALUES (2)")]);
     let at = ResumePoint {
-        at: Some(Fixture::at(again.next - 1)),
+        at: Some(Fixture::at(restarted.next - 1)),
         ..ResumePoint::default()
     };
-    let manifest = again.machine.save(&at).unwrap();
-    again
+    let manifest = restarted.machine.save(&at).unwrap();
+    restarted
         .machine
         .retain_snapshots(std::slice::from_ref(&manifest))
         .unwrap();
-    again.machine.close();
-    drop(again);
+    restarted.machine.close();
+    drop(restarted);
     let third = Fixture::open(dir.path(), &log);
     assert_eq!(third.next, 6, "the floor is at the snapshot");
     assert_eq!(third.count(&one), r#"[{"c":2}]"#);
@@ -341,7 +341,7 @@ fn nothing_is_applied_twice_after_a_restart() {
     assert_eq!(
         third.machine.saved()[0].at,
         5,
-        "a manifest says where it was made"
+        "a manifest records its log index"
     );
     third.machine.close();
 }
@@ -374,18 +374,18 @@ fn a_file_that_is_damaged_is_rebuilt_while_entries_are_applied() {
         let path = entry.unwrap().path();
         std::fs::write(path, vec![7; 8192]).unwrap();
     }
-    let mut again = Fixture::open(dir.path(), &log);
-    again.machine.retain_snapshots(&[manifest]).unwrap();
-    again.replay();
-    let replies = again.apply(&[
+    let mut restarted = Fixture::open(dir.path(), &log);
+    restarted.machine.retain_snapshots(&[manifest]).unwrap();
+    restarted.replay();
+    let replies = restarted.apply(&[
         sql(&one, "INSERT INTO t VALUES (3)"),
         sql(&two, "INSERT INTO t VALUES (3)"),
     ]);
     assert!(replies.iter().all(committed), "{replies:?}");
-    assert_eq!(again.count(&one), r#"[{"c":3}]"#);
-    assert_eq!(again.count(&two), r#"[{"c":2}]"#);
-    assert!(again.machine.all_fenced().is_empty());
-    again.machine.close();
+    assert_eq!(restarted.count(&one), r#"[{"c":3}]"#);
+    assert_eq!(restarted.count(&two), r#"[{"c":2}]"#);
+    assert!(restarted.machine.all_fenced().is_empty());
+    restarted.machine.close();
 }
 
 #[test]

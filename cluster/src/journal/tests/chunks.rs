@@ -90,24 +90,24 @@ fn a_record_repeated_in_another_batch_is_replaced() {
     let fixture = fixture();
     let all: Vec<_> = (0..200).map(|i| record("aa", "f", T0 + i / 2, i)).collect();
     fixture.store.append(&all[..120]).unwrap();
-    let mut again: Vec<_> = all[50..].iter().step_by(3).cloned().collect();
-    for record in &mut again {
+    let mut repeated: Vec<_> = all[50..].iter().step_by(3).cloned().collect();
+    for record in &mut repeated {
         record.attempt = 7;
     }
-    fixture.store.append(&again).unwrap();
+    fixture.store.append(&repeated).unwrap();
     // The same record twice in one batch: the last one counts.
-    let mut twice = all[3].clone();
-    twice.attempt = 9;
+    let mut duplicate = all[3].clone();
+    duplicate.attempt = 9;
     fixture
         .store
-        .append(&[all[3].clone(), twice.clone()])
+        .append(&[all[3].clone(), duplicate.clone()])
         .unwrap();
     let mut expected: std::collections::BTreeMap<_, _> = all[..120]
         .iter()
-        .chain(&again)
+        .chain(&repeated)
         .map(|r| (r.id.clone(), r.clone()))
         .collect();
-    expected.insert(twice.id.clone(), twice);
+    expected.insert(duplicate.id.clone(), duplicate);
     let found = fixture.store.query(&query_for("aa", "f", 500)).unwrap();
     assert!(found.iter().eq(expected.values().rev()));
     let stats = fixture.store.stats().unwrap();

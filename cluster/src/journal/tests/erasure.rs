@@ -33,12 +33,12 @@ fn created_at(namespace: &Namespace) -> Option<Timestamp> {
 fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
     let fixture = fixture();
     let store = &fixture.store;
-    let stay = [
+    let survivors = [
         record("again", "f", T0 + 500, 3),
         record("aa", "f", T0 + 1, 4),
     ];
     let records = [marked("gone", T0, 1), marked("again", T0 + 499, 2)];
-    store.append(&[records, stay.clone()].concat()).unwrap();
+    store.append(&[records, survivors.clone()].concat()).unwrap();
     let ns = |name| Namespace::parse(name).unwrap();
     let used = |name: &str| UsedResource::File(name.to_owned());
     let uses = [
@@ -47,15 +47,15 @@ fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
         (ns("again"), used("new"), at(500)),
     ];
     store.record_uses(&uses).unwrap();
-    for left in ["journal.redb.damaged-7", "journal.redb.new"] {
-        fs::write(fixture.dir.path().join(left), MARKER).unwrap();
+    for leftover in ["journal.redb.damaged-7", "journal.redb.new"] {
+        fs::write(fixture.dir.path().join(leftover), MARKER).unwrap();
     }
     assert_eq!(files_with_marker(&fixture), 3);
 
     store.erase(created_at).unwrap();
     assert_eq!(files_with_marker(&fixture), 0);
     let fixture = fixture.reopen();
-    for record in stay {
+    for record in survivors {
         let query = query_for(record.namespace.as_str(), "f", 10);
         assert_eq!(fixture.store.query(&query).unwrap(), [record]);
     }
@@ -79,20 +79,20 @@ fn a_late_record_or_use_of_a_deleted_namespace_is_noticed() {
     assert!(has_deleted());
     store.erase(created_at).unwrap();
     assert!(!has_deleted());
-    let gone = Namespace::parse("gone").unwrap();
+    let deleted = Namespace::parse("gone").unwrap();
     let file = UsedResource::File(MARKER.to_owned());
-    store.record_uses(&[(gone, file, at(1))]).unwrap();
+    store.record_uses(&[(deleted, file, at(1))]).unwrap();
     assert!(has_deleted());
 }
 
 #[test]
 fn a_crash_during_a_rewrite_loses_no_record() {
     let (fixture, crashed) = (fixture(), tempfile::tempdir().unwrap());
-    let stays = record("aa", "f", T0 + 1, 1);
-    let records = [stays.clone(), marked("gone", T0, 2)];
+    let survivor = record("aa", "f", T0 + 1, 1);
+    let records = [survivor.clone(), marked("gone", T0, 2)];
     fixture.store.append(&records).unwrap();
     let used = (
-        stays.namespace.clone(),
+        survivor.namespace.clone(),
         UsedResource::File("a".into()),
         at(1),
     );
@@ -110,7 +110,7 @@ fn a_crash_during_a_rewrite_loses_no_record() {
 
     let store = JournalStore::open(&crashed.path().join("journal.redb"), u64::MAX).unwrap();
     store.erase(created_at).unwrap();
-    assert_eq!(store.query(&query_for("aa", "f", 10)).unwrap(), [stays]);
+    assert_eq!(store.query(&query_for("aa", "f", 10)).unwrap(), [survivor]);
     assert_eq!(fs::read_dir(crashed.path()).unwrap().count(), 1);
 }
 

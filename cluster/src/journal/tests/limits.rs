@@ -46,7 +46,7 @@ fn heavy_logging_evicts_only_that_functions_oldest_records() {
     assert!(fixture.store.has_grown(), "the limit may have been changed");
     fixture.store.prune(Timestamp(0)).unwrap();
     assert!(!fixture.store.has_grown());
-    let mut most = 0;
+    let mut peak_bytes = 0;
     for i in 0..60 {
         // Two heavy loggers share the space that the quiet function leaves.
         for function in ["loud", "noisy"] {
@@ -56,12 +56,12 @@ fn heavy_logging_evicts_only_that_functions_oldest_records() {
         if fixture.store.has_grown() {
             fixture.store.prune(Timestamp(0)).unwrap();
         }
-        most = most.max(fixture.store.stats().unwrap().bytes);
+        peak_bytes = peak_bytes.max(fixture.store.stats().unwrap().bytes);
     }
-    assert!((7 << 20..9 << 20).contains(&most), "{most}");
+    assert!((7 << 20..9 << 20).contains(&peak_bytes), "{peak_bytes}");
     for function in ["loud", "noisy"] {
-        let kept = fixture.store.query(&query_for("aa", function, 99)).unwrap();
-        assert!((14..=17).contains(&kept.len()) && kept[0].version == 59);
+        let remaining = fixture.store.query(&query_for("aa", function, 99)).unwrap();
+        assert!((14..=17).contains(&remaining.len()) && remaining[0].version == 59);
     }
     assert_eq!(
         fixture
@@ -85,15 +85,15 @@ fn pruning_takes_more_than_one_transaction() {
             .collect();
         fixture.store.append(&rows).unwrap();
     }
-    let begin = at(total - 100);
-    assert_eq!(fixture.store.prune(begin).unwrap(), 2 * (total - 100));
-    assert_eq!(fixture.store.prune(begin).unwrap(), 0);
+    let cutoff = at(total - 100);
+    assert_eq!(fixture.store.prune(cutoff).unwrap(), 2 * (total - 100));
+    assert_eq!(fixture.store.prune(cutoff).unwrap(), 0);
     for function in ["f", "g"] {
-        let kept = fixture
+        let remaining = fixture
             .store
             .query(&query_for("aa", function, 200))
             .unwrap();
-        assert_eq!((kept.len(), kept[99].version), (100, total - 100));
+        assert_eq!((remaining.len(), remaining[99].version), (100, total - 100));
     }
     let stats = fixture.store.stats().unwrap();
     assert_eq!((stats.functions, stats.records), (2, 200));
@@ -133,12 +133,12 @@ fn the_oldest_last_used_times_are_evicted() {
     // Use one file again, and add a new file.
     let more = [file(0), file(uses::USES_MAX)].map(|used| (namespace.clone(), used, at(1 << 41)));
     fixture.store.record_uses(&more).unwrap();
-    let kept = fixture.store.uses(&namespace).unwrap();
-    assert_eq!(kept.len(), uses::USES_MAX - uses::USES_MAX / 10);
+    let remaining = fixture.store.uses(&namespace).unwrap();
+    assert_eq!(remaining.len(), uses::USES_MAX - uses::USES_MAX / 10);
     for used in [file(0), file(uses::USES_MAX), secret, function] {
-        assert!(kept.iter().any(|(one, _)| *one == used), "{used:?}");
+        assert!(remaining.iter().any(|(resource, _)| *resource == used), "{used:?}");
     }
-    assert!(kept.iter().all(|(one, _)| *one != file(1)));
+    assert!(remaining.iter().all(|(resource, _)| *resource != file(1)));
     let other = Namespace::parse("aaa").unwrap();
     assert_eq!(fixture.store.uses(&other).unwrap(), []);
 }

@@ -6,18 +6,18 @@ use super::super::{JournalError, JournalStore};
 use super::{NO_SIZE_LIMIT, T0, query_for, record, with_logs};
 use crate::blobs::small_disk::SmallDisk;
 
-/// Appends until the disk is full. Returns the number of records, including the `kept` earlier records.
-fn fill_disk(store: &JournalStore, mut kept: u64) -> u64 {
+/// Appends until the disk is full. Returns the number of records, including the `count` earlier records.
+fn fill_disk(store: &JournalStore, mut count: u64) -> u64 {
     let error = loop {
-        match store.append(&[with_logs(record("aa", "f", T0 + kept, kept), 200 * 1024)]) {
-            Ok(()) => kept += 1,
+        match store.append(&[with_logs(record("aa", "f", T0 + count, count), 200 * 1024)]) {
+            Ok(()) => count += 1,
             Err(error) => break error,
         }
-        assert!(kept < 1_000, "the disk never filled");
+        assert!(count < 1_000, "the disk never filled");
     };
     assert!(matches!(error, JournalError::Full), "{error}");
-    assert!(kept > 3, "{kept}");
-    kept
+    assert!(count > 3, "{count}");
+    count
 }
 
 #[test]
@@ -28,23 +28,23 @@ fn appends_fail_on_a_full_disk_and_resume_with_free_space() {
     let ballast = disk.path().join("ballast");
     store.append(&[record("aa", "f", T0, 0)]).unwrap();
     fs::write(&ballast, vec![0; 2 * 1024 * 1024]).unwrap();
-    let kept = fill_disk(&store, 1);
+    let count = fill_disk(&store, 1);
     // Still full, still readable.
-    let again = store.append(&[with_logs(record("aa", "f", T0 + kept, kept), 900 * 1024)]);
-    assert!(matches!(again, Err(JournalError::Full)), "{again:?}");
+    let retry = store.append(&[with_logs(record("aa", "f", T0 + count, count), 900 * 1024)]);
+    assert!(matches!(retry, Err(JournalError::Full)), "{retry:?}");
     assert_eq!(
         store.query(&query_for("aa", "f", 1)).unwrap()[0].version,
-        kept - 1
+        count - 1
     );
     fs::remove_file(&ballast).unwrap();
     store
-        .append(&[with_logs(record("aa", "f", T0 + kept, kept), 200 * 1024)])
+        .append(&[with_logs(record("aa", "f", T0 + count, count), 200 * 1024)])
         .unwrap();
-    assert_eq!(store.stats().unwrap().records, kept + 1);
+    assert_eq!(store.stats().unwrap().records, count + 1);
     assert_eq!(store.stats().unwrap().set_aside, 0);
     assert_eq!(
         store.query(&query_for("aa", "f", 500)).unwrap().len() as u64,
-        kept + 1
+        count + 1
     );
 }
 
@@ -52,12 +52,12 @@ fn appends_fail_on_a_full_disk_and_resume_with_free_space() {
 fn the_journal_respects_the_disk_reserve() {
     let disk = SmallDisk::mount(72 << 10);
     let store = JournalStore::open(&disk.path().join("journal.redb"), NO_SIZE_LIMIT).unwrap();
-    let kept = fill_disk(&store, 0);
+    let count = fill_disk(&store, 0);
     let stat = rustix::fs::statvfs(disk.path()).unwrap();
     let free = stat.f_bavail * stat.f_frsize;
     // The file grows in steps, so the last append may have used part of the bulk reserve.
     assert!(free >= orama_sql::disk::RESERVED_BYTES, "{free} bytes left");
-    assert_eq!(store.stats().unwrap().records, kept);
+    assert_eq!(store.stats().unwrap().records, count);
 }
 
 #[test]

@@ -7,11 +7,11 @@ use super::*;
 use crate::live::key::MapKind;
 
 fn map(namespace: &str) -> LiveMap {
-    let of = DatabaseId {
+    let database = DatabaseId {
         namespace: Namespace::parse(namespace).unwrap(),
         created_at: Timestamp(1),
     };
-    LiveMap::new(&of, MapKind::Cache, "m")
+    LiveMap::new(&database, MapKind::Cache, "m")
 }
 
 fn put(contents: &mut Contents, key: LiveKey, bytes: usize, expires_at: Option<Timestamp>) {

@@ -40,8 +40,8 @@ fn changes_of_one_draft_see_each_other() {
     for effect in draft.effects() {
         contents.apply(effect);
     }
-    let now = |at| contents.get(&key("t"), Timestamp(at)).is_some();
-    assert!(now(10) && !now(11));
+    let exists_at = |at| contents.get(&key("t"), Timestamp(at)).is_some();
+    assert!(exists_at(10) && !exists_at(11));
     let number = contents.get(&key("n"), Timestamp(99)).unwrap();
     assert_eq!(
         (number.value.clone(), number.expires_at),
@@ -166,7 +166,7 @@ fn an_entry_belongs_to_the_client_that_set_it_last() {
             client: client(number),
         })
     };
-    let before = |start| {
+    let leave_other_starts = |start| {
         let node = NodeId(1);
         LeaderRequest::Leave(DisconnectedClients::Before { node, start })
     };
@@ -174,12 +174,12 @@ fn an_entry_belongs_to_the_client_that_set_it_last() {
     assert_eq!(notifications(vec![own(1), own(2)]), ["+k", "+k"]);
     let disconnected = LeaderRequest::Leave(DisconnectedClients::Client(client(1)));
     assert_eq!(
-        notifications(vec![disconnected, disown(1), before(5)]),
+        notifications(vec![disconnected, disown(1), leave_other_starts(5)]),
         [""; 0]
     );
     assert_eq!(notifications(vec![disown(2)]), ["-k Explicit"]);
     assert_eq!(notifications(vec![own(3)]), ["+k"]);
-    assert_eq!(notifications(vec![before(6)]), ["-k Disconnect"]);
+    assert_eq!(notifications(vec![leave_other_starts(6)]), ["-k Disconnect"]);
     // Clients' entries are never evicted, so new entries are limited. Existing entries can still be updated.
     notifications(vec![own(1)]);
     let other = LeaderRequest::Change(Change::Own {

@@ -82,8 +82,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
         for node in failed {
             self.postpone_transfer(*node);
         }
-        let left = self.holders.difference(failed).copied().collect();
-        self.set_holders(left).await?;
+        let remaining = self.holders.difference(failed).copied().collect();
+        self.set_holders(remaining).await?;
         if !self.has_enough_holders() {
             // Data that only one node has must not be readable.
             self.local.close();
@@ -97,8 +97,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
         let now = Instant::now();
         self.retry_at.retain(|_, until| *until > now);
         for node in &members {
-            let is_resting = self.retry_at.contains_key(node);
-            if !self.holders.contains(node) && !is_resting && !self.is_too_slow(*node) {
+            let is_backing_off = self.retry_at.contains_key(node);
+            if !self.holders.contains(node) && !is_backing_off && !self.is_too_slow(*node) {
                 self.transfers.entry(*node).or_default();
             }
         }
@@ -118,36 +118,36 @@ impl<S: LeaderEnv> Leader<'_, S> {
         let nodes: Vec<NodeId> = self.transfers.keys().copied().collect();
         let mut complete = Vec::new();
         for node in nodes {
-            let Some(transfers) = self.transfers.get(&node) else {
+            let Some(transfer) = self.transfers.get(&node) else {
                 continue;
             };
-            if !transfers.started {
+            if !transfer.started {
                 let response = self.send_command(node, &ReplicaCommand::Reset(at)).await?;
                 if !matches!(response, Some(Response::At(_))) {
                     self.postpone_transfer(node);
                     continue;
                 }
             }
-            let sent = self.transfers.get(&node).and_then(|m| m.sent.clone());
+            let last_sent_key = self.transfers.get(&node).and_then(|m| m.sent.clone());
             let (chunk, last) = {
                 let replica = self.local.replica.read();
-                replica.contents.chunk(sent.as_ref(), CHUNK_BYTES)
+                replica.contents.chunk(last_sent_key.as_ref(), CHUNK_BYTES)
             };
-            let end = last.is_none();
+            let is_last = last.is_none();
             let command = ReplicaCommand::Fill {
                 at,
                 chunk,
-                last: end,
+                last: is_last,
             };
             let response = self.send_command(node, &command).await?;
             match response {
-                Some(Response::At(Some(position))) if end && position == at => complete.push(node),
-                Some(Response::At(_)) if !end => {
-                    let transfers = ReplicaTransfer {
+                Some(Response::At(Some(position))) if is_last && position == at => complete.push(node),
+                Some(Response::At(_)) if !is_last => {
+                    let transfer = ReplicaTransfer {
                         started: true,
                         sent: last,
                     };
-                    self.transfers.insert(node, transfers);
+                    self.transfers.insert(node, transfer);
                 }
                 _ => self.postpone_transfer(node),
             }

@@ -21,11 +21,11 @@ impl<S: LeaderEnv> Leader<'_, S> {
         let started = Instant::now();
         loop {
             self.still_leads()?;
-            let before = self.env.record().await?;
-            if before.as_ref().is_some_and(|record| record.by > self.by) {
+            let old_record = self.env.record().await?;
+            if old_record.as_ref().is_some_and(|record| record.by > self.by) {
                 return Err(LeadershipLost);
             }
-            let listed = before.as_ref().map(|record| record.holders.clone());
+            let listed = old_record.as_ref().map(|record| record.holders.clone());
             let listed = listed.unwrap_or_default();
             // This fences the previous leader. The holders have every change that it acknowledged, and it cannot
             // acknowledge more without changing the record.
@@ -33,27 +33,27 @@ impl<S: LeaderEnv> Leader<'_, S> {
                 .iter()
                 .map(|node| self.send_command(*node, &ReplicaCommand::Follow));
             let responses = join_all(calls).await;
-            let mut found = BTreeMap::new();
+            let mut positions = BTreeMap::new();
             let mut unreachable = 0;
             for (node, response) in listed.iter().zip(responses) {
                 match response? {
                     Some(Response::At(Some(at))) => {
-                        found.insert(*node, at);
+                        positions.insert(*node, at);
                     }
                     Some(_) => {}
                     None => unreachable += 1,
                 }
             }
-            let furthest = found.iter().max_by_key(|(_, at)| **at);
+            let furthest = positions.iter().max_by_key(|(_, at)| **at);
             let furthest = furthest.map(|(node, at)| (*node, *at));
             let holders = match furthest {
                 Some((node, at)) => {
-                    let is_holder = found.contains_key(&self.env.me());
+                    let is_holder = positions.contains_key(&self.env.me());
                     if !self.catch_up(node, at, is_holder).await? {
                         tokio::time::sleep(RETRY_DELAY).await;
                         continue;
                     }
-                    self.sync_holders(&found, at).await?
+                    self.sync_holders(&positions, at).await?
                 }
                 None if unreachable > 0 && started.elapsed() < HOLDERS_TIMEOUT => {
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -65,7 +65,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
                 by: self.by,
                 holders,
             };
-            if !self.env.replace(before.as_ref(), &record).await? {
+            if !self.env.replace(old_record.as_ref(), &record).await? {
                 continue;
             }
             if furthest.is_none() {
@@ -75,8 +75,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
                     by: self.by,
                     frame: 0,
                 };
-                let started = self.local.replica.write().reset(self.by, at, true);
-                started.map_err(|_| LeadershipLost)?;
+                let reset = self.local.replica.write().reset(self.by, at, true);
+                reset.map_err(|_| LeadershipLost)?;
                 if listed.len() > 1 {
                     self.metrics.lost.inc();
                     tracing::warn!(holders = ?listed, "no copy of a group's cache is left: it restarts empty");
@@ -110,8 +110,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
             return Ok(false);
         }
         // The source cannot change during the transfer, because it follows only this leader.
-        let started = self.local.replica.write().reset(self.by, at, false);
-        started.map_err(|_| LeadershipLost)?;
+        let reset = self.local.replica.write().reset(self.by, at, false);
+        reset.map_err(|_| LeadershipLost)?;
         let mut after = None;
         loop {
             let response = self
@@ -120,10 +120,10 @@ impl<S: LeaderEnv> Leader<'_, S> {
             let Some(Response::Chunk { chunk, last }) = response else {
                 return Ok(false);
             };
-            let end = last.is_none();
-            let filled = self.local.replica.write().fill(self.by, at, chunk, end);
+            let is_last = last.is_none();
+            let filled = self.local.replica.write().fill(self.by, at, chunk, is_last);
             filled.map_err(|_| LeadershipLost)?;
-            if end {
+            if is_last {
                 return Ok(true);
             }
             after = last;
@@ -133,23 +133,23 @@ impl<S: LeaderEnv> Leader<'_, S> {
     /// Sends the last frame to replicas that lack it. Returns the nodes that are then in sync, including this node.
     async fn sync_holders(
         &self,
-        found: &BTreeMap<NodeId, Position>,
+        positions: &BTreeMap<NodeId, Position>,
         at: Position,
     ) -> Result<BTreeSet<NodeId>, LeadershipLost> {
         let last = self.local.replica.read().last().cloned();
         let mut holders = BTreeSet::from([self.env.me()]);
-        for (node, position) in found {
-            let same = match &last {
+        for (node, position) in positions {
+            let is_in_sync = match &last {
                 _ if *position == at => true,
                 Some(frame) => {
                     let response = self
                         .send_command(*node, &ReplicaCommand::Apply(frame.clone()))
                         .await?;
-                    matches!(response, Some(Response::At(Some(now))) if now == at)
+                    matches!(response, Some(Response::At(Some(reached))) if reached == at)
                 }
                 None => false,
             };
-            if same {
+            if is_in_sync {
                 holders.insert(*node);
             }
         }

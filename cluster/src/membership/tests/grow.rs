@@ -23,19 +23,19 @@ async fn a_standalone_node_forms_a_single_node_cluster() {
     assert!(matches!(missing, Err(crate::data::DataError::NoGroup(_))));
     node.shutdown().await;
     drop(node);
-    let again = site.start(options()).await.unwrap();
+    let restarted = site.start(options()).await.unwrap();
     assert_eq!(
-        again.topology().epoch,
+        restarted.topology().epoch,
         topology.epoch,
         "nothing is written again"
     );
-    let found = again
+    let found = restarted
         .data()
         .register(GroupId(1), "k", soon(5))
         .await
         .unwrap();
     assert_eq!(found.as_deref(), Some("one-0"));
-    again.shutdown().await;
+    restarted.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,15 +85,15 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
         nodes[0].topology().nodes[&a].state == orama_proto::topology::NodeState::Active
     })
     .await;
-    let mut done = nodes[2].transfer(&rid(), GroupId::META, "a", soon(3)).await;
+    let mut result = nodes[2].transfer(&rid(), GroupId::META, "a", soon(3)).await;
     for _ in 0..20 {
-        if done.is_ok() {
+        if result.is_ok() {
             break;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
-        done = nodes[2].transfer(&rid(), GroupId::META, "a", soon(3)).await;
+        result = nodes[2].transfer(&rid(), GroupId::META, "a", soon(3)).await;
     }
-    done.unwrap();
+    result.unwrap();
 
     // The leader removes itself, and then a member removes another member.
     nodes[0].leave(&rid(), "a", soon(30)).await.unwrap();
@@ -102,23 +102,23 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
         .await
         .expect("node a learns of its removal")
         .unwrap();
-    let gone = nodes.remove(0);
-    gone.shutdown().await;
+    let departed = nodes.remove(0);
+    departed.shutdown().await;
     nodes[0].leave(&rid(), "e", soon(30)).await.unwrap();
     until("three members", || nodes[0].topology().nodes.len() == 3).await;
     let last = nodes.pop().unwrap();
     last.shutdown().await;
-    drop((gone, last));
+    drop((departed, last));
     until("three voters", || nodes.iter().all(|n| voters_are(n, 3))).await;
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "three again").await;
 
     // A node that has left cannot return with its old disk.
-    let back = sites[0].start(sites[0].options(&[&sites[1]], 0)).await;
+    let rejoin = sites[0].start(sites[0].options(&[&sites[1]], 0)).await;
     assert!(
-        matches!(back, Err(ClusterError::Rejected(_))),
+        matches!(rejoin, Err(ClusterError::Rejected(_))),
         "{:?}",
-        back.err()
+        rejoin.err()
     );
     stop(nodes).await;
 }

@@ -28,11 +28,11 @@ pub(crate) struct TestNode {
 
 /// A free port that no other test in this process has used.
 fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    static USED_PORTS: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     loop {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        if GIVEN.lock().insert(port) {
+        if USED_PORTS.lock().insert(port) {
             return port;
         }
     }
@@ -78,7 +78,7 @@ impl TestNode {
     }
     pub(crate) async fn start(&self, options: ClusterOptions) -> Result<Cluster, ClusterError> {
         let at = self.dir.path();
-        let home = NodeFiles {
+        let files = NodeFiles {
             dir: at.to_owned(),
             paths: Paths {
                 log: at.join("raft").join("log"),
@@ -93,7 +93,7 @@ impl TestNode {
             std::fs::create_dir_all(at.join(dir)).unwrap();
         }
         let registry = prometheus::Registry::new();
-        let start = start_in(home, options, &registry);
+        let start = start_in(files, options, &registry);
         tokio::time::timeout(Duration::from_secs(240), start)
             .await
             .unwrap_or_else(|_| panic!("{} does not start", self.name))
@@ -123,10 +123,10 @@ pub(crate) async fn kill(node: Cluster) {
     node.core.groups.shutdown().await;
 }
 
-pub(crate) async fn until(what: &str, mut done: impl FnMut() -> bool) {
+pub(crate) async fn until(label: &str, mut done: impl FnMut() -> bool) {
     let deadline = soon(240);
     while !done() {
-        assert!(Instant::now() < deadline, "{what}");
+        assert!(Instant::now() < deadline, "{label}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

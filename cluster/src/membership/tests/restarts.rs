@@ -31,8 +31,8 @@ async fn a_dead_voter_is_replaced() {
         nodes[0].topology().nodes.contains_key(&id),
         "a dead node stays a member"
     );
-    let back = sites[2].join(&[&sites[0]]).await;
-    nodes.push(back);
+    let restarted = sites[2].join(&[&sites[0]]).await;
+    nodes.push(restarted);
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "back").await;
     stop(nodes).await;
 }
@@ -106,8 +106,8 @@ async fn a_directory_of_another_cluster_is_rejected() {
     let text = rejected.to_string();
     assert!(matches!(rejected, ClusterError::Rejected(_)), "{text}");
     assert!(text.contains("one"), "{text}");
-    let nothing = TestNode::new("three");
-    let rejected = nothing.start(nothing.options(&[], 0)).await.err().unwrap();
+    let unconfigured = TestNode::new("three");
+    let rejected = unconfigured.start(unconfigured.options(&[], 0)).await.err().unwrap();
     assert!(matches!(rejected, ClusterError::Settings(_)), "{rejected}");
     first.shutdown().await;
 }
@@ -128,10 +128,10 @@ async fn diverged_metadata_is_detected() {
     while let Err(error) = nodes[0].meta().propose(&rid(), command.clone()).await {
         assert!(Instant::now() < deadline, "{error}");
     }
-    let one = nodes.pop().unwrap();
-    let (id, state) = (one.node_id(), sites[2].dir.path().join("state"));
-    one.shutdown().await;
-    drop(one);
+    let damaged = nodes.pop().unwrap();
+    let (id, state) = (damaged.node_id(), sites[2].dir.path().join("state"));
+    damaged.shutdown().await;
+    drop(damaged);
     assert!(orama_raft::testing::lose_pairs(&state, b"half-there").unwrap() > 0);
     nodes.push(sites[2].join(&[&sites[0]]).await);
     let differing = async |node: &Cluster| {

@@ -16,8 +16,8 @@ impl Model {
 
     pub(super) fn add(&mut self, mut version: FunctionVersion, fresh_id: &str) -> Kind {
         let (ns, name) = (version.namespace.clone(), version.name.clone());
-        let known = self.used.iter_mut().find(|u| u.0 == ns && u.1 == name);
-        let (number, id) = match known {
+        let existing = self.used.iter_mut().find(|u| u.0 == ns && u.1 == name);
+        let (number, id) = match existing {
             Some(u) => {
                 u.2 += 1;
                 (u.2, u.3.clone())
@@ -52,17 +52,17 @@ impl Model {
         next: u64,
     ) -> Kind {
         let (ns, name) = (version.namespace.clone(), version.name.clone());
-        let mut known = self.versions_of(&ns, &name).into_iter();
+        let mut existing = self.versions_of(&ns, &name).into_iter();
         if !self.has(&ns) {
             return Kind::Missing;
-        } else if known.any(|v| v.version == version.version) {
+        } else if existing.any(|v| v.version == version.version) {
             return Kind::Exists;
         }
         let used = (next - 1).max(version.version);
         match self.used.iter_mut().find(|u| u.0 == ns && u.1 == name) {
-            Some(known) => {
-                known.2 = known.2.max(used);
-                version.function_id = known.3.clone();
+            Some(existing) => {
+                existing.2 = existing.2.max(used);
+                version.function_id = existing.3.clone();
             }
             None => self
                 .used
@@ -77,14 +77,14 @@ impl Model {
     /// Adds a trigger to an existing function.
     pub(super) fn add_trigger(&mut self, trigger: TriggerRecord) -> Kind {
         let all = self.triggers.iter();
-        let mut own = all.filter(|t| t.namespace == trigger.namespace);
-        if own
+        let mut in_namespace = all.filter(|t| t.namespace == trigger.namespace);
+        if in_namespace
             .clone()
             .any(|t| t.function == trigger.function && t.source == trigger.source)
         {
             return Kind::Unchanged;
         }
-        if own.any(|t| t.id == trigger.id) {
+        if in_namespace.any(|t| t.id == trigger.id) {
             return Kind::Exists;
         }
         self.triggers.push(trigger);

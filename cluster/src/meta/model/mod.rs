@@ -110,12 +110,12 @@ impl Model {
                 Kind::Done
             }
             MetaCommand::CreateApiKey { key } => {
-                let same = |k: &ApiKeyRecord| {
+                let is_duplicate = |k: &ApiKeyRecord| {
                     k.hash == key.hash || (k.id == key.id && k.namespace == key.namespace)
                 };
                 if !self.has(&key.namespace) {
                     Kind::Missing
-                } else if self.keys.iter().any(same) {
+                } else if self.keys.iter().any(is_duplicate) {
                     Kind::Exists
                 } else {
                     self.keys.push(key);
@@ -196,11 +196,11 @@ impl Model {
                 let before = self.clone();
                 let count = versions.len();
                 for command in versions {
-                    let alone = MetaEnvelope {
+                    let single = MetaEnvelope {
                         command,
                         ..envelope.clone()
                     };
-                    let kind = self.apply(&alone);
+                    let kind = self.apply(&single);
                     if !matches!(kind, Kind::Version(_)) {
                         *self = before;
                         return kind;
@@ -260,8 +260,8 @@ impl Model {
                 }
             }
             MetaCommand::DeleteNamespace { namespace } => {
-                let mut ended = self.namespaces.iter().filter(|s| s.0 == namespace);
-                self.deleted.extend(ended.next().map(|s| s.2.0));
+                let mut matching = self.namespaces.iter().filter(|s| s.0 == namespace);
+                self.deleted.extend(matching.next().map(|s| s.2.0));
                 self.namespaces.retain(|s| s.0 != namespace);
                 self.versions.retain(|v| v.namespace != namespace);
                 self.used.retain(|u| u.0 != namespace);

@@ -92,8 +92,8 @@ impl TopologyModel {
         if member.addresses.len() > limits::ADDRESSES_PER_MEMBER {
             return Kind::Limit;
         }
-        let present = self.at(member.id);
-        if replaces == Some(member.id) && present.is_none() {
+        let existing = self.at(member.id);
+        if replaces == Some(member.id) && existing.is_none() {
             return Kind::Missing;
         }
         let old = replaces.filter(|o| *o != member.id && self.at(*o).is_some());
@@ -107,7 +107,7 @@ impl TopologyModel {
                 return Kind::Exists;
             }
         }
-        if let Some(at) = present {
+        if let Some(at) = existing {
             member.state = self.members[at].state;
             member.joined_at = self.members[at].joined_at;
             if self.members[at] == member && old.is_none() {
@@ -158,12 +158,12 @@ impl TopologyModel {
         if before == state {
             return Kind::Unchanged;
         }
-        let left = self
+        let remaining = self
             .members
             .iter()
             .filter(|m| m.id != node && m.state != NodeState::Leaving)
             .count();
-        if before == NodeState::Leaving || (state == NodeState::Leaving && left == 0) {
+        if before == NodeState::Leaving || (state == NodeState::Leaving && remaining == 0) {
             return Kind::Conflict;
         }
         self.members[at].state = state;
@@ -212,13 +212,13 @@ impl TopologyModel {
         }
         if let Some(at) = before {
             let old = &self.placements[at].1;
-            let stays = self
+            let founder_stays = self
                 .at(old.founder)
                 .is_some_and(|m| self.members[m].state != NodeState::Leaving);
             if old.formed && (!new.formed || new.founder != old.founder) {
                 return Kind::Conflict;
             }
-            if stays && new.founder != old.founder {
+            if founder_stays && new.founder != old.founder {
                 return Kind::Conflict;
             }
             self.placements.remove(at);

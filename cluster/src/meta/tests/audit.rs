@@ -37,12 +37,12 @@ async fn audit_records_survive_a_crash_and_exclude_rejected_changes() {
     let copy = node.copy();
     let restarted = copy.open(5000).await;
     let outbox = restarted.audit_outbox(0, 10);
-    let seen: Vec<_> = outbox
+    let actual: Vec<_> = outbox
         .iter()
         .map(|(position, record)| (*position, &*record.actor, &*record.resource))
         .collect();
     let expected = [(1, OPERATOR, "acme"), (2, "key", "S1"), (3, "key", "hello")];
-    assert_eq!(seen, expected);
+    assert_eq!(actual, expected);
     let created_at = restarted.namespace(&ns("acme")).unwrap().created_at;
     assert!(
         outbox
@@ -59,7 +59,7 @@ async fn a_full_audit_outbox_stops_tenants_but_not_the_operator() {
     let node = Node::new();
     let meta = node.open(5000).await;
     let is_full = |result| matches!(result, Err(ProposeError::AuditBacklog));
-    let of_other = || deploy(&ns("other"), &func("hello"), 1);
+    let deploy_in_other = || deploy(&ns("other"), &func("hello"), 1);
     put(&meta, create("acme")).await;
     put(&meta, create("other")).await;
     for n in 0..3 {
@@ -67,13 +67,13 @@ async fn a_full_audit_outbox_stops_tenants_but_not_the_operator() {
     }
     assert!(is_full(propose_as(&meta, "key", secret(3, 8)).await));
     assert_eq!(meta.secrets(&ns("acme")).len(), 3);
-    propose_as(&meta, "key", of_other()).await.unwrap();
+    propose_as(&meta, "key", deploy_in_other()).await.unwrap();
 
     for n in 4..30 {
         let request = propose_as(&meta, OPERATOR, secret(n, 8)).await.unwrap();
         assert!(request.recorded && request.unstored.is_empty());
     }
-    assert!(is_full(propose_as(&meta, "key", of_other()).await));
+    assert!(is_full(propose_as(&meta, "key", deploy_in_other()).await));
     let request = propose_as(&meta, OPERATOR, secret(30, 8)).await.unwrap();
     assert_eq!(request.unstored[0].resource, "S30");
     assert_eq!(meta.audit_outbox_len(), 30);

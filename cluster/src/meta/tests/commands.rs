@@ -61,9 +61,9 @@ proptest! {
         prop_assert_eq!(state_hash(pairs(&stored)), state_hash(pairs(&other)));
         model.assert_equals(&one.catalog.read());
         // The stored pairs are enough to rebuild the catalog.
-        let again = MetaMachine::default();
-        again.load(&mut pairs(&stored)).unwrap();
-        model.assert_equals(&again.catalog.read());
+        let reloaded = MetaMachine::default();
+        reloaded.load(&mut pairs(&stored)).unwrap();
+        model.assert_equals(&reloaded.catalog.read());
     }
 }
 
@@ -81,23 +81,23 @@ fn limits_are_enforced_and_versions_are_pruned() {
             continue;
         }
     }
-    let kept = |machine: &MetaMachine| {
+    let versions = |machine: &MetaMachine| {
         let catalog = machine.catalog.read();
         let f = &catalog.namespaces[&ns("acme")].functions[&func("f")];
         f.versions.keys().copied().collect::<Vec<_>>()
     };
-    assert_eq!(kept(&machine).len(), limits::VERSIONS_KEPT);
-    assert_eq!(kept(&machine)[0], 6);
+    assert_eq!(versions(&machine).len(), limits::VERSIONS_KEPT);
+    assert_eq!(versions(&machine)[0], 6);
     for n in 0..limits::SECRETS_PER_NAMESPACE {
         assert_eq!(run(1, secret(n, 8)), MetaResponse::Done);
     }
-    let limited = |reply: &MetaResponse| {
+    let is_limit_error = |reply: &MetaResponse| {
         matches!(
             reply,
             MetaResponse::Rejected(MetaRejection::LimitReached { .. })
         )
     };
-    assert!(limited(&run(1, secret(9999, 8))));
+    assert!(is_limit_error(&run(1, secret(9999, 8))));
     assert_eq!(
         run(1, secret(0, 9)),
         MetaResponse::Done,
@@ -115,29 +115,29 @@ fn limits_are_enforced_and_versions_are_pruned() {
     for n in 0..limits::KEYS_PER_NAMESPACE {
         assert_eq!(run(1, key(n)), MetaResponse::Done);
     }
-    assert!(limited(&run(1, key(777))));
+    assert!(is_limit_error(&run(1, key(777))));
     for n in 1..limits::FUNCTIONS_PER_NAMESPACE {
         run(1, deploy(&namespace, &func(&format!("g{n}")), 1));
     }
-    assert!(limited(&run(1, deploy(&namespace, &func("one-more"), 1))));
+    assert!(is_limit_error(&run(1, deploy(&namespace, &func("one-more"), 1))));
     let delete = MetaCommand::DeleteFunction {
         namespace: namespace.clone(),
         name: func("g1"),
         version: None,
     };
     assert_eq!(run(1, delete), MetaResponse::Done);
-    assert!(!limited(&run(1, deploy(&namespace, &func("one-more"), 1))));
+    assert!(!is_limit_error(&run(1, deploy(&namespace, &func("one-more"), 1))));
     assert!(
-        limited(&run(1, deploy(&namespace, &func("g1"), 1))),
+        is_limit_error(&run(1, deploy(&namespace, &func("g1"), 1))),
         "redeploying a deleted function counts towards the limit"
     );
     assert_eq!(
         run(1, MetaCommand::DeleteNamespace { namespace }),
         MetaResponse::Done
     );
-    let left: Vec<&[u8]> = stored.keys().map(Vec::as_slice).collect();
+    let remaining: Vec<&[u8]> = stored.keys().map(Vec::as_slice).collect();
     assert_eq!(
-        left,
+        remaining,
         [b"b"],
         "only the creation time of the deleted namespace remains"
     );
@@ -169,9 +169,9 @@ fn a_new_namespace_is_newer_than_deleted_namespaces_despite_clock_skew() {
         apply(&machine, &mut stored, 8, delete(name));
     }
     // The latest creation time of a deleted namespace survives a restart or a snapshot.
-    let again = MetaMachine::default();
-    again.load(&mut pairs(&stored)).unwrap();
-    machine = again;
+    let reloaded = MetaMachine::default();
+    reloaded.load(&mut pairs(&stored)).unwrap();
+    machine = reloaded;
     assert_eq!(created_at(&machine, &mut stored, 9, "two"), Timestamp(101));
     for next in 102..105 {
         apply(&machine, &mut stored, 9, delete("two"));
@@ -227,14 +227,14 @@ async fn a_function_is_deployed_disabled_rolled_back_and_deleted() {
         to: 1,
         created_by: "me".into(),
     };
-    let MetaResponse::Version(back) = put(&meta, rollback).await else {
+    let MetaResponse::Version(rolled_back) = put(&meta, rollback).await else {
         panic!()
     };
     assert_eq!(
-        (back.version, back.rolled_back_from, back.status),
+        (rolled_back.version, rolled_back.rolled_back_from, rolled_back.status),
         (4, Some(1), FunctionStatus::Active)
     );
-    assert_eq!(back.wasm_cid, first.wasm_cid);
+    assert_eq!(rolled_back.wasm_cid, first.wasm_cid);
     let delete = || MetaCommand::DeleteFunction {
         namespace: ns("acme"),
         name: func("hello"),
@@ -250,10 +250,10 @@ async fn a_function_is_deployed_disabled_rolled_back_and_deleted() {
         matches!(error, ProposeError::Rejected(MetaRejection::Missing { .. })),
         "{error}"
     );
-    let MetaResponse::Version(again) = put(&meta, deploy(&namespace, &name, 5)).await else {
+    let MetaResponse::Version(redeployed) = put(&meta, deploy(&namespace, &name, 5)).await else {
         panic!()
     };
-    assert_eq!((again.version, &again.function_id), (5, &first.function_id));
+    assert_eq!((redeployed.version, &redeployed.function_id), (5, &first.function_id));
     assert_eq!(meta.referenced_blobs().len(), 1);
     assert_eq!(meta.namespaces()[0].functions, 1);
     assert!(*changes.borrow_and_update() >= 9);

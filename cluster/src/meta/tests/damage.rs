@@ -122,8 +122,8 @@ async fn snapshots_shrink_the_log_and_a_damaged_snapshot_is_skipped() {
         error.contains("no valid snapshot") && error.contains("damaged"),
         "{error}"
     );
-    let again = copy.try_open(40).await.err().unwrap().to_string();
-    assert!(again.contains("no valid snapshot"), "{again}");
+    let second_error = copy.try_open(40).await.err().unwrap().to_string();
+    assert!(second_error.contains("no valid snapshot"), "{second_error}");
 }
 
 /// Adds secrets, then stops the node and waits until its log is closed.
@@ -181,9 +181,9 @@ async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
     let node = Node::new();
     fill_and_stop(&node, 0, 20).await;
     fs::write(node.paths().state.join("db"), b"rot").unwrap();
-    for lost in ["removed", "emptied"] {
+    for case in ["removed", "emptied"] {
         let copy = node.copy();
-        match lost {
+        match case {
             "removed" => fs::remove_dir_all(copy.paths().log).unwrap(),
             _ => fs::write(copy.paths().log.join("00000001.log"), b"").unwrap(),
         }
@@ -191,10 +191,10 @@ async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
         for _ in 0..2 {
             let error = copy.try_open(5000).await.err();
             let error = error
-                .unwrap_or_else(|| panic!("{lost}: an empty node"))
+                .unwrap_or_else(|| panic!("{case}: an empty node"))
                 .to_string();
-            assert!(error.contains("raft/log"), "{lost}: {error}");
-            assert!(error.contains("backup"), "{lost}: {error}");
+            assert!(error.contains("raft/log"), "{case}: {error}");
+            assert!(error.contains("backup"), "{case}: {error}");
         }
     }
 }
@@ -202,19 +202,19 @@ async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_start_on_a_full_disk_can_be_tried_again() {
     let mut rejected = 0;
-    for left in [0, 4 << 10, 64 << 10, 600 << 10, 1200 << 10, 2 << 20] {
+    for bytes_left in [0, 4 << 10, 64 << 10, 600 << 10, 1200 << 10, 2 << 20] {
         let disk = SmallDisk::mount(64 << 10);
         let ballast = disk.path().join("ballast");
         let node = Node::at(disk.path());
         let stat = rustix::fs::statvfs(disk.path()).unwrap();
         let free = usize::try_from(stat.f_bavail * stat.f_frsize).unwrap();
-        fs::write(&ballast, vec![1; free - left]).unwrap();
+        fs::write(&ballast, vec![1; free - bytes_left]).unwrap();
         let first = node.try_open(5000).await;
         rejected += usize::from(first.is_err());
         drop(first);
         fs::remove_file(&ballast).unwrap();
         let meta = node.try_open(5000).await;
-        let meta = meta.unwrap_or_else(|e| panic!("after {left} bytes: {e}"));
+        let meta = meta.unwrap_or_else(|e| panic!("after {bytes_left} bytes: {e}"));
         fill(&meta, 0, 1).await;
         meta.shutdown().await;
     }

@@ -65,11 +65,11 @@ impl Node {
     fn paths(&self) -> Paths {
         paths(self.dir.path())
     }
-    async fn open(&self, every: u64) -> MetaStore {
-        self.try_open(every).await.unwrap()
+    async fn open(&self, snapshot_every: u64) -> MetaStore {
+        self.try_open(snapshot_every).await.unwrap()
     }
-    async fn try_open(&self, every: u64) -> Result<MetaStore, OpenError> {
-        open(&self.paths(), every).await.map(|(meta, _)| meta)
+    async fn try_open(&self, snapshot_every: u64) -> Result<MetaStore, OpenError> {
+        open(&self.paths(), snapshot_every).await.map(|(meta, _)| meta)
     }
     /// Copies the current files, as a killed process would leave them.
     fn copy(&self) -> Node {
@@ -88,10 +88,10 @@ fn paths(dir: &Path) -> Paths {
     }
 }
 
-async fn open(paths: &Paths, every: u64) -> Result<(MetaStore, prometheus::Registry), OpenError> {
+async fn open(paths: &Paths, snapshot_every: u64) -> Result<(MetaStore, prometheus::Registry), OpenError> {
     let registry = prometheus::Registry::new();
     let options = MetaOptions {
-        snapshot_every: every,
+        snapshot_every,
         ready_within: Duration::from_secs(10),
     };
     let meta = MetaStore::open_paths(paths, NODE, &options, &registry).await?;

@@ -43,7 +43,7 @@ async fn acknowledged_changes_survive_a_crash_at_any_moment() {
             let meta = meta.clone();
             tokio::spawn(async move { fill(&meta, 1 + round * 20, 21 + round * 20).await })
         };
-        let known = meta.secrets(&ns("acme"));
+        let acknowledged = meta.secrets(&ns("acme"));
         // The files are copied while they are being written, which simulates a crash.
         let copy = tokio::task::block_in_place(|| {
             let copy = Node::new();
@@ -54,7 +54,7 @@ async fn acknowledged_changes_survive_a_crash_at_any_moment() {
         let restored = copy.open(25).await;
         let found = restored.secrets(&ns("acme"));
         assert!(
-            known.iter().all(|name| found.contains(name)),
+            acknowledged.iter().all(|name| found.contains(name)),
             "round {round}"
         );
         restored.shutdown().await;

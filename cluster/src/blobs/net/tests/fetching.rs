@@ -28,9 +28,9 @@ async fn a_missing_blob_is_fetched_once_and_stored() {
         a.counter("orama_blob_received_bytes_total"),
         b.counter("orama_blob_served_bytes_total")
     );
-    let nowhere = ContentId::of(b"nowhere");
-    let missing = a.net.get(nowhere).await;
-    assert!(matches!(missing, Err(BlobError::Missing(c)) if c == nowhere));
+    let unknown_cid = ContentId::of(b"nowhere");
+    let missing = a.net.get(unknown_cid).await;
+    assert!(matches!(missing, Err(BlobError::Missing(c)) if c == unknown_cid));
     assert!(a.net.inner.fetches.is_empty());
 }
 
@@ -55,10 +55,10 @@ async fn another_holder_resumes_an_interrupted_transfer() {
     let cid = nodes[1].put(&bytes).await;
     nodes[2].put(&bytes).await;
     // The first holder fails permanently at the third chunk.
-    let mut broken = None;
+    let mut failed_holder = None;
     cluster.rule(move |to, request| match request {
         BlobRequest::Read { offset, .. }
-            if *offset >= 2 << 20 && *broken.get_or_insert(to) == to =>
+            if *offset >= 2 << 20 && *failed_holder.get_or_insert(to) == to =>
         {
             CallOutcome::Lost
         }
@@ -95,9 +95,9 @@ async fn transfer_from_the_only_holder_resumes_after_a_broken_link() {
     let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(3 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
-    let mut once = true;
+    let mut fail_once = true;
     cluster.rule(move |_, request| match request {
-        BlobRequest::Read { offset, .. } if *offset == 2 << 20 && std::mem::take(&mut once) => {
+        BlobRequest::Read { offset, .. } if *offset == 2 << 20 && std::mem::take(&mut fail_once) => {
             CallOutcome::Lost
         }
         _ => CallOutcome::Arrives,
@@ -137,8 +137,8 @@ async fn a_fetch_succeeds_despite_a_faulty_peer() {
     let mut other = good.clone();
     other[BLOB_CHUNK_BYTES + 3] ^= 1;
     let shorter = good[..good.len() - 1].to_vec();
-    type Spoil = Box<dyn Fn(&mut BlobChunk) + Send + Sync>;
-    let cases: Vec<(&str, Vec<u8>, Spoil)> = vec![
+    type Tamper = Box<dyn Fn(&mut BlobChunk) + Send + Sync>;
+    let cases: Vec<(&str, Vec<u8>, Tamper)> = vec![
         ("a flipped bit", good.clone(), Box::new(|c| c.bytes[0] ^= 1)),
         ("other bytes", other, Box::new(|_| ())),
         ("too short", shorter, Box::new(|_| ())),
@@ -172,8 +172,8 @@ async fn a_fetch_succeeds_despite_a_faulty_peer() {
         let cid = b.put(&good).await;
         add_scripted_peer(&cluster, 2, serve_bytes(bytes, tamper));
         // The faulty node is tried first, as if it had sent `Hold`.
-        let got = a.net.inner.fetch(cid, Some(NodeId(2))).await;
-        assert_eq!(got.unwrap(), good, "{name}");
+        let fetched = a.net.inner.fetch(cid, Some(NodeId(2))).await;
+        assert_eq!(fetched.unwrap(), good, "{name}");
         assert!(a.holds(cid).await, "{name}");
     }
 }
@@ -215,8 +215,8 @@ async fn a_hash_mismatch_across_holders_retries_each_holder_alone() {
         BlobRequest::Read { offset: 1.., .. } if to == NodeId(2) => CallOutcome::Lost,
         _ => CallOutcome::Arrives,
     });
-    let got = a.net.inner.fetch(cid, Some(NodeId(2))).await;
-    assert_eq!(got.unwrap(), good);
+    let fetched = a.net.inner.fetch(cid, Some(NodeId(2))).await;
+    assert_eq!(fetched.unwrap(), good);
     assert_eq!(a.counter("orama_blob_wrong_transfers_total"), 1.0);
 }
 
@@ -235,8 +235,8 @@ async fn a_corrupt_blob_is_repaired_from_a_peer_and_never_served() {
     corrupt[5] ^= 1;
     fs::write(a.file(cid), &corrupt).unwrap();
     // The node with the corrupt file detects it before it sends anything.
-    let got = c.net.inner.fetch(cid, Some(NodeId(1))).await;
-    assert_eq!(got.unwrap(), good);
+    let fetched = c.net.inner.fetch(cid, Some(NodeId(1))).await;
+    assert_eq!(fetched.unwrap(), good);
     assert_eq!(a.counter("orama_blob_corrupt_total"), 1.0);
     assert_eq!(c.counter("orama_blob_wrong_transfers_total"), 0.0);
     assert_eq!(a.net.get(cid).await.unwrap(), good);
@@ -258,8 +258,8 @@ async fn shared_transfer_outlives_its_callers() {
     let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(3 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
-    let many = futures::future::join_all((0..20).map(|_| a.net.get(cid))).await;
-    assert!(many.iter().all(|got| got.as_ref().unwrap() == &bytes));
+    let results = futures::future::join_all((0..20).map(|_| a.net.get(cid))).await;
+    assert!(results.iter().all(|fetched| fetched.as_ref().unwrap() == &bytes));
     assert_eq!(cluster.reads().len(), 3);
 
     let other = content(BLOB_CHUNK_BYTES + 1);
@@ -280,25 +280,25 @@ async fn concurrent_transfers_are_limited() {
     for i in 0..12 {
         cids.push(b.put(&[i; 1000]).await);
     }
-    let now = Arc::new(AtomicUsize::new(0));
+    let in_flight = Arc::new(AtomicUsize::new(0));
     let peak = Arc::new(AtomicUsize::new(0));
-    let (n, m) = (Arc::clone(&now), Arc::clone(&peak));
+    let (rule_in_flight, rule_peak) = (Arc::clone(&in_flight), Arc::clone(&peak));
     cluster.rule(move |_, request| {
         match request {
             BlobRequest::Has { .. } => {
-                let at_once = n.fetch_add(1, Ordering::SeqCst) + 1;
-                m.fetch_max(at_once, Ordering::SeqCst);
+                let at_once = rule_in_flight.fetch_add(1, Ordering::SeqCst) + 1;
+                rule_peak.fetch_max(at_once, Ordering::SeqCst);
             }
             _ => {
-                n.fetch_sub(1, Ordering::SeqCst);
+                rule_in_flight.fetch_sub(1, Ordering::SeqCst);
             }
         }
         CallOutcome::Arrives
     });
-    let all = futures::future::join_all(cids.iter().map(|cid| a.net.get(*cid))).await;
-    assert!(all.iter().all(Result::is_ok));
+    let results = futures::future::join_all(cids.iter().map(|cid| a.net.get(*cid))).await;
+    assert!(results.iter().all(Result::is_ok));
     assert!(peak.load(Ordering::SeqCst) <= FETCH_CONCURRENCY);
-    assert_eq!(now.load(Ordering::SeqCst), 0);
+    assert_eq!(in_flight.load(Ordering::SeqCst), 0);
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn hold(request: &BlobRequest) -> bool {
+fn is_hold(request: &BlobRequest) -> bool {
     matches!(request, BlobRequest::Hold { .. })
 }
 
@@ -93,7 +93,7 @@ async fn a_voter_is_retried_after_transient_failures() {
     });
     let cid = nodes[0].put(b"x").await;
     nodes[0].net.replicate(cid, soon()).await.unwrap();
-    assert_eq!(cluster.count(hold), 3);
+    assert_eq!(cluster.count(is_hold), 3);
 }
 
 #[tokio::test]

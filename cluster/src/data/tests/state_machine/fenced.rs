@@ -11,7 +11,7 @@ fn snapshots_wait_for_fenced_databases_but_not_for_ever() {
     fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
     let machine = &fixture.machine;
     machine.fence(&one, "for a test").unwrap();
-    assert_eq!(machine.postponed_for(), Duration::ZERO, "none is due yet");
+    assert_eq!(machine.postponed_for(), Duration::ZERO, "no snapshot is due yet");
     assert!(
         !machine.is_snapshot_due(99, 0, 0)
             && !machine.is_snapshot_due(100, 0, 0)
@@ -31,13 +31,13 @@ fn snapshots_wait_for_fenced_databases_but_not_for_ever() {
 #[test]
 fn snapshots_do_not_wait_for_fenced_databases_on_a_disk_that_is_nearly_full() {
     let dir = tempfile::tempdir().unwrap();
-    let mut fixture = Fixture::open_leaving(dir.path(), &Log::default(), u64::MAX);
+    let mut fixture = Fixture::open_with_min_free(dir.path(), &Log::default(), u64::MAX);
     let one = id("one");
     fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
     fixture.machine.fence(&one, "for a test").unwrap();
     assert!(
         !fixture.machine.is_snapshot_due(99, 0, 0),
-        "only what is due"
+        "no snapshot is due below the entry limit"
     );
     assert!(fixture.machine.is_snapshot_due(100, 0, 0));
     assert_eq!(fixture.machine.postponed_for(), Duration::ZERO);
@@ -67,11 +67,11 @@ fn the_last_copy_of_a_fenced_database_outlives_snapshots_without_it() {
         fixture.apply(&[sql(&two, "INSERT INTO t VALUES (2)")]);
         fixture.snapshot();
     }
-    assert_eq!(backups(), 1, "no manifest names it any more");
+    assert_eq!(backups(), 1, "the backup outlives its manifests");
     // Purge the entries that the snapshots contain.
     log.purge(fixture.next - 2);
     let databases = fixture.machine.databases().unwrap();
-    // A restart knows of it too.
+    // The backup is found after a restart too.
     fixture.machine.close();
     drop((fixture, databases));
     let mut fixture = Fixture::open(dir.path(), &log);
@@ -129,9 +129,9 @@ fn immediate_rebuild_limits_replayed_bytes() {
     assert_eq!(fixture.count(&one), r#"[{"c":1}]"#);
     databases.fence(&one, "for a test").unwrap();
     fixture.log.purge(0);
-    let few = fixture.log.0.lock().split_off(&10);
+    let removed_entries = fixture.log.0.lock().split_off(&10);
     rebuild::immediately(&fixture.machine, &databases, &one, 9).unwrap();
-    assert!(!databases.is_fenced(&one) && few.len() > 60);
+    assert!(!databases.is_fenced(&one) && removed_entries.len() > 60);
     fixture.machine.close();
 }
 
@@ -147,26 +147,26 @@ fn applying_continues_while_a_file_swap_waits() {
     ]);
     fixture.machine.fence(&one, "for a test").unwrap();
     let databases = fixture.machine.databases().unwrap();
-    let lock_floor = databases.lock_floor();
-    let (ended, done) = std::sync::mpsc::channel();
+    let floor_guard = databases.lock_floor();
+    let (sender, receiver) = std::sync::mpsc::channel();
     let machine = &fixture.machine;
     std::thread::scope(|scope| {
         let (databases, one) = (&databases, &one);
         scope.spawn(move || {
-            ended
+            sender
                 .send(rebuild::locally(machine, databases, one))
                 .unwrap();
         });
-        let waits = || done.recv_timeout(Duration::from_millis(300)).is_err();
-        assert!(waits(), "somebody raises the floor");
+        let is_blocked = || receiver.recv_timeout(Duration::from_millis(300)).is_err();
+        assert!(is_blocked(), "the swap waits for the floor lock");
         let deadline = soon(5);
         while machine.locks.is_locked(one) {
             assert!(Instant::now() < deadline, "applying is held up");
             std::thread::yield_now();
         }
-        drop(lock_floor);
-        let done = done.recv_timeout(Duration::from_secs(20)).unwrap();
-        assert_eq!(done.unwrap(), 0);
+        drop(floor_guard);
+        let result = receiver.recv_timeout(Duration::from_secs(20)).unwrap();
+        assert_eq!(result.unwrap(), 0);
     });
     assert_eq!(fixture.count(&one), r#"[{"c":1}]"#);
     // The files that were replaced are kept, but not all of them.
@@ -178,10 +178,10 @@ fn applying_continues_while_a_file_swap_waits() {
     assert_eq!(aside.count(), 4);
     // An immediate rebuild waits only briefly.
     databases.fence(&one, "for a test").unwrap();
-    let lock_floor = databases.lock_floor();
+    let floor_guard = databases.lock_floor();
     let error = rebuild::immediately(&fixture.machine, &databases, &one, 3).unwrap_err();
     assert!(error.to_string().contains("group checkpoint"), "{error}");
-    drop(lock_floor);
+    drop(floor_guard);
     assert!(databases.is_fenced(&one));
     fixture.machine.close();
 }
@@ -203,19 +203,19 @@ fn a_database_is_rebuilt_while_others_are_written_to() {
     fixture.machine.fence(&one, "for a test").unwrap();
     // A FIFO simulates a slow copy.
     let slow = dir.path().join("slow");
-    let made = std::process::Command::new("mkfifo").arg(&slow).status();
-    assert!(made.unwrap().success());
-    let (done, ended) = std::sync::mpsc::channel();
+    let status = std::process::Command::new("mkfifo").arg(&slow).status();
+    assert!(status.unwrap().success());
+    let (sender, receiver) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
-        let (machine, one_again) = (&fixture.machine, one.clone());
+        let (machine, fenced_id) = (&fixture.machine, one.clone());
         let databases = &databases;
         let from = slow.clone();
         scope.spawn(move || {
-            let done_now = rebuild::in_background(machine, databases, &one_again, Some(&from), 3);
-            done.send(done_now).unwrap();
+            let result = rebuild::in_background(machine, databases, &fenced_id, Some(&from), 3);
+            sender.send(result).unwrap();
         });
-        // It is opened only when somebody reads it.
-        let mut end = std::fs::File::options().write(true).open(&slow).unwrap();
+        // Opening the FIFO blocks until the rebuild reads it.
+        let mut fifo = std::fs::File::options().write(true).open(&slow).unwrap();
         assert!(!machine.locks.is_locked(&one));
         let mut bytes = sql(&two, "INSERT INTO t VALUES (3)").encode().unwrap();
         machine.stamp(&mut bytes).unwrap();
@@ -228,10 +228,10 @@ fn a_database_is_rebuilt_while_others_are_written_to() {
         };
         let replies = machine.apply(vec![entry]).unwrap();
         assert!(committed(&Reply::decode(&replies[0]).unwrap()));
-        assert!(ended.try_recv().is_err());
-        std::io::Write::write_all(&mut end, &std::fs::read(&copy).unwrap()).unwrap();
-        drop(end);
-        ended
+        assert!(receiver.try_recv().is_err());
+        std::io::Write::write_all(&mut fifo, &std::fs::read(&copy).unwrap()).unwrap();
+        drop(fifo);
+        receiver
             .recv_timeout(Duration::from_secs(20))
             .unwrap()
             .unwrap();
@@ -250,8 +250,8 @@ fn a_database_is_rebuilt_while_others_are_written_to() {
     fixture.apply(&[Command::Drop(one.clone())]);
     assert!(databases.exchange(staged, Duration::ZERO).is_err());
     assert!(databases.list().iter().all(|d| d.id != one));
-    let left = std::fs::read_dir(dir.path().join("00000001").join("staged"));
-    assert_eq!(left.unwrap().count(), 0);
+    let staged_files = std::fs::read_dir(dir.path().join("00000001").join("staged"));
+    assert_eq!(staged_files.unwrap().count(), 0);
     fixture.machine.close();
 }
 

@@ -21,7 +21,7 @@ impl Fixture {
 }
 
 #[test]
-fn neither_the_floor_nor_a_rebuild_loses_entries_that_finish_out_of_order() {
+fn out_of_order_entries_survive_a_rebuild_and_a_restart() {
     let (dir, log) = (tempfile::tempdir().unwrap(), Log::default());
     let (one, two) = (id("one"), id("two"));
     let mut fixture = Fixture::open(dir.path(), &log);
@@ -46,24 +46,24 @@ fn neither_the_floor_nor_a_rebuild_loses_entries_that_finish_out_of_order() {
     fixture.machine.close();
     drop(fixture);
 
-    let mut again = Fixture::open(dir.path(), &log);
-    assert_eq!(again.next, 3, "the floor is before the unfinished entry");
-    again.replay();
-    assert_eq!(again.count(&one), r#"[{"c":1}]"#);
-    assert_eq!(again.count(&two), r#"[{"c":2}]"#);
-    again.machine.close();
+    let mut restarted = Fixture::open(dir.path(), &log);
+    assert_eq!(restarted.next, 3, "the floor is before the unfinished entry");
+    restarted.replay();
+    assert_eq!(restarted.count(&one), r#"[{"c":1}]"#);
+    assert_eq!(restarted.count(&two), r#"[{"c":2}]"#);
+    restarted.machine.close();
 }
 
 #[test]
-fn only_transactions_of_live_databases_run_beside_other_entries() {
+fn only_transactions_of_live_databases_are_routed_to_concurrent_queues() {
     let dir = tempfile::tempdir().unwrap();
     let mut fixture = Fixture::open(dir.path(), &Log::default());
     let (one, two) = (id("one"), id("two"));
     fixture.apply(&[Command::Drop(two.clone())]);
     let route = |command: Command| fixture.machine.route(&command.encode().unwrap());
-    let (own, group) = (fixture.machine.queue_of(&one), QueueKey::GROUP);
-    assert_eq!(route(sql(&one, "SELECT 1")), Route::Queue(own));
-    assert_eq!(route(Command::Drop(one.clone())), Route::Exclusive(own));
+    let (database_queue, group) = (fixture.machine.queue_of(&one), QueueKey::GROUP);
+    assert_eq!(route(sql(&one, "SELECT 1")), Route::Queue(database_queue));
+    assert_eq!(route(Command::Drop(one.clone())), Route::Exclusive(database_queue));
     assert_eq!(route(sql(&two, "SELECT 1")), Route::Queue(group));
     let set = register("k", "1", Expect::Anything);
     assert_eq!(route(set), Route::Queue(group));
