@@ -17,7 +17,7 @@ use crate::secrets::vault::{KEY_BYTES, Purpose, unwrap_key, wrap};
 use crate::secrets::{self, MasterKeys};
 
 /// The keyed hash of this text identifies the cluster's keys. It cannot collide with a credential.
-const ISSUER: &str = "\0issuer of API keys";
+const FINGERPRINT_INPUT: &str = "\0issuer of API keys";
 
 impl Admin {
     /// The keys under which the cluster's API keys are hashed, wrapped by the backup's key.
@@ -92,7 +92,7 @@ impl Admin {
 
     /// A fingerprint that is equal on clusters that accept the same API keys.
     pub(super) fn key_issuer(&self) -> [u8; 32] {
-        self.auth.credentials.current().hash(ISSUER)
+        self.auth.credentials.current().hash(FINGERPRINT_INPUT)
     }
 }
 

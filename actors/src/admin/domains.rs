@@ -32,8 +32,8 @@ impl Admin {
                 return Err(ApiError::new(ErrorCode::Conflict, text));
             }
         }
-        let all = self.meta.domains();
-        if all.iter().filter(|(_, owner)| owner == namespace).count() >= DOMAINS_PER_NAMESPACE {
+        let domains = self.meta.domains();
+        if domains.iter().filter(|(_, owner)| owner == namespace).count() >= DOMAINS_PER_NAMESPACE {
             let rejection = MetaRejection::LimitReached {
                 what: "domains of a namespace".into(),
                 limit: DOMAINS_PER_NAMESPACE as u64,

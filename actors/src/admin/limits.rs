@@ -20,13 +20,13 @@ const DEFAULTS_IN_BACKUP: &str = "default-limits";
 impl Admin {
     /// The limits and usage of a namespace, or the default limits if `namespace` is `None`.
     pub async fn limits(&self, request_id: &RequestId, namespace: Option<&Namespace>) -> LimitList {
-        let own = namespace.map_or_else(Default::default, |name| self.meta.own_limits(name));
-        let effective = own.or(self.meta.default_limits());
+        let overrides = namespace.map_or_else(Default::default, |name| self.meta.own_limits(name));
+        let effective = overrides.or(self.meta.default_limits());
         let uses = namespace.map_or_else(Vec::new, |name| self.quotas.uses(name.as_str()));
         let mut limits = Vec::new();
         for limit in Limit::ALL {
             let mut quota = effective.quota(limit);
-            let mut source = effective[limit].map(|_| own[limit].map_or("default", |_| "override"));
+            let mut source = effective[limit].map(|_| overrides[limit].map_or("default", |_| "override"));
             let mut used = uses
                 .iter()
                 .find(|usage| usage.limit == limit)
@@ -73,7 +73,7 @@ impl Admin {
             changes.push((limit, value.transpose()?));
         }
         self.meta.catch_up().await?;
-        let changed = || {
+        let updated_limits = || {
             let mut limits = match namespace {
                 Some(namespace) => self.meta.own_limits(namespace),
                 None => self.meta.default_limits(),
@@ -86,12 +86,12 @@ impl Admin {
         for (limit, _) in &changes {
             // Removing an override makes the default apply.
             let defaults = namespace.map_or_else(Default::default, |_| self.meta.default_limits());
-            if let Some(quota) = changed().or(defaults).quota(*limit) {
+            if let Some(quota) = updated_limits().or(defaults).quota(*limit) {
                 let checked = self.check_size(request_id, namespace, *limit, quota, request.force);
                 checked.await?;
             }
         }
-        let limits = changed();
+        let limits = updated_limits();
         let command = match namespace {
             Some(namespace) => {
                 let value = (!limits.is_empty()).then(|| unencrypted(limits));
@@ -136,13 +136,13 @@ impl Admin {
         request_id: &RequestId,
         record: &mut NamespaceRecord,
     ) -> Result<(), ApiError> {
-        let found = record
+        let stored_defaults = record
             .settings
             .pop_if(|(name, _)| name.as_str() == DEFAULTS_IN_BACKUP);
         let should_restore = record.key_issuer == self.key_issuer()
             && self.meta.namespace_entries().is_empty()
             && self.meta.default_limits().is_empty();
-        let Some((_, value)) = found.filter(|_| should_restore) else {
+        let Some((_, value)) = stored_defaults.filter(|_| should_restore) else {
             return Ok(());
         };
         let limits = NamespaceLimits::read(&value.ciphertext).text();
@@ -165,19 +165,19 @@ impl Admin {
             return self.storage.used(caller).await.ok();
         }
         let data = self.cluster.data();
-        let born = self.meta.namespace(caller.namespace)?.created_at;
+        let created_at = self.meta.namespace(caller.namespace)?.created_at;
         let namespace = caller.namespace.clone();
         let database = orama_proto::sql::DatabaseId {
             namespace,
-            created_at: born,
+            created_at,
         };
         let replicas = data.databases(data.group_of(&database).ok()?, RESPONSE_TIMEOUT);
-        let own = replicas
+        let replicas = replicas
             .await
             .ok()?
             .into_iter()
             .filter(|replica| replica.database == database);
-        Some(own.map(|replica| replica.bytes).max().unwrap_or(0))
+        Some(replicas.map(|replica| replica.bytes).max().unwrap_or(0))
     }
 
     /// Rejects a size limit above the node's setting. Without `force`, also rejects a limit below the current usage.

@@ -155,14 +155,14 @@ mod tests {
 
     #[test]
     fn error_names_a_missing_or_wrong_master_key() {
-        let (one, two) = (MasterKeys::generate(), MasterKeys::generate());
-        let old = masters(&[("old", &one)]);
+        let (old_key, new_key) = (MasterKeys::generate(), MasterKeys::generate());
+        let old = masters(&[("old", &old_key)]);
         let entries = [entry(&old, "aa"), entry(&old, "bb")];
         let platform = PlatformKeys::generate().wrap(&old).unwrap();
         assert_eq!(check(&old, &entries, Some(&platform)), Ok(()));
-        let both = masters(&[("new", &two), ("old", &one)]);
+        let both = masters(&[("new", &new_key), ("old", &old_key)]);
         assert_eq!(check(&both, &entries, Some(&platform)), Ok(()));
-        let new = masters(&[("new", &two)]);
+        let new = masters(&[("new", &new_key)]);
         let error = check(&new, &entries, None).unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -170,23 +170,23 @@ mod tests {
         );
         let error = check(&new, &[], Some(&platform)).unwrap_err();
         assert!(error.to_string().contains("the cluster's own key record"));
-        let wrong = masters(&[("old", &two)]);
+        let wrong = masters(&[("old", &new_key)]);
         let error = check(&wrong, &entries, None).unwrap_err();
         assert!(matches!(error, VaultError::MasterKey { key_id, .. } if key_id == "old"));
     }
 
     #[test]
     fn rewrapping_preserves_the_key_and_is_idempotent() {
-        let (one, two) = (MasterKeys::generate(), MasterKeys::generate());
-        let old = entry(&masters(&[("old", &one)]), "aa");
-        let both = masters(&[("new", &two), ("old", &one)]);
+        let (old_key, new_key) = (MasterKeys::generate(), MasterKeys::generate());
+        let old = entry(&masters(&[("old", &old_key)]), "aa");
+        let both = masters(&[("new", &new_key), ("old", &old_key)]);
         let purpose = Purpose::DataKey(&old.name);
         let new = rewrapped::<32>(&both, purpose, &old.data_key)
             .unwrap()
             .unwrap();
         assert_eq!(new.master_key_id, "new");
         assert_eq!(rewrapped::<32>(&both, purpose, &new), Ok(None));
-        let only_new = masters(&[("new", &two)]);
+        let only_new = masters(&[("new", &new_key)]);
         let opened = unwrap_key::<32>(&only_new, purpose, &new).unwrap();
         assert_eq!(*opened, [7; 32]);
     }
@@ -208,12 +208,12 @@ mod tests {
         // In the second rotation, the key called "new" is renamed to "old".
         let year_2 = masters(&[("new", &third), ("old", &second)]);
         assert_eq!(wrapped_by(&year_2, purpose, &wrapped), Some("old"));
-        let again = rewrapped::<32>(&year_2, purpose, &wrapped);
-        let again = again.unwrap().unwrap();
-        assert_eq!(wrapped_by(&year_2, purpose, &again), Some("new"));
+        let wrapped_again = rewrapped::<32>(&year_2, purpose, &wrapped);
+        let wrapped_again = wrapped_again.unwrap().unwrap();
+        assert_eq!(wrapped_by(&year_2, purpose, &wrapped_again), Some("new"));
         let only_third = MasterKeys::parse(&third).unwrap();
         assert_eq!(
-            *unwrap_key::<32>(&only_third, purpose, &again).unwrap(),
+            *unwrap_key::<32>(&only_third, purpose, &wrapped_again).unwrap(),
             [7; 32]
         );
     }

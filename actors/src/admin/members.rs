@@ -15,7 +15,7 @@ use super::Admin;
 use crate::{database, errors};
 
 /// Registers whose keys begin with this belong to the platform itself.
-const PLATFORM_KEYS: &str = "_orama/";
+const RESERVED_KEY_PREFIX: &str = "_orama/";
 
 /// Timeout for a member's status response.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,10 +92,10 @@ impl Admin {
 
     /// The namespaces' databases in a data group, on every replica that responds.
     pub async fn databases(&self, group: GroupId) -> Result<Vec<DatabaseStatus>, ApiError> {
-        let found = self.cluster.data().databases(group, STATUS_TIMEOUT).await;
-        let mut found = found.map_err(errors::data)?;
-        found.retain(|replica| !replica.database.is_platform());
-        Ok(found)
+        let replicas = self.cluster.data().databases(group, STATUS_TIMEOUT).await;
+        let mut replicas = replicas.map_err(errors::data)?;
+        replicas.retain(|replica| !replica.database.is_platform());
+        Ok(replicas)
     }
 
     /// The cost of a namespace's SQL statements on all members, most expensive first.
@@ -130,9 +130,9 @@ impl Admin {
         key: &str,
         value: RegisterValue,
     ) -> Result<(), ApiError> {
-        if key.starts_with(PLATFORM_KEYS) {
+        if key.starts_with(RESERVED_KEY_PREFIX) {
             return Err(ApiError::validation(format!(
-                "register names that begin with {PLATFORM_KEYS:?} are reserved"
+                "register names that begin with {RESERVED_KEY_PREFIX:?} are reserved"
             )));
         }
         let (value, expect) = parse_register(value)?;

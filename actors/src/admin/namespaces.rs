@@ -105,7 +105,7 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
     let Some(mut changes) = weak.upgrade().map(|admin| admin.meta.changes()) else {
         return;
     };
-    let mut known = HashSet::new();
+    let mut previous = HashSet::new();
     loop {
         changes.borrow_and_update();
         let Some(admin) = weak.upgrade() else {
@@ -113,10 +113,10 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
         };
         let entries = admin.meta.namespace_entries();
         let current: HashSet<Namespace> = entries.iter().map(|e| e.name.clone()).collect();
-        for deleted in known.difference(&current) {
+        for deleted in previous.difference(&current) {
             admin.remove_local_data(deleted).await;
         }
-        known = current;
+        previous = current;
         drop((entries, admin));
         tokio::time::sleep(DEBOUNCE_DELAY).await;
         if changes.changed().await.is_err() {

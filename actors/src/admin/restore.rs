@@ -49,8 +49,8 @@ impl Admin {
         let Some(current) = self.meta.platform_keys() else {
             return Err(errors::unexpected("the cluster has no keys"));
         };
-        let own = PlatformKeys::unwrap(masters, &current).map_err(|e| secrets::api_error(&e))?;
-        if own.pepper() == keys.pepper() {
+        let cluster_keys = PlatformKeys::unwrap(masters, &current).map_err(|e| secrets::api_error(&e))?;
+        if cluster_keys.pepper() == keys.pepper() {
             return Ok(true);
         }
         if !self.meta.namespace_entries().is_empty() {
@@ -84,17 +84,17 @@ impl Admin {
         let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
         // Compiling is slow, so imports are checked only while older nodes exist. Compile errors are ignored, because
         // the blob may be an asset archive.
-        let own = Release::from_version(env!("CARGO_PKG_VERSION"));
-        if !self.meta.topology().all_nodes_support(own)
+        let this_release = Release::from_version(env!("CARGO_PKG_VERSION"));
+        if !self.meta.topology().all_nodes_support(this_release)
             && let Ok(module) = self.runtime.prepare(id, module).await
         {
             self.meta
                 .require_everywhere(self.runtime.release_needed(&module))?;
         }
-        let spread = blobs
+        let replication = blobs
             .replicate(id, Instant::now() + REPLICATION_TIMEOUT)
             .await;
-        spread.map_err(|error| errors::too_few(&error))?;
+        replication.map_err(|error| errors::too_few(&error))?;
         Ok(id)
     }
 
@@ -180,7 +180,7 @@ impl Admin {
                 .await?;
         }
         let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
-        let new = match keys_are_valid {
+        let new_api_key = match keys_are_valid {
             true => {
                 for key in record.api_keys {
                     self.restore(request_id, MetaCommand::CreateApiKey { key })
@@ -196,7 +196,7 @@ impl Admin {
             ),
         };
         self.meta.settle().await;
-        Ok(new)
+        Ok(new_api_key)
     }
 
     /// Checks that a namespace is being restored, the only state in which it accepts data from a backup.

@@ -41,40 +41,40 @@ fn tables(rows: Result<Rows, SqlError>) -> Result<Vec<Table>, ApiError> {
 }
 
 impl Admin {
-    /// The effects of restoring the `named` tables, or the whole database if the list is empty.
+    /// The effects of restoring the `requested` tables, or the whole database if the list is empty.
     pub async fn preview_restore(
         &self,
         (namespace, request_id): (&Namespace, &RequestId),
         at: Timestamp,
-        named: &[String],
+        requested: &[String],
     ) -> Result<DatabaseRestorePreview, ApiError> {
         let past_tables = tables(self.query_at(namespace, at, schema_query()).await?)?;
         let caller = SqlCaller::new(namespace, request_id);
         let (read, deadline) = (ReadOptions::default(), Instant::now() + SCHEMA_TIMEOUT);
-        let now = self.sql.query(caller, vec![schema_query()], read, deadline);
-        let mut now = now.await.map_err(|error| api_error(&error))?;
-        let now = tables(now.results.pop().ok_or_else(internal)?)?;
-        Ok(compare(&past_tables, &now, named))
+        let query = self.sql.query(caller, vec![schema_query()], read, deadline);
+        let mut response = query.await.map_err(|error| api_error(&error))?;
+        let current_tables = tables(response.results.pop().ok_or_else(internal)?)?;
+        Ok(compare(&past_tables, &current_tables, requested))
     }
 }
 
-fn compare(past_tables: &[Table], now: &[Table], named: &[String]) -> DatabaseRestorePreview {
+fn compare(past_tables: &[Table], current_tables: &[Table], requested: &[String]) -> DatabaseRestorePreview {
     let names = |tables: &[Table]| tables.iter().map(|table| table.name.clone()).collect();
-    let (past, current): (BTreeSet<String>, BTreeSet<String>) = (names(past_tables), names(now));
-    let restored: BTreeSet<String> = match named {
+    let (past, current): (BTreeSet<String>, BTreeSet<String>) = (names(past_tables), names(current_tables));
+    let restored: BTreeSet<String> = match requested {
         [] => &past | &current,
-        _ => named.iter().map(|name| name.to_ascii_lowercase()).collect(),
+        _ => requested.iter().map(|name| name.to_ascii_lowercase()).collect(),
     };
-    let mut reached = restored.clone();
+    let mut affected = restored.clone();
     while let Some(child) = past_tables.iter().find(|table| {
-        let has_parent = |parent| reached.contains(parent);
-        !reached.contains(&table.name) && table.parent.as_ref().is_some_and(has_parent)
+        let has_parent = |parent| affected.contains(parent);
+        !affected.contains(&table.name) && table.parent.as_ref().is_some_and(has_parent)
     }) {
-        reached.insert(child.name.clone());
+        affected.insert(child.name.clone());
     }
     DatabaseRestorePreview {
         dropped: (&(&current - &past) & &restored).into_iter().collect(),
-        cascaded: (&reached - &restored).into_iter().collect(),
+        cascaded: (&affected - &restored).into_iter().collect(),
         missing: (&(&past - &current) - &restored).into_iter().collect(),
     }
 }

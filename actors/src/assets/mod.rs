@@ -26,7 +26,7 @@ use crate::keyed_semaphore::KeyedSemaphore;
 use crate::{errors, media_type};
 
 /// Cached archives use at most 1/8 of the budget, unless there is only one.
-const SHARE_OF_BUDGET: usize = 8;
+const BUDGET_DIVISOR: usize = 8;
 /// Smaller files gain nothing by compression.
 const COMPRESSED_MIN_BYTES: usize = 256;
 
@@ -151,13 +151,13 @@ impl AssetCache {
 
     fn cached(&self, cid: ContentId) -> Option<Arc<Assets>> {
         let mut archives = self.archives.lock();
-        let found = archives.get_mut(&cid)?;
-        found.last_used = Instant::now();
-        Some(Arc::clone(&found.assets))
+        let entry = archives.get_mut(&cid)?;
+        entry.last_used = Instant::now();
+        Some(Arc::clone(&entry.assets))
     }
 
     fn make_room(&self, archives: &mut HashMap<ContentId, CachedArchive>, bytes: usize) {
-        let room = (self.memory.max_bytes() / SHARE_OF_BUDGET).saturating_sub(bytes);
+        let room = (self.memory.max_bytes() / BUDGET_DIVISOR).saturating_sub(bytes);
         let mut total: usize = archives.values().map(|entry| entry.bytes).sum();
         while total > room
             && let Some((&oldest, _)) = archives.iter().min_by_key(|(_, entry)| entry.last_used)

@@ -41,11 +41,11 @@ impl Credentials {
         wrapped: Option<Arc<WrappedKey>>,
     ) -> Result<(), String> {
         let mut source_keys = self.source_keys.lock();
-        let same =
-            |known: &Arc<WrappedKey>| wrapped.as_ref().is_some_and(|w| Arc::ptr_eq(w, known));
+        let is_unchanged =
+            |in_use: &Arc<WrappedKey>| wrapped.as_ref().is_some_and(|w| Arc::ptr_eq(w, in_use));
         let Some(wrapped) = wrapped
             .as_ref()
-            .filter(|_| !source_keys.as_ref().is_some_and(same))
+            .filter(|_| !source_keys.as_ref().is_some_and(is_unchanged))
         else {
             return Ok(());
         };
@@ -91,14 +91,14 @@ mod tests {
         let (old, new) = (PlatformKeys::generate(), PlatformKeys::generate());
         let credentials = Credentials::new(&old, Zeroizing::new("operator".into())).unwrap();
         let hash = |text: &str| credentials.current().hash(text);
-        let before = hash("key");
+        let old_hash = hash("key");
         let wrapped = Arc::new(new.wrap(&masters).unwrap());
         credentials.adopt(&masters, Some(wrapped)).unwrap();
-        assert_ne!(hash("key"), before);
-        let again = Arc::new(old.wrap(&masters).unwrap());
-        credentials.adopt(&masters, Some(again)).unwrap();
-        assert_eq!(hash("key"), before);
+        assert_ne!(hash("key"), old_hash);
+        let wrapped_old = Arc::new(old.wrap(&masters).unwrap());
+        credentials.adopt(&masters, Some(wrapped_old)).unwrap();
+        assert_eq!(hash("key"), old_hash);
         credentials.adopt(&masters, None).unwrap();
-        assert_eq!(hash("key"), before);
+        assert_eq!(hash("key"), old_hash);
     }
 }

@@ -116,12 +116,12 @@ impl IssuerKeys {
             Ok(keys) => {
                 let fetched = (Arc::clone(&keys), Instant::now());
                 let mut entries = self.entries.lock();
-                let before = entries
+                let old_keys = entries
                     .get_mut(&id)
                     .and_then(|entry| entry.cached.replace(fetched));
-                let is_kept =
+                let is_still_published =
                     |old: &IssuerKey| keys.iter().any(|new| new.fingerprint == old.fingerprint);
-                if before.is_some_and(|(before, _)| !before.iter().all(is_kept)) {
+                if old_keys.is_some_and(|(old_keys, _)| !old_keys.iter().all(is_still_published)) {
                     self.withdrawals.send_replace(());
                 }
             }
@@ -149,9 +149,9 @@ impl IssuerKeys {
     ) -> Result<String, String> {
         let issuer = issuer.trim_end_matches('/');
         let address = format!("{issuer}/.well-known/openid-configuration");
-        let found = self.get(namespace, &address).await?;
-        match (found["issuer"].as_str(), found["jwks_uri"].as_str()) {
-            (Some(named), Some(keys)) if named.trim_end_matches('/') == issuer => {
+        let document = self.get(namespace, &address).await?;
+        match (document["issuer"].as_str(), document["jwks_uri"].as_str()) {
+            (Some(claimed_issuer), Some(keys)) if claimed_issuer.trim_end_matches('/') == issuer => {
                 Ok(keys.to_owned())
             }
             _ => Err(format!("{address} names another issuer, or no jwks_uri")),
@@ -163,8 +163,8 @@ impl IssuerKeys {
             url: address.to_owned(),
             ..Request::default()
         };
-        let sent = tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request));
-        let response = sent
+        let request_with_timeout = tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request));
+        let response = request_with_timeout
             .await
             .map_err(|_| format!("{address} did not respond in time"))?;
         let response = response.map_err(|failure| format!("{address}: {failure}"))?;

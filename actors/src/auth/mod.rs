@@ -110,7 +110,7 @@ impl Auth {
 
     /// The claims of a token. Authenticate it first: the token of an OIDC provider is not verified here.
     pub fn describe_token(&self, token: &str) -> Option<WhoAmI> {
-        let own = self.credentials.current().describe_token(token);
-        own.or_else(|| Some(OidcToken::parse(token)?.describe()))
+        let cluster_claims = self.credentials.current().describe_token(token);
+        cluster_claims.or_else(|| Some(OidcToken::parse(token)?.describe()))
     }
 }

@@ -64,8 +64,8 @@ impl Auth {
         let address = match issuer.jwks_uri.take() {
             Some(address) => address,
             None => {
-                let found = self.issuer_keys.discover(namespace, &issuer.issuer).await;
-                found.map_err(|reason| {
+                let discovery = self.issuer_keys.discover(namespace, &issuer.issuer).await;
+                discovery.map_err(|reason| {
                     ApiError::validation(format!("the issuer's keys cannot be found: {reason}"))
                 })?
             }
@@ -113,11 +113,11 @@ impl Auth {
         let (cached, is_due) = keys.cached(namespace, address).unwrap_or_default();
         let mut result = token.verify(issuer, &cached, Timestamp::now().secs());
         // If tokens have no `kid`, a wrong signature is the only sign of a new key.
-        let may_be_new = matches!(
+        let key_may_be_new = matches!(
             result,
             Err(OidcRejection::UnknownKey | OidcRejection::Signature)
         );
-        if may_be_new || (is_due && result.is_ok()) {
+        if key_may_be_new || (is_due && result.is_ok()) {
             keys.refresh(namespace, address, &issuers).await;
             let (cached, _) = keys.cached(namespace, address).ok_or_else(|| {
                 let text = format!(
@@ -204,8 +204,8 @@ fn issuer_of<'a>(
     issuers: &'a [Issuer],
     namespace: &Namespace,
 ) -> Result<(&'a Issuer, &'a str), ApiError> {
-    let named = issuers.iter().filter(|issuer| token.is_from(issuer));
-    let issuer = named
+    let candidates = issuers.iter().filter(|issuer| token.is_from(issuer));
+    let issuer = candidates
         .min_by_key(|issuer| !token.is_for(issuer))
         .ok_or_else(|| {
             let text = format!(

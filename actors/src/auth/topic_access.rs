@@ -118,10 +118,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_subject_opens_only_its_own_topic(own in "[ab*?!\\[\\]-]{1,4}", other in "[ab*?!\\[\\]-]{1,4}") {
-            prop_assert!(opens("inbox:{user}", &own, &topic(&format!("inbox:{own}"))), "its own");
-            let others = opens("inbox:{user}:*", &own, &topic(&format!("inbox:{other}:new")));
-            prop_assert_eq!(others, own == other);
+        fn a_subject_opens_only_its_own_topic(subject in "[ab*?!\\[\\]-]{1,4}", other in "[ab*?!\\[\\]-]{1,4}") {
+            prop_assert!(opens("inbox:{user}", &subject, &topic(&format!("inbox:{subject}"))), "a user can open their own inbox");
+            let opens_other_inbox = opens("inbox:{user}:*", &subject, &topic(&format!("inbox:{other}:new")));
+            prop_assert_eq!(opens_other_inbox, subject == other);
         }
     }
 }

@@ -23,7 +23,7 @@ const GRACE_SECS: i64 = 30;
 const REVOKED_RETENTION_SECS: i64 = 60 * 60;
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-const TABLE: [&str; 3] = [
+const SCHEMA: [&str; 3] = [
     "CREATE TABLE IF NOT EXISTS orama_wallet_sessions(id TEXT PRIMARY KEY, wallet TEXT NOT NULL, \
      generation INTEGER NOT NULL, expires_at INTEGER NOT NULL)",
     "CREATE INDEX IF NOT EXISTS orama_wallet_sessions_wallet ON orama_wallet_sessions(wallet)",
@@ -68,8 +68,8 @@ impl Sessions<'_> {
             BEGIN,
             vec![text(id), text(wallet), in_secs(SESSION_TTL_SECS)],
         );
-        let done = self.write(vec![op(SWEEP, vec![in_secs(0)]), begin]).await?;
-        Ok(done
+        let results = self.write(vec![op(SWEEP, vec![in_secs(0)]), begin]).await?;
+        Ok(results
             .last()
             .is_some_and(|inserted| inserted.rows_affected == 1))
     }
@@ -93,8 +93,8 @@ impl Sessions<'_> {
             args_with(&[REVOKED_RETENTION_SECS, SESSION_TTL_SECS - GRACE_SECS]),
         );
         let rotate = op(ROTATE, args_with(&[0, SESSION_TTL_SECS]));
-        let done = self.write(vec![end, rotate]).await?;
-        let [.., ended, rotated] = &done[..] else {
+        let results = self.write(vec![end, rotate]).await?;
+        let [.., ended, rotated] = &results[..] else {
             return Err(errors::unexpected("a transaction has too few results"));
         };
         let rows = rotated.rows.as_ref().map(read_rows::<Row>).transpose();
@@ -118,7 +118,7 @@ impl Sessions<'_> {
 
     /// Commits statements, and first creates the table if it is missing.
     async fn write(&self, ops: Vec<SqlOp>) -> Result<Vec<OpDone>, ApiError> {
-        let table = TABLE.iter().map(|sql| op(sql, Vec::new()));
+        let table = SCHEMA.iter().map(|sql| op(sql, Vec::new()));
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         let written = self
             .sql
@@ -128,7 +128,7 @@ impl Sessions<'_> {
             .map_err(|error| database::api_error(&error))?
             .outcome
         {
-            SqlOutcome::Committed(done) => Ok(done),
+            SqlOutcome::Committed(results) => Ok(results),
             SqlOutcome::RolledBack { error, .. } => Err(database::api_error(&error)),
         }
     }

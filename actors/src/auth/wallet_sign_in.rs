@@ -320,7 +320,7 @@ impl Auth {
         if self.meta.resolve(namespace, &name, None).is_none() {
             return Ok(BTreeMap::new());
         }
-        let invoked = Box::pin(
+        let invocation = Box::pin(
             self.invoker.invoke(Invoke {
                 request_id: request_id.clone(),
                 namespace: namespace.clone(),
@@ -336,7 +336,7 @@ impl Auth {
                 repeatable: true,
             }),
         );
-        let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invoked).await;
+        let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invocation).await;
         let completed =
             completed.map_err(|_| ApiError::new(ErrorCode::Timeout, "it took too long"))??;
         serde_json::from_slice(&completed.output)
@@ -352,13 +352,13 @@ impl SignInSite<'_> {
         in_message: Option<&Namespace>,
     ) -> Result<Namespace, ApiError> {
         let in_body = in_body.map(Namespace::parse).transpose()?;
-        let mut named = [in_body.as_ref(), in_message, self.namespace]
+        let mut candidates = [in_body.as_ref(), in_message, self.namespace]
             .into_iter()
             .flatten();
-        let first = named
+        let first = candidates
             .next()
             .ok_or_else(|| ApiError::validation("namespace is required"))?;
-        match named.find(|other| *other != first) {
+        match candidates.find(|other| *other != first) {
             None => Ok(first.clone()),
             Some(other) => Err(ApiError::validation(format!(
                 "the request names two namespaces, {first} and {other}"
@@ -395,7 +395,7 @@ fn accepts(settings: &WalletSettings, domain: &str) -> bool {
     let is_listed = settings
         .domains
         .iter()
-        .any(|own| own.eq_ignore_ascii_case(domain));
+        .any(|listed| listed.eq_ignore_ascii_case(domain));
     is_listed || (settings.domains.is_empty() && is_domain(domain))
 }
 

@@ -183,9 +183,9 @@ impl Holder {
 
     /// Whether the reservation would fit if the holder released its other reservations.
     pub(crate) fn is_blocked_by_own_usage(&self, bytes: usize) -> bool {
-        let own = self.used.load(Ordering::Relaxed);
-        let others = self.shared.held().saturating_sub(own);
-        own > 0 && self.fits(others, 0, bytes, Demand::Start)
+        let holder_bytes = self.used.load(Ordering::Relaxed);
+        let others = self.shared.held().saturating_sub(holder_bytes);
+        holder_bytes > 0 && self.fits(others, 0, bytes, Demand::Start)
     }
 
     /// Counts a final rejection in the metrics.
@@ -193,45 +193,45 @@ impl Holder {
         self.shared.rejected[self.kind as usize].inc();
     }
 
-    fn fits(&self, used: usize, own: usize, more: usize, demand: Demand) -> bool {
-        let Some(free) = self.shared.total.checked_sub(used.saturating_add(more)) else {
+    fn fits(&self, used: usize, holder_bytes: usize, extra_bytes: usize, demand: Demand) -> bool {
+        let Some(free) = self.shared.total.checked_sub(used.saturating_add(extra_bytes)) else {
             return false;
         };
         let limit = match demand {
             Demand::Start => free.saturating_mul(FREE_MULTIPLE_MAX),
             Demand::Growth => self.max_bytes(),
         };
-        own.saturating_add(more) <= limit
+        holder_bytes.saturating_add(extra_bytes) <= limit
     }
 
-    fn take(&self, more: usize, demand: Demand) -> bool {
-        if more == 0 {
+    fn take(&self, extra_bytes: usize, demand: Demand) -> bool {
+        if extra_bytes == 0 {
             return true;
         }
         // Concurrent calls may slightly exceed the holder's share, but never the total.
-        let own = self.used.load(Ordering::Relaxed);
+        let holder_bytes = self.used.load(Ordering::Relaxed);
         let shared = &*self.shared;
         let try_take = || {
-            let add = |used| self.fits(used, own, more, demand).then(|| used + more);
+            let add = |used| self.fits(used, holder_bytes, extra_bytes, demand).then(|| used + extra_bytes);
             let used = &shared.used;
             used.fetch_update(Ordering::SeqCst, Ordering::Relaxed, add)
                 .is_ok()
         };
         let evict = || {
-            let helps = self.fits(shared.held(), own, more, demand);
-            helps && shared.evict.get().is_some_and(|evict| evict())
+            let would_help = self.fits(shared.held(), holder_bytes, extra_bytes, demand);
+            would_help && shared.evict.get().is_some_and(|evict| evict())
         };
-        let mut taken = try_take();
+        let mut is_reserved = try_take();
         let mut may_evict = true;
         // There is one more try after the last eviction, since another thread may have evicted the rest.
-        while !taken && may_evict {
+        while !is_reserved && may_evict {
             may_evict = evict();
-            taken = try_take();
+            is_reserved = try_take();
         }
-        if taken {
-            self.used.fetch_add(more, Ordering::Relaxed);
+        if is_reserved {
+            self.used.fetch_add(extra_bytes, Ordering::Relaxed);
         }
-        taken
+        is_reserved
     }
 
     fn release(&self, bytes: usize) {
@@ -315,16 +315,16 @@ impl Reservation {
                 recent.raise(bytes);
             }
         }
-        let more = bytes.saturating_sub(self.bytes());
-        if more == 0 {
+        let extra_bytes = bytes.saturating_sub(self.bytes());
+        if extra_bytes == 0 {
             return true;
         }
-        let taken = self.holder.take(more, Demand::Growth);
-        match taken {
-            true => drop(self.bytes.fetch_add(more, Ordering::Relaxed)),
+        let is_reserved = self.holder.take(extra_bytes, Demand::Growth);
+        match is_reserved {
+            true => drop(self.bytes.fetch_add(extra_bytes, Ordering::Relaxed)),
             false => self.holder.count_rejection(),
         }
-        taken
+        is_reserved
     }
 }
 
@@ -367,8 +367,8 @@ impl Collector for ReservedCollector {
     fn collect(&self) -> Vec<MetricFamily> {
         let mut functions = self.shared.held();
         let set = |kind: HolderKind, bytes| {
-            let gauge_of = self.gauges.with_label_values(&[kind.label()]);
-            gauge_of.set(gauge(bytes));
+            let series = self.gauges.with_label_values(&[kind.label()]);
+            series.set(gauge(bytes));
         };
         for holder in &self.others {
             let bytes = holder.used.load(Ordering::Relaxed);
@@ -404,7 +404,7 @@ mod tests {
         assert_eq!(held.len(), 6, "three quarters");
         let second_held: Vec<_> = std::iter::from_fn(|| second.reserve(10)).collect();
         assert_eq!(second_held.len(), 15, "three quarters of the rest");
-        assert!(third.reserve(30).is_some(), "and there is something left");
+        assert!(third.reserve(30).is_some(), "a third holder still gets memory");
         drop((held, second_held));
         assert_eq!(used(&budget), 0);
         // An oversized request is capped.
@@ -416,7 +416,7 @@ mod tests {
         let budget = budget(800);
         let holder = budget.holder();
         let (guest, other) = (holder.reserve(500).unwrap(), holder.reserve(100));
-        assert!(holder.reserve(10).is_none(), "no more starts");
+        assert!(holder.reserve(10).is_none(), "the holder is at its limit");
         assert!(guest.grow_to(400) && guest.grow_to(600));
         assert_eq!((used(&budget), guest.max_bytes()), (700, 700));
         assert!(!guest.grow_to(601));
@@ -431,14 +431,14 @@ mod tests {
         let budget = budget(800);
         let (greedy, modest) = (budget.holder(), budget.holder());
         let first = (greedy.reserve(500).unwrap(), greedy.reserve(100).unwrap());
-        let mut later = Box::pin(greedy.wait_for(500));
-        let mut last = Box::pin(greedy.wait_for(10));
-        assert!(futures::poll!(&mut later).is_pending() && futures::poll!(&mut last).is_pending());
+        let mut large_waiter = Box::pin(greedy.wait_for(500));
+        let mut small_waiter = Box::pin(greedy.wait_for(10));
+        assert!(futures::poll!(&mut large_waiter).is_pending() && futures::poll!(&mut small_waiter).is_pending());
         assert!(greedy.is_blocked_by_own_usage(500) && !modest.is_blocked_by_own_usage(500));
-        assert!(modest.reserve(100).is_some(), "others pass");
+        assert!(modest.reserve(100).is_some(), "another holder is not blocked");
         drop(first);
-        let second = later.await;
-        assert!(futures::poll!(&mut last).is_ready());
+        let second = large_waiter.await;
+        assert!(futures::poll!(&mut small_waiter).is_ready());
         let mut cancelled = Box::pin(greedy.wait_for(600));
         assert!(futures::poll!(&mut cancelled).is_pending());
         drop((cancelled, second));
@@ -477,9 +477,9 @@ mod tests {
             .iter()
             .find(|family| family.name() == "orama_memory_reserved_bytes")
             .unwrap();
-        let value = |of: &str| {
+        let value = |kind: &str| {
             let metrics = reserved.get_metric().iter();
-            let of_kind = metrics.filter(|m| m.get_label()[0].value() == of);
+            let of_kind = metrics.filter(|m| m.get_label()[0].value() == kind);
             of_kind.map(|m| m.get_gauge().get_value()).sum::<f64>()
         };
         assert_eq!(

@@ -85,8 +85,8 @@ async fn get(mut caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> HostR
     let Some((namespace, key)) = read_key(&mut caller, "cache_get", key) else {
         return Ok(0);
     };
-    let found = slices::wait(&mut caller, caches.get(&namespace, &key)).await;
-    match or_warn(&mut caller, "cache_get", found).flatten() {
+    let lookup = slices::wait(&mut caller, caches.get(&namespace, &key)).await;
+    match or_warn(&mut caller, "cache_get", lookup).flatten() {
         Some(value) => return_bytes(&mut caller, &value).await,
         None => Ok(0),
     }
@@ -206,9 +206,9 @@ async fn add_to(
 impl CacheStore for Cache {
     async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
         let keys = [key.to_owned()];
-        let found = Self::get(self, namespace, DEFAULT_MAP, &keys).await;
-        let mut found = found.map_err(|error| error.to_string())?;
-        Ok(found.pop().flatten().map(as_bytes))
+        let lookup = Self::get(self, namespace, DEFAULT_MAP, &keys).await;
+        let mut lookup = lookup.map_err(|error| error.to_string())?;
+        Ok(lookup.pop().flatten().map(as_bytes))
     }
 
     async fn set(

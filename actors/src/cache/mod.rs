@@ -33,9 +33,9 @@ pub const DEFAULT_MAP: &str = "default";
 /// The timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of concurrent deletions in [`Cache::clear`].
-const DELETIONS_AT_ONCE: usize = 256;
+const CONCURRENT_DELETIONS: usize = 256;
 /// The memory for a compiled regular expression, which also bounds the time that a match takes.
-const EXPRESSION_BYTES: usize = 256 << 10;
+const REGEX_MAX_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CacheError {
@@ -118,8 +118,8 @@ impl Cache {
             let text = "the map's name has a control character";
             return Err(CacheError::Invalid(text.into()));
         }
-        let found = self.0.sql.database(namespace, deadline).await;
-        let database = found.map_err(CacheError::Namespace)?;
+        let lookup = self.0.sql.database(namespace, deadline).await;
+        let database = lookup.map_err(CacheError::Namespace)?;
         Ok(LiveMap::new(&database, MapKind::Cache, name))
     }
 
@@ -201,7 +201,7 @@ impl Cache {
     ) -> Result<ClearResult, CacheError> {
         let ScanResult { keys, truncated } = self.scan(namespace, map, expression).await?;
         let deletions = keys.iter().map(|key| self.delete(namespace, map, key));
-        let mut deletions = stream::iter(deletions).buffer_unordered(DELETIONS_AT_ONCE);
+        let mut deletions = stream::iter(deletions).buffer_unordered(CONCURRENT_DELETIONS);
         let mut deleted = 0;
         while let Some(existed) = deletions.next().await {
             deleted += usize::from(existed?);
@@ -255,10 +255,10 @@ impl Cache {
         let map = self.map(namespace, map, deadline).await?;
         let mut keys = Vec::new();
         let mut truncated = false;
-        let found = self.0.live.names(&map, deadline, |names| {
-            let fits = |name: &String| expression.as_ref().is_none_or(|e| e.is_match(name));
+        let lookup = self.0.live.names(&map, deadline, |names| {
+            let is_match = |name: &String| expression.as_ref().is_none_or(|e| e.is_match(name));
             let last = names.last().cloned();
-            keys.extend(names.into_iter().filter(fits));
+            keys.extend(names.into_iter().filter(is_match));
             keys.sort_unstable();
             if keys.len() > CACHE_SCAN_MAX {
                 truncated = true;
@@ -267,7 +267,7 @@ impl Cache {
             // The group's remaining keys sort after `last`, so they would be truncated too.
             !truncated || last < keys.last().cloned()
         });
-        found.await?;
+        lookup.await?;
         Ok(ScanResult { keys, truncated })
     }
 }
@@ -298,10 +298,10 @@ fn check_ttl(ttl: Option<Duration>) -> Result<(), CacheError> {
 
 fn compile_regex(expression: &str) -> Result<Regex, CacheError> {
     check_size("the expression", expression.len(), CACHE_KEY_MAX_BYTES)?;
-    let built = RegexBuilder::new(expression)
-        .size_limit(EXPRESSION_BYTES)
+    let regex = RegexBuilder::new(expression)
+        .size_limit(REGEX_MAX_BYTES)
         .build();
-    built.map_err(|error| CacheError::Invalid(format!("this expression cannot be used: {error}")))
+    regex.map_err(|error| CacheError::Invalid(format!("this expression cannot be used: {error}")))
 }
 
 /// A value as functions read it: numbers and other JSON become text.
@@ -318,14 +318,14 @@ mod tests {
 
     #[test]
     fn pathological_regexes_are_rejected_or_run_in_linear_time() {
-        for (expression, fine) in [
+        for (expression, is_accepted) in [
             ("^user-", true),
             ("(a*)*b", true),
             ("((a{100}){100}){100}", false),
             ("(", false),
         ] {
-            let built = compile_regex(expression);
-            assert_eq!(built.is_ok(), fine, "{expression}: {built:?}");
+            let regex = compile_regex(expression);
+            assert_eq!(regex.is_ok(), is_accepted, "{expression}: {regex:?}");
         }
         let text = "a".repeat(1_000);
         assert!(!compile_regex("(a*)*b").unwrap().is_match(&text));

@@ -114,11 +114,11 @@ pub(crate) fn check_query(query: &SqlQuery) -> Result<(), SqlError> {
 /// The step limit of a transaction. It is higher for building a single index, which cannot be split. PRAGMAs may
 /// precede that statement, as they do in an import.
 pub(super) fn steps(ops: &[SqlOp]) -> u64 {
-    let mut work = ops
+    let mut non_pragmas = ops
         .iter()
         .filter(|op| !first_word(&op.sql).eq_ignore_ascii_case("pragma"));
-    let alone = work.next().is_some_and(|op| builds_index(&op.sql)) && work.next().is_none();
-    match alone {
+    let only_builds_index = non_pragmas.next().is_some_and(|op| builds_index(&op.sql)) && non_pragmas.next().is_none();
+    match only_builds_index {
         true => SQL_INDEX_STEPS_MAX,
         false => SQL_STEPS_MAX,
     }

@@ -50,11 +50,11 @@ pub(super) trait Databases: Send + Sync + 'static {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<QueryResponse, DataError>>;
 
-    /// See [`DataGroups::export`]. With `whole`, [`DataGroups::export_whole`] includes the platform's tables.
+    /// See [`DataGroups::export`], or [`DataGroups::export_whole`] if `with_platform_tables` is set.
     fn export<'a>(
         &'a self,
         database: &'a DatabaseId,
-        whole: bool,
+        with_platform_tables: bool,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Export, DataError>>;
 }
@@ -117,10 +117,10 @@ impl Databases for Node {
     fn export<'a>(
         &'a self,
         database: &'a DatabaseId,
-        whole: bool,
+        with_platform_tables: bool,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Export, DataError>> {
-        match whole {
+        match with_platform_tables {
             true => Box::pin(self.data.export_whole(database, deadline)),
             false => Box::pin(self.data.export(database, deadline)),
         }

@@ -41,7 +41,7 @@ pub(crate) fn is_superseded(error: &SqlError) -> bool {
 /// Removes the check from the result of a transaction with `count` other statements.
 pub(super) fn without_check(mut written: Written, count: usize) -> Result<Written, SqlError> {
     match &mut written.outcome {
-        SqlOutcome::Committed(done) => done.truncate(count),
+        SqlOutcome::Committed(results) => results.truncate(count),
         SqlOutcome::RolledBack { error, failed, .. }
             if *failed as usize == count && is_superseded(error) =>
         {

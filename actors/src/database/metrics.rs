@@ -38,14 +38,14 @@ orama_proto::metrics! {
 
 impl Metrics {
     /// Counts a finished call. Returns its duration.
-    pub(super) fn ended(&self, kind: Kind, result: &str, began: Instant) -> Duration {
-        let took = began.elapsed();
+    pub(super) fn ended(&self, kind: Kind, result: &str, started_at: Instant) -> Duration {
+        let duration = started_at.elapsed();
         let (label, seconds) = match kind {
             Kind::Read => ("read", &self.reads),
             Kind::Write => ("write", &self.writes),
         };
         self.calls.with_label_values(&[label, result]).inc();
-        seconds.observe(took.as_secs_f64());
-        took
+        seconds.observe(duration.as_secs_f64());
+        duration
     }
 }

@@ -146,12 +146,12 @@ impl Sql {
         format: RowFormat,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let limits = SqlLimits {
             steps: check::steps(&ops),
             ..self.limits_of(caller.namespace)
         };
-        let deadline = deadline.min(began + limits.time());
+        let deadline = deadline.min(started_at + limits.time());
         let statements = ops.len();
         let result = self.write(caller, ops, format, limits, deadline).await;
         let outcome = match &result {
@@ -159,13 +159,13 @@ impl Sql {
                 SqlOutcome::Committed(_) => "committed",
                 SqlOutcome::RolledBack { .. } => "rolled_back",
             },
-            Err(error) => failed(error),
+            Err(error) => failure_label(error),
         };
-        let took = self.0.metrics.ended(Kind::Write, outcome, began);
+        let duration = self.0.metrics.ended(Kind::Write, outcome, started_at);
         tracing::debug!(
             request_id = %caller.request_id, namespace = %caller.namespace, statements, outcome,
             index = result.as_ref().map_or(0, |written| written.index),
-            error = why(&result), micros = took.as_micros(), "an SQL transaction"
+            error = error_message(&result), micros = duration.as_micros(), "an SQL transaction"
         );
         result
     }
@@ -182,7 +182,7 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
-        let writes = self.prepare_writes(caller, &mut ops)?;
+        let session_uses = self.prepare_writes(caller, &mut ops)?;
         set_row_format(format, ops.iter_mut().map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
@@ -197,7 +197,7 @@ impl Sql {
             result = result.and_then(|written| fence::without_check(written, count));
         }
         if let (Some(session), Ok(written)) = (caller.session, &result) {
-            session.record(&writes, &written.outcome);
+            session.record(&session_uses, &written.outcome);
         }
         span.end_write(&result);
         result
@@ -239,8 +239,8 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
-        let began = Instant::now();
-        let deadline = deadline.min(began + Duration::from_secs(SQL_READ_MAX_SECS));
+        let started_at = Instant::now();
+        let deadline = deadline.min(started_at + Duration::from_secs(SQL_READ_MAX_SECS));
         let statements = queries.len();
         let texts = queries.iter().map(|query| &query.sql);
         let span = Span::sql(caller.request_id, caller.namespace, texts);
@@ -249,12 +249,12 @@ impl Sql {
         let outcome = match &result {
             Ok(response) if response.results.iter().all(Result::is_ok) => "answered",
             Ok(_) => "refused",
-            Err(error) => failed(error),
+            Err(error) => failure_label(error),
         };
-        let took = self.0.metrics.ended(Kind::Read, outcome, began);
+        let duration = self.0.metrics.ended(Kind::Read, outcome, started_at);
         tracing::debug!(
             request_id = %caller.request_id, namespace = %caller.namespace, statements, outcome,
-            level = ?read.level, error = why(&result), micros = took.as_micros(), "an SQL read"
+            level = ?read.level, error = error_message(&result), micros = duration.as_micros(), "an SQL read"
         );
         result
     }
@@ -289,10 +289,10 @@ impl Sql {
         self.copy(caller, true).await
     }
 
-    async fn copy(&self, caller: SqlCaller<'_>, whole: bool) -> Result<Export, SqlError> {
+    async fn copy(&self, caller: SqlCaller<'_>, with_platform_tables: bool) -> Result<Export, SqlError> {
         let deadline = Instant::now() + EXPORT_TIMEOUT;
         let database = self.database(caller.namespace, deadline).await?;
-        let export = self.0.databases.export(&database, whole, deadline).await;
+        let export = self.0.databases.export(&database, with_platform_tables, deadline).await;
         tracing::debug!(
             request_id = %caller.request_id, namespace = %caller.namespace, ok = export.is_ok(),
             "an SQL export"
@@ -311,8 +311,8 @@ impl Sql {
         let created_at = match databases.created_at(namespace) {
             Some(created_at) => Some(created_at),
             None => {
-                let within = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
-                databases.confirm(within).await.map_err(|why| {
+                let confirm_deadline = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
+                databases.confirm(confirm_deadline).await.map_err(|why| {
                     tracing::debug!(%namespace, why, "a namespace cannot be looked up");
                     failure::unconfirmed(namespace)
                 })?;
@@ -342,7 +342,7 @@ async fn until_deadline<T>(deadline: Instant, future: impl Future<Output = T>) -
 }
 
 /// The `result` label of a failed call, for metrics and logs.
-fn failed(error: &SqlError) -> &'static str {
+fn failure_label(error: &SqlError) -> &'static str {
     match error.code {
         SqlCode::TooManyStatements
         | SqlCode::PayloadTooLarge
@@ -355,6 +355,6 @@ fn failed(error: &SqlError) -> &'static str {
     }
 }
 
-fn why<T>(result: &Result<T, SqlError>) -> Option<&str> {
+fn error_message<T>(result: &Result<T, SqlError>) -> Option<&str> {
     result.as_ref().err().map(|error| error.message.as_str())
 }

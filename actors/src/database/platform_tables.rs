@@ -149,10 +149,10 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<Vec<T>, SqlError> {
-        let found = self
+        let results = self
             .query_internal(caller, vec![query], read, deadline)
             .await?;
-        found.first().map_or(Ok(Vec::new()), read_rows)
+        results.first().map_or(Ok(Vec::new()), read_rows)
     }
 }
 

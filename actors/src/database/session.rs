@@ -11,27 +11,27 @@ impl SqlSession {
     /// Updates the session after a transaction. Like SQLite, it keeps the rowid of an insert that was rolled back.
     pub(super) fn record(&self, uses: &[SessionUse], outcome: &SqlOutcome) {
         let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = outcome;
-        let mut known = self.0.lock();
+        let mut values = self.0.lock();
         for (statement, done) in uses.iter().zip(done) {
             if statement.sets_rowid && done.last_insert_id != 0 {
-                known.rowid = Some(done.last_insert_id);
+                values.rowid = Some(done.last_insert_id);
             }
             if statement.sets_changes {
-                known.changes = Some(done.rows_affected);
+                values.changes = Some(done.rows_affected);
             }
         }
         if uses
             .get(done.len())
             .is_some_and(|failed| failed.sets_changes)
         {
-            known.changes = Some(0);
+            values.changes = Some(0);
         }
     }
 }
 
 /// The session's state during one call.
 struct Call {
-    known: SessionValues,
+    values: SessionValues,
     has_inserted: bool,
     has_changed: bool,
 }
@@ -39,7 +39,7 @@ struct Call {
 impl Call {
     fn new(caller: SqlCaller<'_>) -> Self {
         Self {
-            known: caller.session.map(|it| *it.0.lock()).unwrap_or_default(),
+            values: caller.session.map(|session| *session.0.lock()).unwrap_or_default(),
             has_inserted: false,
             has_changed: false,
         }
@@ -47,7 +47,7 @@ impl Call {
 
     /// The state that the next statement needs, if the call's own statements have not set it.
     fn state_for(&mut self, statement: SessionUse) -> Result<SessionState, SqlError> {
-        let unknown = |function: &str, write: &str| {
+        let needs_earlier = |function: &str, write: &str| {
             SqlError::invalid(format!(
                 "{function}() needs an earlier {write} in the same transaction: use RETURNING to get what a write changed"
             ))
@@ -60,14 +60,14 @@ impl Call {
         let mut state = SessionState::default();
         if statement.reads_rowid {
             // Pass the earlier rowid even after an INSERT in this call, because that INSERT may have been ignored.
-            let rowid = self.known.rowid.or(self.has_inserted.then_some(0));
-            state.rowid = rowid.ok_or_else(|| unknown("last_insert_rowid", "INSERT"))?;
+            let rowid = self.values.rowid.or(self.has_inserted.then_some(0));
+            state.rowid = rowid.ok_or_else(|| needs_earlier("last_insert_rowid", "INSERT"))?;
         }
         if statement.reads_changes && !self.has_changed {
             state.changes = Some(
-                self.known
+                self.values
                     .changes
-                    .ok_or_else(|| unknown("changes", "write"))?,
+                    .ok_or_else(|| needs_earlier("changes", "write"))?,
             );
         }
         self.has_inserted |= statement.sets_rowid;

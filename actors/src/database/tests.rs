@@ -17,28 +17,28 @@ use super::*;
 struct Requests {
     transactions: Vec<(SqlTransaction, Instant)>,
     reads: Vec<(DatabaseId, ReadOptions, Instant)>,
-    confirmed: usize,
+    confirmations: usize,
 }
 
 /// The namespace becomes known after `known_after` confirmations.
 struct Fake {
-    seen: Arc<Mutex<Requests>>,
+    requests: Arc<Mutex<Requests>>,
     known_after: usize,
-    leader: bool,
+    has_leader: bool,
     responds: bool,
     dropped: Arc<AtomicUsize>,
 }
 
 impl Databases for Fake {
     fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
-        let known = self.seen.lock().confirmed >= self.known_after;
-        (known && namespace.as_str() == "tenant").then_some(Timestamp(42))
+        let is_known = self.requests.lock().confirmations >= self.known_after;
+        (is_known && namespace.as_str() == "tenant").then_some(Timestamp(42))
     }
 
     fn confirm(&self, _: Instant) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
-            self.seen.lock().confirmed += 1;
-            self.leader.then_some(()).ok_or_else(|| "no leader".into())
+            self.requests.lock().confirmations += 1;
+            self.has_leader.then_some(()).ok_or_else(|| "no leader".into())
         })
     }
 
@@ -47,7 +47,7 @@ impl Databases for Fake {
         transaction: SqlTransaction,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Written, DataError>> {
-        self.seen.lock().transactions.push((transaction, deadline));
+        self.requests.lock().transactions.push((transaction, deadline));
         Box::pin(async {
             match self.responds {
                 true => Ok(Written {
@@ -82,8 +82,8 @@ impl Databases for Fake {
                 self.0.fetch_add(1, Ordering::SeqCst);
             }
         }
-        let seen = (database.clone(), read, deadline);
-        self.seen.lock().reads.push(seen);
+        let request = (database.clone(), read, deadline);
+        self.requests.lock().reads.push(request);
         let dropped = Dropped(Arc::clone(&self.dropped));
         Box::pin(async move {
             let _dropped = dropped;
@@ -109,25 +109,25 @@ impl Databases for Fake {
 
 struct Fixture {
     sql: Sql,
-    seen: Arc<Mutex<Requests>>,
+    requests: Arc<Mutex<Requests>>,
     dropped: Arc<AtomicUsize>,
     namespace: Namespace,
     request_id: RequestId,
 }
 
 impl Fixture {
-    fn new(known_after: usize, leader: bool, responds: bool) -> Self {
-        let (seen, dropped) = (Arc::default(), Arc::default());
+    fn new(known_after: usize, has_leader: bool, responds: bool) -> Self {
+        let (requests, dropped) = (Arc::default(), Arc::default());
         let fake = Fake {
-            seen: Arc::clone(&seen),
+            requests: Arc::clone(&requests),
             known_after,
-            leader,
+            has_leader,
             responds,
             dropped: Arc::clone(&dropped),
         };
         Self {
             sql: Sql::with_backend(Box::new(fake), 1 << 30, &Registry::new()).unwrap(),
-            seen,
+            requests,
             dropped,
             namespace: Namespace::parse("tenant").unwrap(),
             request_id: RequestId::from("r-1"),
@@ -158,34 +158,34 @@ async fn a_transaction_gets_its_database_and_limits() {
     let began = Instant::now();
     let written = fixture.execute(vec![op("SELECT 1", vec![])]).await.unwrap();
     assert_eq!(written.index, 9);
-    let seen = fixture.seen.lock();
-    let (transaction, deadline) = &seen.transactions[0];
+    let requests = fixture.requests.lock();
+    let (transaction, deadline) = &requests.transactions[0];
     assert_eq!(transaction.database.created_at, Timestamp(42));
     assert_eq!(transaction.limits.pages, 262_144);
     assert_eq!(transaction.limits.steps, SQL_STEPS_MAX);
     assert_eq!(transaction.request_id, fixture.request_id);
     // A write has its own time limit, even if the function's is longer.
-    let most = Duration::from_secs(SQL_WRITE_MAX_SECS + 1);
-    assert!(*deadline <= began + most);
-    assert_eq!(seen.confirmed, 0);
+    let max_duration = Duration::from_secs(SQL_WRITE_MAX_SECS + 1);
+    assert!(*deadline <= began + max_duration);
+    assert_eq!(requests.confirmations, 0);
 }
 
 #[tokio::test]
 async fn single_index_build_gets_a_higher_limit() {
     let fixture = Fixture::new(0, true, true);
     let index = "/* slow */ create UNIQUE index i ON t(a)";
-    let many = SQL_INDEX_STEPS_MAX;
+    let index_steps = SQL_INDEX_STEPS_MAX;
     for (statements, steps) in [
-        (&[index][..], many),
-        (&["PRAGMA foreign_keys=OFF", "REINDEX i"], many),
+        (&[index][..], index_steps),
+        (&["PRAGMA foreign_keys=OFF", "REINDEX i"], index_steps),
         (&[index, index], SQL_STEPS_MAX),
         (&["DELETE FROM t", index], SQL_STEPS_MAX),
         (&["CREATE TABLE \"index\"(a)"], SQL_STEPS_MAX),
     ] {
         let ops = statements.iter().map(|sql| op(sql, vec![]));
         fixture.execute(ops.collect()).await.unwrap();
-        let seen = fixture.seen.lock();
-        let (transaction, _) = seen.transactions.last().unwrap();
+        let requests = fixture.requests.lock();
+        let (transaction, _) = requests.transactions.last().unwrap();
         assert_eq!(transaction.limits.steps, steps, "{statements:?}");
     }
 }
@@ -193,27 +193,27 @@ async fn single_index_build_gets_a_higher_limit() {
 #[tokio::test]
 async fn an_unknown_namespace_is_looked_up_once() {
     let statement = || vec![op("SELECT 1", vec![])];
-    let late = Fixture::new(1, true, true);
-    assert!(late.execute(statement()).await.is_ok());
-    assert!(late.execute(statement()).await.is_ok());
-    assert_eq!(late.seen.lock().confirmed, 1);
+    let just_created = Fixture::new(1, true, true);
+    assert!(just_created.execute(statement()).await.is_ok());
+    assert!(just_created.execute(statement()).await.is_ok());
+    assert_eq!(just_created.requests.lock().confirmations, 1);
 
-    let never = Fixture::new(usize::MAX, true, true);
-    let error = never.execute(statement()).await.unwrap_err();
+    let nonexistent = Fixture::new(usize::MAX, true, true);
+    let error = nonexistent.execute(statement()).await.unwrap_err();
     assert_eq!(error.code, SqlCode::InvalidArgument);
     assert!(error.message.contains("\"tenant\""), "{error}");
 
-    let cut_off = Fixture::new(usize::MAX, false, true);
-    let error = cut_off.execute(statement()).await.unwrap_err();
+    let leaderless = Fixture::new(usize::MAX, false, true);
+    let error = leaderless.execute(statement()).await.unwrap_err();
     assert_eq!(error.code, SqlCode::Unavailable);
     assert!(error.message.contains("nothing was changed"), "{error}");
-    assert!(cut_off.seen.lock().transactions.is_empty());
+    assert!(leaderless.requests.lock().transactions.is_empty());
 }
 
 #[tokio::test]
 async fn requests_over_a_limit_are_not_sent() {
     let fixture = Fixture::new(0, true, true);
-    let two = |second: SqlOp| vec![op("SELECT 1", vec![]), second];
+    let as_second_op = |second: SqlOp| vec![op("SELECT 1", vec![]), second];
     let text = |bytes: usize| SqlValue::Text("x".repeat(bytes));
     let cases = [
         (vec![], SqlCode::InvalidArgument, "1 to 2000"),
@@ -228,12 +228,12 @@ async fn requests_over_a_limit_are_not_sent() {
             "sql is empty",
         ),
         (
-            two(op("", vec![])),
+            as_second_op(op("", vec![])),
             SqlCode::InvalidArgument,
             "ops[1].sql is empty",
         ),
         (
-            two(op(&"x".repeat(256 * 1024 + 1), vec![])),
+            as_second_op(op(&"x".repeat(256 * 1024 + 1), vec![])),
             SqlCode::PayloadTooLarge,
             "ops[1].sql has 262145 bytes, the limit is 262144",
         ),
@@ -265,12 +265,12 @@ async fn requests_over_a_limit_are_not_sent() {
         assert!(error.message.contains(words), "{error}");
     }
     let deadline = Instant::now() + Duration::from_secs(1);
-    let none = fixture
+    let empty_read = fixture
         .sql
         .query(fixture.caller(), vec![], ReadOptions::default(), deadline);
-    assert_eq!(none.await.unwrap_err().code, SqlCode::InvalidArgument);
-    let seen = fixture.seen.lock();
-    assert!(seen.transactions.is_empty() && seen.reads.is_empty());
+    assert_eq!(empty_read.await.unwrap_err().code, SqlCode::InvalidArgument);
+    let requests = fixture.requests.lock();
+    assert!(requests.transactions.is_empty() && requests.reads.is_empty());
 }
 
 #[tokio::test]
@@ -293,9 +293,9 @@ async fn unresponsive_database_times_out() {
     assert_eq!(run_query().await.unwrap_err().code, SqlCode::Unavailable);
     assert_eq!(fixture.dropped.load(Ordering::SeqCst), 1);
     // Dropping the future cancels the read.
-    let mut gone = Box::pin(run_query());
-    assert!(futures::poll!(&mut gone).is_pending());
-    drop(gone);
+    let mut cancelled_read = Box::pin(run_query());
+    assert!(futures::poll!(&mut cancelled_read).is_pending());
+    drop(cancelled_read);
     assert_eq!(fixture.dropped.load(Ordering::SeqCst), 2);
-    assert_eq!(fixture.seen.lock().reads[0].0.to_string(), "tenant@42");
+    assert_eq!(fixture.requests.lock().reads[0].0.to_string(), "tenant@42");
 }

@@ -77,7 +77,7 @@ impl Deployer {
         for Publication {
             mut function,
             module,
-            assets: pages,
+            assets,
         } in publications
         {
             let name = function.name.clone();
@@ -86,7 +86,7 @@ impl Deployer {
                 return Err(ApiError::validation(message));
             }
             self.check_ownership(namespace, &module)?;
-            if let Some(assets) = pages {
+            if let Some(assets) = assets {
                 self.check_ownership(namespace, &assets)?;
                 let archive = self.read_blob(assets.cid).await?;
                 let has_rules = function.spec.options.asset_rules;
@@ -132,8 +132,8 @@ impl Deployer {
         module: &StoredModule,
     ) -> Result<(), ApiError> {
         let proof = self.proof(namespace, module.cid);
-        let given = module.proof.as_deref().unwrap_or_default();
-        if proof.as_bytes().ct_eq(given.as_bytes()).into()
+        let given_proof = module.proof.as_deref().unwrap_or_default();
+        if proof.as_bytes().ct_eq(given_proof.as_bytes()).into()
             || self.meta.has_module(namespace, module.cid)
         {
             return Ok(());
@@ -154,7 +154,7 @@ impl Deployer {
     ) -> Option<FunctionVersion> {
         let newest = self.meta.function(namespace, &function.name, None)?;
         let existing = self.meta.triggers(namespace, Some(&function.name));
-        let has = |wanted: &Option<Vec<String>>, is_topic: bool| {
+        let triggers_match = |wanted: &Option<Vec<String>>, is_topic: bool| {
             let Some(wanted) = wanted else { return true };
             let sources = existing.iter().map(|trigger| &trigger.record.source);
             let of_kind = sources.filter(|s| matches!(s, TriggerSource::Topic(_)) == is_topic);
@@ -163,8 +163,8 @@ impl Deployer {
         };
         let equivalent = newest.wasm_cid == module
             && newest.spec.has_same_settings(&function.spec)
-            && has(&function.triggers.topics, true)
-            && has(&function.triggers.schedules, false);
+            && triggers_match(&function.triggers.topics, true)
+            && triggers_match(&function.triggers.schedules, false);
         equivalent.then(|| FunctionVersion::clone(&newest))
     }
 

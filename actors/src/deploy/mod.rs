@@ -101,8 +101,8 @@ impl Deployer {
         if !self.cluster.is_worker() {
             tasks.push(tokio::spawn(prefetch::run(weak())).abort_handle());
         }
-        if let Some(orders) = self.runtime.snapshot_requests() {
-            tasks.push(tokio::spawn(snapshots::run(weak(), orders)).abort_handle());
+        if let Some(requests) = self.runtime.snapshot_requests() {
+            tasks.push(tokio::spawn(snapshots::run(weak(), requests)).abort_handle());
         }
         tasks
     }

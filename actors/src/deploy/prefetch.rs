@@ -44,29 +44,29 @@ struct Job {
 
 /// Runs until the platform is dropped.
 pub(super) async fn run(deployer: Weak<Deployer>) {
-    let Some((mut changes, is_single_node, warm)) = deployer.upgrade().map(|p| {
-        let is_single_node = p.cluster.mesh().is_none();
-        (p.meta.changes(), is_single_node, p.warm.clone())
+    let Some((mut changes, is_single_node, warm)) = deployer.upgrade().map(|deployer| {
+        let is_single_node = deployer.cluster.mesh().is_none();
+        (deployer.meta.changes(), is_single_node, deployer.warm.clone())
     }) else {
         return;
     };
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut plan = Plan::default();
     let mut running = JoinSet::new();
     let mut snapshots = JoinSet::new();
     let mut should_scan = true;
-    let mut first = true;
+    let mut is_warming_up = true;
     loop {
         if should_scan {
             changes.borrow_and_update();
             let Some(deployer) = deployer.upgrade() else {
                 return;
             };
-            let since = Instant::now();
-            plan.set_jobs(needed_modules(&deployer.meta, is_single_node), since);
+            let scan_started_at = Instant::now();
+            plan.set_jobs(needed_modules(&deployer.meta, is_single_node), scan_started_at);
             drop(deployer);
             should_scan = false;
-            tokio::time::sleep(CHANGES_DELAY.max(since.elapsed() * SCAN_PAUSE_FACTOR)).await;
+            tokio::time::sleep(CHANGES_DELAY.max(scan_started_at.elapsed() * SCAN_PAUSE_FACTOR)).await;
         }
         while running.len() < CONCURRENCY
             && let Some(job) = plan.next(Instant::now())
@@ -74,9 +74,9 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
             running.spawn(run_job(deployer.clone(), job));
         }
         warm.send_replace(running.is_empty());
-        if first && running.is_empty() {
-            first = false;
-            let millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        if is_warming_up && running.is_empty() {
+            is_warming_up = false;
+            let millis = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!(loaded = plan.warm(), millis, "modules warmed up");
         }
         if running.is_empty()
@@ -161,29 +161,29 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
 /// lists only the modules to load.
 fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     let warm = modules_to_warm(meta.active_functions(), WARM_MAX);
-    let seen: HashSet<_> = warm.iter().map(|job| job.cid).collect();
-    let rest = if is_single_node {
+    let warm_cids: HashSet<_> = warm.iter().map(|job| job.cid).collect();
+    let store_only = if is_single_node {
         HashSet::new()
     } else {
         meta.referenced_blobs()
     };
-    let rest = rest.into_iter().filter(|cid| !seen.contains(cid));
-    let rest = rest.map(|cid| Job {
+    let store_only = store_only.into_iter().filter(|cid| !warm_cids.contains(cid));
+    let store_only = store_only.map(|cid| Job {
         cid,
         warm: Vec::new(),
     });
-    warm.into_iter().chain(rest).collect()
+    warm.into_iter().chain(store_only).collect()
 }
 
 /// The distinct modules of each function's latest active version, newest first.
-fn modules_to_warm(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
+fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
     let mut latest: HashMap<(Namespace, FunctionName), Arc<FunctionVersion>> = HashMap::new();
-    for function in all {
+    for function in versions {
         let key = (function.namespace.clone(), function.name.clone());
-        let newer = latest
+        let is_newer = latest
             .get(&key)
-            .is_none_or(|known| known.version < function.version);
-        if newer {
+            .is_none_or(|current| current.version < function.version);
+        if is_newer {
             latest.insert(key, function);
         }
     }
@@ -244,15 +244,15 @@ impl Plan {
     }
 
     fn refill_queue(&mut self, now: Instant) {
-        let due = |job: &&Job| {
+        let is_due = |job: &&Job| {
             let done = self
                 .done
                 .get(&job.cid)
                 .is_some_and(|loaded| *loaded || job.warm.is_empty());
-            let later = self.failed.get(&job.cid).is_some_and(|(_, at)| *at > now);
-            !done && !later && !self.running.contains(&job.cid)
+            let is_backing_off = self.failed.get(&job.cid).is_some_and(|(_, at)| *at > now);
+            !done && !is_backing_off && !self.running.contains(&job.cid)
         };
-        self.queue = self.wanted.iter().filter(due).cloned().collect();
+        self.queue = self.wanted.iter().filter(is_due).cloned().collect();
     }
 
     fn next(&mut self, now: Instant) -> Option<Job> {
@@ -339,18 +339,18 @@ mod tests {
 
     #[test]
     fn modules_are_warmed_newest_first_without_duplicates() {
-        let all = vec![
+        let versions = vec![
             function("a", 1, 10, b"a1"),
             function("a", 2, 20, b"a2"),
             function("b", 7, 30, b"b"),
             function("c", 1, 5, b"b"),
         ];
         let job = |functions: &[usize]| Job {
-            cid: all[functions[0]].wasm_cid,
-            warm: functions.iter().map(|at| all[*at].clone()).collect(),
+            cid: versions[functions[0]].wasm_cid,
+            warm: functions.iter().map(|at| versions[*at].clone()).collect(),
         };
-        assert_eq!(modules_to_warm(all.clone(), 9), [job(&[2, 3]), job(&[1])]);
-        assert_eq!(modules_to_warm(all.clone(), 1), [job(&[2, 3])]);
+        assert_eq!(modules_to_warm(versions.clone(), 9), [job(&[2, 3]), job(&[1])]);
+        assert_eq!(modules_to_warm(versions.clone(), 1), [job(&[2, 3])]);
     }
 
     fn job(name: &str, warm: bool) -> Job {

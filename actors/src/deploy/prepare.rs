@@ -144,12 +144,12 @@ impl Deployer {
                     .await,
             );
         }
-        let replaced = |function: FunctionVersion| {
-            let before = self.version_before(&function);
-            (function, before)
+        let with_previous = |function: FunctionVersion| {
+            let previous = self.version_before(&function);
+            (function, previous)
         };
         Ok(AtomicDeployment {
-            functions: functions.into_iter().map(replaced).collect(),
+            functions: functions.into_iter().map(with_previous).collect(),
             ready_nodes,
             late_nodes,
             warnings,
@@ -159,7 +159,7 @@ impl Deployer {
     /// The version that was current before this one was created.
     fn version_before(&self, created: &FunctionVersion) -> Option<u64> {
         let versions = self.meta.versions(&created.namespace, &created.name)?;
-        let older = versions.iter().map(|known| known.version);
+        let older = versions.iter().map(|stored| stored.version);
         older.filter(|version| *version < created.version).max()
     }
 
@@ -241,9 +241,9 @@ impl Deployer {
 
     /// Waits until the nodes that are ready have applied the metadata as far as this node.
     async fn await_applied(&self, nodes: &mut [NodeResult]) {
-        let (own, index) = (self.cluster.node_id(), self.meta.applied_index());
+        let (local_id, index) = (self.cluster.node_id(), self.meta.applied_index());
         let deadline = Instant::now() + APPLY_TIMEOUT;
-        let others = nodes.iter_mut().filter(|node| node.id != own);
+        let others = nodes.iter_mut().filter(|node| node.id != local_id);
         let applied = others.map(|node| async move {
             if node.prepared.is_ok() && !self.meta.applied_on(node.id, index, deadline).await {
                 node.prepared = Err("it has not heard of the new version yet".to_owned());

@@ -53,7 +53,7 @@ impl Deployer {
             namespace,
             mut function,
             wasm,
-            assets: pages,
+            assets,
             principal,
         } = deploy;
         // Makes a drain wait for the deploy.
@@ -66,7 +66,7 @@ impl Deployer {
         // Hold the permits until the version is published. Cleanup needs all permits, so it cannot delete the module
         // while that is still unreferenced.
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
-        if let Some(assets) = pages {
+        if let Some(assets) = assets {
             let has_rules = function.spec.options.asset_rules;
             let assets = self.store_assets(assets, has_rules).await?;
             function.spec.options = function.spec.options.with_assets(assets);
@@ -100,8 +100,8 @@ impl Deployer {
         if is_script(&wasm) {
             self.meta.require(Release::SCRIPTS)?;
         }
-        let hashed = wasm.clone();
-        let cid = tokio::task::spawn_blocking(move || ContentId::of(&hashed))
+        let wasm_to_hash = wasm.clone();
+        let cid = tokio::task::spawn_blocking(move || ContentId::of(&wasm_to_hash))
             .await
             .map_err(|_| errors::unexpected("hashing a module was interrupted"))?;
         let module = self.runtime.prepare(cid, wasm.clone()).await;
@@ -122,10 +122,10 @@ impl Deployer {
         archive: Bytes,
         has_rules: bool,
     ) -> Result<AssetArchive, ApiError> {
-        let (checked, bytes) = (archive.clone(), archive.len() as u64);
+        let (archive_to_check, bytes) = (archive.clone(), archive.len() as u64);
         let check = move || match has_rules {
-            true => asset_rules::check(&checked),
-            false => asset_archive::index(&checked).map(drop),
+            true => asset_rules::check(&archive_to_check),
+            false => asset_archive::index(&archive_to_check).map(drop),
         };
         tokio::task::spawn_blocking(check)
             .await

@@ -23,11 +23,11 @@ impl Deployer {
         let module = self.runtime.loaded(&function.wasm_cid);
         if let Some(script) = module.as_ref().and_then(|module| module.script.as_ref()) {
             let env_names = self.env_names(&function.namespace, &function.spec);
-            let read = script.description.env_reads.first_of(env_names);
+            let variable_read = script.description.env_reads.first_of(env_names);
             return StartInfo {
-                snapshot: read.is_none(),
+                snapshot: variable_read.is_none(),
                 micros: None,
-                reason: read.map(|name| format!("its top level reads {name}")),
+                reason: variable_read.map(|name| format!("its top level reads {name}")),
             };
         }
         let start = module.and_then(|module| module.starts.get(&function.name));
@@ -100,11 +100,11 @@ impl Deployer {
             return;
         }
         let (runtime, blobs) = (self.runtime.clone(), self.blobs.clone());
-        let work = tokio::spawn(async move {
-            let began = Instant::now();
+        let task = tokio::spawn(async move {
+            let started_at = Instant::now();
             let wasm = async { blobs.get(program.module).await.map_err(|e| e.to_string()) };
             let start = runtime.take_snapshot(&module, &program, wasm).await;
-            let (name, elapsed) = (&program.function, began.elapsed());
+            let (name, elapsed) = (&program.function, started_at.elapsed());
             match start {
                 Start::Unsupported(why) => {
                     tracing::debug!(%name, %why, "a function starts without a snapshot")
@@ -116,7 +116,7 @@ impl Deployer {
                 Start::Plain(_) | Start::Requested => {}
             }
         });
-        if let Err(error) = work.await
+        if let Err(error) = task.await
             && error.is_panic()
         {
             tracing::error!(%error, "making a snapshot was interrupted");
@@ -125,19 +125,19 @@ impl Deployer {
 }
 
 /// Runs until the platform is dropped.
-pub(super) async fn run(deployer: Weak<Deployer>, mut orders: mpsc::Receiver<SnapshotRequest>) {
-    while let Some(order) = orders.recv().await {
+pub(super) async fn run(deployer: Weak<Deployer>, mut requests: mpsc::Receiver<SnapshotRequest>) {
+    while let Some(request) = requests.recv().await {
         let Some(deployer) = deployer.upgrade() else {
             return;
         };
-        let (namespace, name) = (&order.function.namespace, &order.function.name);
+        let (namespace, name) = (&request.function.namespace, &request.function.name);
         let newest = deployer.meta.function(namespace, name, None);
-        if newest.is_some_and(|newest| newest.version != order.function.version) {
+        if newest.is_some_and(|newest| newest.version != request.function.version) {
             // Old versions are rarely invoked. If this one stays in use, its snapshot is requested again.
-            deployer.runtime.postpone_snapshot(&order);
+            deployer.runtime.postpone_snapshot(&request);
             continue;
         }
-        let program = Program::from(&*order.function);
-        deployer.take_snapshot(order.module, program).await;
+        let program = Program::from(&*request.function);
+        deployer.take_snapshot(request.module, program).await;
     }
 }

@@ -23,21 +23,21 @@ impl Deployer {
             return Ok(None);
         }
         let existing = self.meta.triggers(namespace, Some(function));
-        let kept = |is_topic: bool| {
+        let existing_of_kind = |is_topic: bool| {
             let sources = existing.iter().map(|trigger| trigger.record.source.clone());
             sources.filter(move |s| matches!(s, TriggerSource::Topic(_)) == is_topic)
         };
         let mut sources: Vec<TriggerSource> = match wanted.topics {
             Some(topics) => topics.into_iter().map(TriggerSource::Topic).collect(),
-            None => kept(true).collect(),
+            None => existing_of_kind(true).collect(),
         };
         match wanted.schedules {
             Some(schedules) => sources.extend(schedules.into_iter().map(TriggerSource::Schedule)),
-            None => sources.extend(kept(false)),
+            None => sources.extend(existing_of_kind(false)),
         }
         // Existing triggers are not validated again, because the rules may have become stricter.
-        let new = |source: &&TriggerSource| !existing.iter().any(|t| t.record.source == **source);
-        sources.iter().filter(new).try_for_each(check_trigger)?;
+        let is_new = |source: &&TriggerSource| !existing.iter().any(|t| t.record.source == **source);
+        sources.iter().filter(is_new).try_for_each(check_trigger)?;
         Ok(Some(sources.into_iter().map(new_trigger).collect()))
     }
 
@@ -62,9 +62,9 @@ impl Deployer {
         principal: &Principal,
         triggers: &Triggers,
     ) -> Origin {
-        let before = self.meta.function(namespace, function, None);
-        let before = before.and_then(|before| before.spec.options.origin.clone());
-        let before = before.unwrap_or_else(|| {
+        let previous = self.meta.function(namespace, function, None);
+        let previous = previous.and_then(|previous| previous.spec.options.origin.clone());
+        let previous = previous.unwrap_or_else(|| {
             let existing = self.meta.triggers(namespace, Some(function));
             let (mut topics, mut schedules) = (Vec::new(), Vec::new());
             for trigger in existing {
@@ -81,8 +81,8 @@ impl Deployer {
         });
         Origin {
             by: self.label(namespace, principal),
-            topics: triggers.topics.clone().or(before.topics),
-            schedules: triggers.schedules.clone().or(before.schedules),
+            topics: triggers.topics.clone().or(previous.topics),
+            schedules: triggers.schedules.clone().or(previous.schedules),
             engine: None,
         }
     }
@@ -125,15 +125,15 @@ pub(super) fn trigger_changes(
     version: &Origin,
 ) -> TriggerChanges {
     let wanted: Vec<_> = version.triggers().collect();
-    let back = wanted.iter().filter(|source| !existing.contains(source));
-    let back = back.cloned().collect();
-    let (gone, stay) = existing.into_iter().partition(|source| {
-        newest.triggers().any(|of_newest| of_newest == *source) && !wanted.contains(source)
+    let restored = wanted.iter().filter(|source| !existing.contains(source));
+    let restored = restored.cloned().collect();
+    let (removed, unchanged) = existing.into_iter().partition(|source| {
+        newest.triggers().any(|trigger| trigger == *source) && !wanted.contains(source)
     });
     TriggerChanges {
-        restored: back,
-        removed: gone,
-        unchanged: stay,
+        restored,
+        removed,
+        unchanged,
     }
 }
 
@@ -144,17 +144,17 @@ mod tests {
     #[test]
     fn rollback_reverts_deployed_triggers_and_keeps_manual_triggers() {
         let topic = |name: &str| TriggerSource::Topic(name.into());
-        let with = |topics: &[&str]| Origin {
+        let origin_with = |topics: &[&str]| Origin {
             topics: Some(topics.iter().map(|name| (*name).to_owned()).collect()),
             ..Origin::default()
         };
         let existing = vec![topic("new"), topic("both"), topic("by-hand")];
-        let after = trigger_changes(existing, &with(&["new", "both"]), &with(&["old", "both"]));
+        let changes = trigger_changes(existing, &origin_with(&["new", "both"]), &origin_with(&["old", "both"]));
         let expected = TriggerChanges {
             restored: vec![topic("old")],
             removed: vec![topic("new")],
             unchanged: vec![topic("both"), topic("by-hand")],
         };
-        assert_eq!(after, expected);
+        assert_eq!(changes, expected);
     }
 }

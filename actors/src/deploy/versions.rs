@@ -54,8 +54,8 @@ impl Deployer {
             )
         });
         let triggers = changes.as_ref().map(|changes| {
-            let all = changes.restored.iter().chain(&changes.unchanged);
-            all.cloned().map(new_trigger).collect::<Vec<_>>()
+            let sources = changes.restored.iter().chain(&changes.unchanged);
+            sources.cloned().map(new_trigger).collect::<Vec<_>>()
         });
         self.activate_queue_for(namespace, triggers.as_deref())
             .await?;

@@ -64,7 +64,7 @@ pub(crate) fn data(error: DataError) -> ApiError {
         DataError::Unknown(group) => unavailable(format!(
             "group {group} did not respond in time; whether this change was made is not known"
         )),
-        DataError::Limit { cause: what, .. } if what.is_value_size() => {
+        DataError::Limit { cause, .. } if cause.is_value_size() => {
             ApiError::new(ErrorCode::PayloadTooLarge, error.to_string())
         }
         DataError::Limit { .. } => ApiError::validation(error.to_string()),
@@ -111,9 +111,9 @@ mod tests {
         assert_eq!(status(data(DataError::Unavailable(group))), 503);
         let unknown = data(DataError::Unknown(group));
         assert!(unknown.message.contains("not known") && unknown.retryable);
-        let limit = |what| {
+        let limit = |cause| {
             status(data(DataError::Limit {
-                cause: what,
+                cause,
                 limit: 1,
             }))
         };

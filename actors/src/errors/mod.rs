@@ -180,14 +180,14 @@ mod tests {
             FunctionName::parse("hello").unwrap(),
         );
         let mapped = |error| guest(&error, &id, &name);
-        let late = mapped(GuestError::Timeout {
+        let timeout = mapped(GuestError::Timeout {
             after: Duration::from_secs(2),
         });
         assert_eq!(
-            late.message,
+            timeout.message,
             "execution error for function 'hello' (request r-1): function execution timeout (limit 2 s)"
         );
-        assert_eq!((late.code, late.code.status()), (ErrorCode::Timeout, 504));
+        assert_eq!((timeout.code, timeout.code.status()), (ErrorCode::Timeout, 504));
         let memory = mapped(GuestError::Memory {
             limit_mb: 64,
             detail: String::new(),

@@ -98,10 +98,10 @@ impl Topics {
         messages: Vec<Message>,
     ) -> Result<(), ApiError> {
         messages.iter().try_for_each(check)?;
-        let runs = messages.chunk_by(|one, next| one.topic == next.topic);
-        let ops = runs.flat_map(|run| {
-            let inputs = run.iter().map(|message| blob(&message.data));
-            self.queue_events(publisher, &run[0].topic, inputs)
+        let batches = messages.chunk_by(|previous, next| previous.topic == next.topic);
+        let ops = batches.flat_map(|batch| {
+            let inputs = batch.iter().map(|message| blob(&message.data));
+            self.queue_events(publisher, &batch[0].topic, inputs)
         });
         for transaction in split_transactions(ops.collect()) {
             let added = self
@@ -138,8 +138,8 @@ impl Topics {
             return Err(SqlError::new(SqlCode::TooManyStatements, message));
         }
         // Check the worst-case size: a sequence number can be 13 bytes longer than its placeholder.
-        let longest = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
-        check_parts(&topic, longest).map_err(|error| SqlError::invalid(error.message))?;
+        let max_len = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
+        check_parts(&topic, max_len).map_err(|error| SqlError::invalid(error.message))?;
         ops.push(statements::next_sequence());
         let input = std::iter::once_with(|| SqlValue::Text(template.to_owned()));
         ops.extend(self.queue_events(publisher, &topic, input));
@@ -149,8 +149,8 @@ impl Topics {
             .execute_internal(caller, ops, Headroom::None, deadline)
             .await?;
         let index = written.index;
-        let mut done = match written.outcome {
-            SqlOutcome::Committed(done) => done,
+        let mut results = match written.outcome {
+            SqlOutcome::Committed(results) => results,
             SqlOutcome::RolledBack { error, .. } if statements::is_full(&error) => {
                 return Err(self.queue.full_sql_error());
             }
@@ -161,16 +161,16 @@ impl Topics {
                 });
             }
         };
-        let rows = done
+        let rows = results
             .get(caller_ops)
             .and_then(|op: &OpDone| op.rows.as_ref());
         let rows = rows.map_or(Ok(Vec::new()), read_rows::<SequenceRow>)?;
         let sequence = rows.first().map_or(0, |row| row.sequence);
-        done.truncate(caller_ops);
+        results.truncate(caller_ops);
         let data = template.replace(SEQUENCE_PLACEHOLDER, &sequence.to_string());
         let message = vec![Message::new(topic, data)];
         let delivered = self.deliver(publisher.namespace, message).await;
-        let outcome = SqlOutcome::Committed(done);
+        let outcome = SqlOutcome::Committed(results);
         Ok(TransactionAndMessage {
             written: Written { index, outcome },
             published: Some(PublishedMessage {
@@ -232,7 +232,7 @@ impl Topics {
         let mut functions: Vec<Receiver> = Vec::new();
         for trigger in self.meta.triggers_on(namespace, topic) {
             let function = &trigger.record.function;
-            if functions.iter().any(|known| known.function == *function) {
+            if functions.iter().any(|receiver| receiver.function == *function) {
                 continue;
             }
             let is_paused = self.queue.is_paused(namespace, function);

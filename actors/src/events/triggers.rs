@@ -57,9 +57,9 @@ impl Triggers {
             return Ok((id, true));
         }
         let existing = self.meta.triggers(namespace, Some(function));
-        let same = existing.iter().find(|t| t.record.source == source);
+        let duplicate = existing.iter().find(|t| t.record.source == source);
         // The trigger may have been removed in the meantime.
-        Ok((same.map_or(id, |t| t.record.id.clone()), false))
+        Ok((duplicate.map_or(id, |t| t.record.id.clone()), false))
     }
 
     /// Removes a trigger of a function.

@@ -27,11 +27,11 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
     let allocator = match std::mem::replace(&mut caller.data_mut().allocator, Allocator::Busy) {
         Allocator::Ready(function) => function,
         Allocator::Export(export) => {
-            let found = caller
+            let typed_export = caller
                 .get_module_export(&export)
                 .and_then(wasmtime::Extern::into_func)
                 .and_then(|function| function.typed::<u32, u32>(&mut *caller).ok());
-            match found {
+            match typed_export {
                 Some(function) => function,
                 // Its type was checked when the module was linked.
                 None => return Ok(0),
@@ -93,7 +93,7 @@ pub(crate) async fn try_return_bytes(
 /// of its memory, not UTF-8 or too long.
 pub(crate) fn name(caller: &mut Caller<'_, Guest>, function: &str, slice: Slice) -> Option<String> {
     let (memory, guest) = split(caller);
-    let wrong = if slice.len > NAME_MAX_BYTES {
+    let problem = if slice.len > NAME_MAX_BYTES {
         "is too long"
     } else {
         match memory.get(slice).map(std::str::from_utf8) {
@@ -104,27 +104,27 @@ pub(crate) fn name(caller: &mut Caller<'_, Guest>, function: &str, slice: Slice)
     };
     guest
         .log
-        .warn(&format!("{function}: the name argument {wrong}"));
+        .warn(&format!("{function}: the name argument {problem}"));
     None
 }
 
 /// Reads a string argument. The error describes why it is invalid.
 pub(crate) fn text(
     caller: &mut Caller<'_, Guest>,
-    what: &str,
+    label: &str,
     slice: Slice,
     limit: usize,
 ) -> Result<String, String> {
     if slice.len as usize > limit {
         return Err(format!(
-            "{what} has {} bytes, the limit is {limit}",
+            "{label} has {} bytes, the limit is {limit}",
             slice.len
         ));
     }
     match split(caller).0.get(slice).map(std::str::from_utf8) {
         Ok(Ok(text)) => Ok(text.to_owned()),
-        Ok(Err(_)) => Err(format!("{what} is not UTF-8")),
-        Err(_) => Err(format!("{what} is not within the function's memory")),
+        Ok(Err(_)) => Err(format!("{label} is not UTF-8")),
+        Err(_) => Err(format!("{label} is not within the function's memory")),
     }
 }
 

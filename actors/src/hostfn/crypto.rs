@@ -44,7 +44,7 @@ fn compute<const N: usize, T>(
     let read = arguments
         .iter_mut()
         .zip(ranges)
-        .try_for_each(|(to, slice)| {
+        .try_for_each(|(argument, slice)| {
             if slice.len as usize > DATA_MAX_BYTES {
                 return Err(format!(
                     "{} bytes, the limit is {DATA_MAX_BYTES}",
@@ -52,7 +52,7 @@ fn compute<const N: usize, T>(
                 ));
             }
             let bytes = memory.get(slice);
-            *to = bytes.map_err(|_| "an argument is not within the function's memory")?;
+            *argument = bytes.map_err(|_| "an argument is not within the function's memory")?;
             Ok(())
         });
     let computed = read.and_then(|()| work(arguments).map_err(|error| error.message));

@@ -51,8 +51,8 @@ fn call(
             .get_or_default::<State>()
             .session
             .call(&operation, &request)?;
-        let kept = guest.account.keep(result.len());
-        kept.map_err(|stop| Error::range_error(stop.to_string()))?;
+        let reservation = guest.account.keep(result.len());
+        reservation.map_err(|stop| Error::range_error(stop.to_string()))?;
         Ok::<_, Error>(result)
     };
     let (sign, result) = match run() {
@@ -72,8 +72,8 @@ fn argument<'a>(memory: &'a GuestMemory<'_>, slice: Slice) -> Result<&'a [u8], E
         );
         return Err(Error::range_error(message));
     }
-    let outside = |_| Error::type_error("an argument is not within the function's memory");
-    memory.get(slice).map_err(outside)
+    let out_of_bounds = |_| Error::type_error("an argument is not within the function's memory");
+    memory.get(slice).map_err(out_of_bounds)
 }
 
 fn copy_result(caller: &mut Caller<'_, Guest>, buffer: Slice) {

@@ -30,13 +30,13 @@ pub(crate) fn billed<F: Future>(
 ) -> impl Future<Output = F::Output> {
     account.started();
     poll_fn(move |context| {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let poll = guest.as_mut().poll(context);
-        let mut time = began.elapsed();
+        let mut time = started_at.elapsed();
         if time > CHEAP {
             // Wall time includes preemption, so cap it at the thread's CPU time since the previous reading.
-            let before = LAST_READING.get();
-            time = time.min(thread_cpu_time().saturating_sub(before));
+            let previous_reading = LAST_READING.get();
+            time = time.min(thread_cpu_time().saturating_sub(previous_reading));
         }
         account.used_cpu(time + operations::take_unbilled());
         poll
@@ -60,22 +60,22 @@ mod tests {
         let metering = Metering::default();
         let (namespace, name) = (Namespace::parse("shop"), FunctionName::parse("f"));
         let account = metering.function(&namespace.unwrap(), &name.unwrap());
-        let (mut meanwhile, mut finally) = (metering.cursor(), metering.cursor());
+        let (mut midway_cursor, mut final_cursor) = (metering.cursor(), metering.cursor());
         let now = || cpu_time(ClockId::ThreadCPUTime);
         let start = thread_cpu_time();
         let guest = pin!(async {
             let until = now() + WORK;
             while now() < until {}
             tokio::time::sleep(PAUSE).await;
-            let so_far = meanwhile.take()[0].1[Quantity::CpuMicros];
+            let billed_midway = midway_cursor.take()[0].1[Quantity::CpuMicros];
             std::thread::park_timeout(PAUSE);
-            Duration::from_micros(so_far)
+            Duration::from_micros(billed_midway)
         });
-        let so_far = billed(&account, guest).await;
-        let totals = finally.take()[0].1;
-        let all = Duration::from_micros(totals[Quantity::CpuMicros]);
-        assert!(so_far >= WORK.mul_f64(0.99), "{so_far:?}");
-        assert!(all <= now() - start + WORK, "{all:?}");
+        let billed_midway = billed(&account, guest).await;
+        let totals = final_cursor.take()[0].1;
+        let billed_total = Duration::from_micros(totals[Quantity::CpuMicros]);
+        assert!(billed_midway >= WORK.mul_f64(0.99), "{billed_midway:?}");
+        assert!(billed_total <= now() - start + WORK, "{billed_total:?}");
         assert_eq!(totals[Quantity::Invocations], 1);
     }
 }

@@ -36,8 +36,8 @@ impl Cost {
     /// The load of one unfinished invocation: its CPU time, weighted by the fraction of its duration in which it is
     /// runnable.
     pub(crate) fn load(&self) -> Duration {
-        let busy = self.cpu.div_duration_f64(self.cpu + self.waiting);
-        Duration::try_from_secs_f64(self.cpu.as_secs_f64() * busy).unwrap_or_default()
+        let runnable_fraction = self.cpu.div_duration_f64(self.cpu + self.waiting);
+        Duration::try_from_secs_f64(self.cpu.as_secs_f64() * runnable_fraction).unwrap_or_default()
     }
 }
 
@@ -204,12 +204,12 @@ mod tests {
 
     #[test]
     fn mostly_waiting_invocation_adds_little_load() {
-        let waits = Cost {
+        let mostly_waiting = Cost {
             waiting: Duration::from_millis(999),
             ..micros(1_000)
         };
         assert_eq!(micros(1_000).load(), Duration::from_millis(1));
-        assert_eq!(waits.load(), Duration::from_micros(1));
+        assert_eq!(mostly_waiting.load(), Duration::from_micros(1));
         assert_eq!(micros(0).load(), Duration::ZERO);
     }
 

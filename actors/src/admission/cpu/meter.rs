@@ -18,16 +18,16 @@ use crate::runtime::{Activity, Outcome, operations};
 /// The maximum number of runnable invocations of one function on one thread.
 const ACTIVE_MAX: usize = 2;
 /// The CPU time that is assumed for a function that has not run here yet.
-const UNKNOWN_CPU: Duration = Duration::from_millis(1);
-/// The value of `Meter::turn` for a function that has not run here yet.
-const UNKNOWN_TURN: Duration = Duration::from_millis(100);
+const DEFAULT_CPU: Duration = Duration::from_millis(1);
+/// The value of `Meter::turn_cpu` for a function that has not run here yet.
+const DEFAULT_TURN_CPU: Duration = Duration::from_millis(100);
 /// The maximum remaining CPU time that is assumed for an invocation that has exceeded its estimate.
 const OVERRUN_MAX: Duration = Duration::from_millis(100);
 
 /// The invocations of one function that wait to start on one thread.
 pub(super) struct StartQueue {
     /// Held by the invocation at the head of the queue. Tokio's semaphore is first in, first out.
-    first: Semaphore,
+    head_permit: Semaphore,
     active: AtomicUsize,
     freed: Notify,
 }
@@ -35,7 +35,7 @@ pub(super) struct StartQueue {
 impl Default for StartQueue {
     fn default() -> Self {
         Self {
-            first: Semaphore::new(1),
+            head_permit: Semaphore::new(1),
             active: AtomicUsize::new(0),
             freed: Notify::new(),
         }
@@ -52,7 +52,7 @@ pub(crate) struct Meter<'a> {
     expected: Duration,
     /// After this much CPU time the attempt stops blocking the queue, so that a function's rare long invocations do not
     /// delay its short invocations.
-    turn: Duration,
+    turn_cpu: Duration,
     used: Cost,
     is_active: bool,
     waiting_since: Option<Instant>,
@@ -70,7 +70,7 @@ impl<'a> Meter<'a> {
             activity: Arc::default(),
             work: node.runnable(expected),
             expected,
-            turn: function.typical_cpu().map_or(UNKNOWN_TURN, |cpu| cpu * 2),
+            turn_cpu: function.typical_cpu().map_or(DEFAULT_TURN_CPU, |cpu| cpu * 2),
             used: Cost::default(),
             is_active: false,
             waiting_since: None,
@@ -80,7 +80,7 @@ impl<'a> Meter<'a> {
 
     /// The CPU time that an attempt of the function is expected to need.
     pub(crate) fn expected(function: &FunctionCost) -> Duration {
-        function.mean().map_or(UNKNOWN_CPU, |cost| cost.cpu)
+        function.mean().map_or(DEFAULT_CPU, |cost| cost.cpu)
     }
 
     /// The handle through which the guest reports its waits and SQL calls.
@@ -92,12 +92,12 @@ impl<'a> Meter<'a> {
     pub(crate) async fn wait_for_turn(&mut self) {
         let queue = Arc::clone(&self.queue);
         // The semaphore is never closed.
-        let first = queue.first.acquire().await;
+        let head_permit = queue.head_permit.acquire().await;
         while queue.active.load(Ordering::Relaxed) >= ACTIVE_MAX {
             queue.freed.notified().await;
         }
         self.set_active(true);
-        drop(first);
+        drop(head_permit);
         // Yield so that the thread reads its sockets first: unread requests are not counted in the load.
         let _ = tokio::spawn(async {}).await;
     }
@@ -107,11 +107,11 @@ impl<'a> Meter<'a> {
         let mut guest = pin!(guest);
         self.function.account.started();
         let outcome = poll_fn(|context| {
-            let (began, before) = (Instant::now(), thread_cpu_time());
+            let (started_at, before) = (Instant::now(), thread_cpu_time());
             self.set_waiting(None);
             let poll = guest.as_mut().poll(context);
             let cpu = thread_cpu_time().saturating_sub(before);
-            self.node.ran(cpu, began.elapsed());
+            self.node.ran(cpu, started_at.elapsed());
             let cpu = cpu + operations::take_unbilled();
             self.function.account.used_cpu(cpu);
             self.used.cpu += cpu;
@@ -125,10 +125,10 @@ impl<'a> Meter<'a> {
     }
 
     fn after_poll(&mut self) {
-        let (used, waits) = (self.used.cpu, self.activity.is_waiting());
-        self.set_waiting(waits.then(Instant::now));
-        self.set_active(!waits && used < self.turn);
-        self.work.set(match waits {
+        let (used, is_waiting) = (self.used.cpu, self.activity.is_waiting());
+        self.set_waiting(is_waiting.then(Instant::now));
+        self.set_active(!is_waiting && used < self.turn_cpu);
+        self.work.set(match is_waiting {
             true => Duration::ZERO,
             false if used <= self.expected => self.expected - used,
             false => (used - self.expected).min(OVERRUN_MAX),

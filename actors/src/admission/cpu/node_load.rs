@@ -154,9 +154,9 @@ impl Model {
         let decay = (-sample.elapsed / SMOOTHING).exp();
         self.usage = self.usage * decay + sample.used / sample.elapsed * (1.0 - decay);
         // Treat guest time as spread evenly over the interval, so that it also decays during a long idle interval.
-        let fresh = (1.0 - decay) * SMOOTHING / sample.elapsed;
-        self.guest_cpu = self.guest_cpu * decay + sample.guest_cpu * fresh;
-        self.guest_wall = self.guest_wall * decay + sample.guest_wall * fresh;
+        let sample_weight = (1.0 - decay) * SMOOTHING / sample.elapsed;
+        self.guest_cpu = self.guest_cpu * decay + sample.guest_cpu * sample_weight;
+        self.guest_wall = self.guest_wall * decay + sample.guest_wall * sample_weight;
         let capacity = self.capacity();
         // Cap the excess in proportion to the forwarded work. A forwarding node can then report as much load as its
         // peers without queueing work itself, while a node that forwards nothing uses its whole quota.

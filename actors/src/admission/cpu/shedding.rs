@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::Work;
 
 /// For how long after a rejection the overload counts as continuing.
-const OVERLOAD_MEMORY: Duration = Duration::from_secs(1);
+const OVERLOAD_COOLDOWN: Duration = Duration::from_secs(1);
 
 pub(crate) struct Shedder {
     pub(crate) limit: Duration,
@@ -54,10 +54,10 @@ impl Shedder {
         }
         // A short burst may queue up to one and a half times the limit.
         let stays_high = now - *state.above_since.get_or_insert(now) >= self.limit;
-        let continues = state
+        let was_recently_overloaded = state
             .overloaded_at
-            .is_some_and(|at| now - at < OVERLOAD_MEMORY);
-        if !(stays_high || continues || delay > self.limit * 3 / 2) {
+            .is_some_and(|at| now - at < OVERLOAD_COOLDOWN);
+        if !(stays_high || was_recently_overloaded || delay > self.limit * 3 / 2) {
             return false;
         }
         state.overloaded_at = Some(now);
@@ -69,10 +69,10 @@ impl State {
     /// Whether a namespace has at least the average work of the busy namespaces.
     fn is_heavy(&self, namespace: &Namespace) -> bool {
         let read = |total: &Arc<AtomicU64>| total.load(Ordering::Relaxed);
-        let own = self.work.get(namespace).map_or(0, read);
+        let namespace_work = self.work.get(namespace).map_or(0, read);
         let busy = self.work.values().map(read).filter(|work| *work > 0);
         let (count, sum) = busy.fold((0, 0), |(count, sum), work| (count + 1, sum + work));
-        own > 0 && own * count >= sum
+        namespace_work > 0 && namespace_work * count >= sum
     }
 }
 
@@ -98,7 +98,7 @@ mod tests {
         // Under overload the delay is held at the limit.
         assert!(!shedder.rejects(&shop, LIMIT, now + 2 * LIMIT));
         assert!(shedder.rejects(&shop, HIGH, now + 2 * LIMIT));
-        let later = now + 3 * LIMIT + OVERLOAD_MEMORY;
+        let later = now + 3 * LIMIT + OVERLOAD_COOLDOWN;
         assert!(!shedder.rejects(&shop, LIMIT, later));
         assert!(!shedder.rejects(&shop, HIGH, later));
         assert!(

@@ -16,7 +16,7 @@ pub(super) struct Bucket {
     pub(super) quota: Quota,
     /// Negative when more was used than the bucket had.
     tokens: f64,
-    updated: Instant,
+    updated_at: Instant,
     period_start: Instant,
     /// The cluster's use in the current period, and in the previous one.
     used: f64,
@@ -31,7 +31,7 @@ impl Bucket {
         Self {
             quota,
             tokens: quota.amount as f64,
-            updated: now,
+            updated_at: now,
             period_start: now,
             used: 0.0,
             used_before: 0.0,
@@ -44,11 +44,11 @@ impl Bucket {
     pub(super) fn wait(&mut self, cost: u64, now: Instant) -> Option<Duration> {
         self.advance(now);
         let missing = cost.min(self.quota.amount) as f64 - self.tokens;
-        let refilled = (missing > 0.0).then(|| self.period().mul_f64(missing / self.amount()));
-        let next_period = self
+        let until_refilled = (missing > 0.0).then(|| self.period().mul_f64(missing / self.amount()));
+        let until_next_period = self
             .is_flooded
-            .then(|| self.period_start + self.period() - self.updated);
-        refilled.max(next_period)
+            .then(|| self.period_start + self.period() - self.updated_at);
+        until_refilled.max(until_next_period)
     }
 
     /// Counts usage on this node; a negative cost is a refund. Returns whether to report to the peers immediately.
@@ -87,17 +87,17 @@ impl Bucket {
 
     /// The fraction of the current period that has passed.
     fn elapsed(&self) -> f64 {
-        (self.updated - self.period_start).div_duration_f64(self.period())
+        (self.updated_at - self.period_start).div_duration_f64(self.period())
     }
 
     fn advance(&mut self, now: Instant) {
-        // `now` can be older than `updated`, because threads read the clock before they take the lock.
-        let now = now.max(self.updated);
+        // `now` can be older than `updated_at`, because threads read the clock before they take the lock.
+        let now = now.max(self.updated_at);
         let end = self.period_start + self.period();
         if now >= end {
             self.refill(end);
-            let is_next = now < end + self.period();
-            self.used_before = if is_next { self.used } else { 0.0 };
+            let is_next_period = now < end + self.period();
+            self.used_before = if is_next_period { self.used } else { 0.0 };
             self.used = 0.0;
             self.is_flooded = false;
             self.period_start = end;
@@ -115,8 +115,8 @@ impl Bucket {
             true => (FLOOD_MARGIN * self.amount()).max(1.0),
             false => self.amount(),
         };
-        let periods = (until - self.updated).div_duration_f64(self.period());
+        let periods = (until - self.updated_at).div_duration_f64(self.period());
         self.tokens = (self.tokens + periods * self.amount()).min(capacity);
-        self.updated = until;
+        self.updated_at = until;
     }
 }

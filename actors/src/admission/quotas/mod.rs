@@ -26,7 +26,7 @@ use tenant::Tenant;
 pub(crate) use tenant::{LimitUse, Running};
 
 /// The minimum and maximum polling interval while waiting for a limit. Polling detects a raised limit.
-const WAIT_STEPS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+const POLL_INTERVAL_RANGE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 /// How long a broadcast or a frame of a persistent WebSocket waits for a limit. Frames wait instead of failing, because
 /// such a socket has no error frame.
 const FRAME_WAIT: Duration = Duration::from_secs(10);
@@ -81,14 +81,14 @@ impl Inner {
     }
 
     fn rebuild(&self, changes: Option<watch::Receiver<u64>>, namespaces: Vec<LimitedNamespace>) {
-        let before = self.table.load();
+        let old_table = self.table.load();
         let mut table = Table {
             changes,
             ..Table::default()
         };
         for namespace in namespaces {
             let (name, created_at) = (&namespace.entry.name, namespace.entry.created_at);
-            let tenant = match before.tenants.get(name) {
+            let tenant = match old_table.tenants.get(name) {
                 Some(tenant) if tenant.created_at == created_at => Arc::clone(tenant),
                 _ => Arc::new(Tenant::new(
                     name.clone(),
@@ -313,6 +313,6 @@ async fn pause(
     if Instant::now() + wait >= deadline {
         return Err(tenant.reject(exceeded));
     }
-    sleep(wait.clamp(WAIT_STEPS.0, WAIT_STEPS.1)).await;
+    sleep(wait.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1)).await;
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::gossip::Usage;
 
 /// Management requests that each node admits beyond the `requests` limit, so that a flood cannot keep the tenant from
 /// deploying a fix.
-const RESERVE: Quota = Quota {
+const MANAGEMENT_RESERVE: Quota = Quota {
     amount: 300,
     period_secs: 60,
 };
@@ -117,7 +117,7 @@ impl Tenant {
             limits: NamespaceLimits::default(),
             suspended: false,
             buckets: Default::default(),
-            reserve: Bucket::new(RESERVE, Instant::now()),
+            reserve: Bucket::new(MANAGEMENT_RESERVE, Instant::now()),
             running: 0,
             reported_running: 0,
             peers: Vec::new(),
@@ -181,12 +181,12 @@ impl Tenant {
     }
 
     pub(super) async fn start(self: &Arc<Self>) -> Result<Running, Exceeded> {
-        let until = Instant::now() + PEER_SLOT_WAIT;
+        let deadline = Instant::now() + PEER_SLOT_WAIT;
         loop {
             let now = Instant::now();
             match self.try_start(now)? {
                 Some(running) => return Ok(running),
-                None if now < until => tokio::time::sleep(PEER_SLOT_POLL).await,
+                None if now < deadline => tokio::time::sleep(PEER_SLOT_POLL).await,
                 None => return Err((Limit::Concurrency, SLOT_RETRY_AFTER)),
             }
         }
@@ -245,8 +245,8 @@ impl Tenant {
             .limits
             .quota(Limit::Concurrency)
             .map_or(0, |_| state.running);
-        let before = std::mem::replace(&mut state.reported_running, running);
-        (spent != [0; 4] || running > 0 || before > 0).then(|| Usage {
+        let last_reported = std::mem::replace(&mut state.reported_running, running);
+        (spent != [0; 4] || running > 0 || last_reported > 0).then(|| Usage {
             namespace: self.name.clone(),
             spent,
             running,

@@ -85,12 +85,12 @@ impl Simulation {
                     admitted += 1;
                 }
             }
-            let due = if node.is_urgent {
+            let report_interval = if node.is_urgent {
                 pause
             } else {
                 REPORT_INTERVAL
             };
-            if now - node.reported >= due {
+            if now - node.reported >= report_interval {
                 (node.is_urgent, node.reported) = (false, now);
                 let spent = node.bucket.take_unreported();
                 self.reports.push_back((now + self.latency, index, spent));
@@ -101,7 +101,7 @@ impl Simulation {
 }
 
 #[track_caller]
-fn each_within(admitted: &[u64], range: RangeInclusive<u64>) {
+fn assert_each_within(admitted: &[u64], range: RangeInclusive<u64>) {
     assert!(admitted.iter().all(|n| range.contains(n)), "{admitted:?}");
 }
 
@@ -120,8 +120,8 @@ fn three_nodes_enforce_a_rate_for_any_load_distribution() {
         for load in loads {
             let admitted = Simulation::new(3, "300/s", latency_ms).run(12, load);
             // In the first second, every node spends from a full bucket until the first reports arrive.
-            each_within(&admitted[..1], 300..=360);
-            each_within(&admitted[1..], 270..=330);
+            assert_each_within(&admitted[..1], 300..=360);
+            assert_each_within(&admitted[1..], 270..=330);
         }
     }
 }
@@ -132,24 +132,24 @@ fn average_rate_holds_with_slow_reports_or_many_nodes() {
         let mut cluster = Simulation::new(nodes, "300/s", latency_ms);
         cluster.run(10, |_, _| 1);
         let admitted: u64 = cluster.run(30, |_, _| 1).iter().sum();
-        each_within(&[admitted / 30], 270..=330);
+        assert_each_within(&[admitted / 30], 270..=330);
     }
 }
 
 #[test]
 fn five_nodes_enforce_low_rates() {
     for (rate, burst, in_two_minutes) in [("1/s", 1, 120), ("10/min", 10, 20)] {
-        let in_turn = |node, ms| u64::from(ms % 100 == 20 * node as u64);
-        let admitted = Simulation::new(5, rate, 1).run(120, in_turn);
+        let round_robin = |node, ms| u64::from(ms % 100 == 20 * node as u64);
+        let admitted = Simulation::new(5, rate, 1).run(120, round_robin);
         assert_eq!(admitted[0], burst, "{rate}");
-        each_within(
+        assert_each_within(
             &[admitted.iter().sum()],
             in_two_minutes..=in_two_minutes + burst,
         );
         // Each node may spend the same last token.
-        let at_once = Simulation::new(5, rate, 1).run(120, |_, ms| u64::from(ms % 100 == 0));
-        each_within(
-            &[at_once.iter().sum()],
+        let simultaneous = Simulation::new(5, rate, 1).run(120, |_, ms| u64::from(ms % 100 == 0));
+        assert_each_within(
+            &[simultaneous.iter().sum()],
             in_two_minutes..=in_two_minutes + burst + 4,
         );
     }
@@ -180,9 +180,9 @@ fn each_side_of_a_partition_admits_the_limit_and_no_debt_remains() {
     let mut cluster = Simulation::new(3, "300/s", 1);
     cluster.run(3, |_, _| 1);
     cluster.isolated = Some(0);
-    each_within(&cluster.run(5, |_, _| 1), 540..=660);
+    assert_each_within(&cluster.run(5, |_, _| 1), 540..=660);
     cluster.isolated = None;
-    each_within(&cluster.run(5, |_, _| 1), 270..=330);
+    assert_each_within(&cluster.run(5, |_, _| 1), 270..=330);
 }
 
 #[test]
@@ -230,21 +230,21 @@ fn slots_of_a_peer_count_until_a_newer_report_or_their_expiry() {
         .0
         .rebuild(None, vec![limited("shop", r#"{"concurrency":"3"}"#)]);
     let (shop, now) = (quotas.tenant("shop").unwrap(), Instant::now());
-    let starts = |now| shop.try_start(now).unwrap().is_some();
-    let own = shop.try_start(now).unwrap();
+    let can_start = |now| shop.try_start(now).unwrap().is_some();
+    let local_slot = shop.try_start(now).unwrap();
     shop.used_by_peer(NodeId(2), 8, &usage(2), now);
-    assert!(!starts(now));
+    assert!(!can_start(now));
     shop.used_by_peer(NodeId(2), 7, &usage(0), now);
-    assert!(!starts(now), "an older report arrived late");
+    assert!(!can_start(now), "an older report arrived late");
     shop.used_by_peer(NodeId(2), 9, &usage(1), now);
-    assert!(starts(now));
+    assert!(can_start(now));
     shop.used_by_peer(NodeId(3), 1, &usage(1), now);
-    assert!(!starts(now));
-    assert!(starts(now + Duration::from_secs(3)));
+    assert!(!can_start(now));
+    assert!(can_start(now + Duration::from_secs(3)));
 
     let reported = || shop.take_usage().map(|usage| usage.running);
     assert_eq!([reported(), reported()], [Some(1), Some(1)]);
-    drop(own);
+    drop(local_slot);
     assert_eq!([reported(), reported()], [Some(0), None]);
 }
 
@@ -277,9 +277,9 @@ fn the_reserve_for_management_is_bounded() {
     quotas
         .0
         .rebuild(None, vec![limited("shop", r#"{"requests":"1/h"}"#)]);
-    let admitted = |manages| {
+    let admitted = |is_management| {
         (0..1000)
-            .filter(|_| quotas.admit_request("shop", manages).is_ok())
+            .filter(|_| quotas.admit_request("shop", is_management).is_ok())
             .count()
     };
     assert_eq!(admitted(false), 1);

@@ -101,9 +101,9 @@ impl RateLimiter {
             ))
         });
         // Check both cached buckets first, so that a request rejected by one rule takes no token from the other.
-        let known = charges.iter().flatten();
+        let applicable = charges.iter().flatten();
         let waits =
-            known.map(|(by, charge)| (*by, charge.rule, table::wait(charge.rule, charge.full_in)));
+            applicable.map(|(by, charge)| (*by, charge.rule, table::wait(charge.rule, charge.full_in)));
         let longest = waits.max_by_key(|(.., wait)| *wait);
         if let Some((by, rule, wait)) = longest.filter(|(.., wait)| !wait.is_zero()) {
             return Err(self.reject(request, by, rule, wait));

@@ -22,9 +22,9 @@ impl RateLimiter {
         let owner = self.owner(charge.key);
         if let Some(owner) = owner.filter(|owner| *owner != self.cluster.node_id()) {
             // Using the send time keeps the cached bucket from being emptier than the owner's.
-            let sent = Instant::now();
-            if let Some(charged) = self.call_owner(owner, charge, sent).await {
-                self.table.lock().record(charge, sent, charged.full_in);
+            let sent_at = Instant::now();
+            if let Some(charged) = self.call_owner(owner, charge, sent_at).await {
+                self.table.lock().record(charge, sent_at, charged.full_in);
                 return charged;
             }
             self.metrics.fallbacks.inc();
@@ -63,9 +63,9 @@ impl Probes {
     fn may_call(&mut self, owner: NodeId, now: Instant) -> bool {
         match self.0.get_mut(&owner) {
             None => true,
-            Some(next) if now < *next => false,
-            Some(next) => {
-                *next = now + PROBE_INTERVAL;
+            Some(next_probe_at) if now < *next_probe_at => false,
+            Some(next_probe_at) => {
+                *next_probe_at = now + PROBE_INTERVAL;
                 true
             }
         }

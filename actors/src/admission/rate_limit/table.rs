@@ -56,8 +56,8 @@ impl Table {
 
     /// Takes a token, if there is one.
     pub(super) fn take(&mut self, charge: &Charge, now: Instant) -> Charged {
-        let known = self.full_in(&charge.namespace, charge.key, now);
-        let mut full_in = known.unwrap_or(charge.full_in);
+        let stored = self.full_in(&charge.namespace, charge.key, now);
+        let mut full_in = stored.unwrap_or(charge.full_in);
         let admitted = wait(charge.rule, full_in).is_zero();
         if admitted {
             full_in += interval(charge.rule);
@@ -76,8 +76,8 @@ impl Table {
         } = charge;
         let full_at = at + full_in.min(interval(*rule) * rule.requests);
         let counters = self.namespaces.get_mut(namespace);
-        if let Some(known) = counters.and_then(|counters| counters.get_mut(key)) {
-            *known = full_at.max(*known);
+        if let Some(stored) = counters.and_then(|counters| counters.get_mut(key)) {
+            *stored = full_at.max(*stored);
             return;
         }
         self.make_room(namespace);

@@ -89,17 +89,17 @@ mod tests {
         let key = new_key(&Namespace::parse("shop").unwrap());
         let escaped = key.replace(':', "%3A");
         let jwt = token(jwt::ISSUER);
-        let ours: [&str; 5] = [&key, &escaped, &jwt, ADMIN[0], ADMIN[1]];
-        for header in ours.into_iter().flat_map(headers_with) {
+        let platform_credentials: [&str; 5] = [&key, &escaped, &jwt, ADMIN[0], ADMIN[1]];
+        for header in platform_credentials.into_iter().flat_map(headers_with) {
             assert!(identity.is_in_header(&header), "{header}");
         }
-        let theirs = [
+        let foreign_credentials = [
             &*token("https://a.example"),
             "ak_live_1",
             "a.b.c",
             "operator-token",
         ];
-        for header in theirs.into_iter().flat_map(headers_with) {
+        for header in foreign_credentials.into_iter().flat_map(headers_with) {
             assert!(!identity.is_in_header(&header), "{header}");
         }
     }

@@ -334,52 +334,52 @@ mod tests {
     #[test]
     fn invalid_claims_are_rejected() {
         let tokens = tokens(1);
-        let valid = |change: fn(&mut Claims)| {
+        let is_valid_after = |change: fn(&mut Claims)| {
             let mut claims = claims();
             change(&mut claims);
             tokens.verify(&tokens.sign(&claims).unwrap()).is_some()
         };
-        assert!(valid(|_| ()));
-        assert!(valid(|c| c.exp = c.iat - 30), "within the leeway");
-        assert!(valid(|c| c.nbf = c.iat + 30), "within the leeway");
-        assert!(!valid(|c| c.exp = c.iat - 90));
-        assert!(!valid(|c| c.nbf = c.iat + 90));
+        assert!(is_valid_after(|_| ()));
+        assert!(is_valid_after(|c| c.exp = c.iat - 30), "within the leeway");
+        assert!(is_valid_after(|c| c.nbf = c.iat + 30), "within the leeway");
+        assert!(!is_valid_after(|c| c.exp = c.iat - 90));
+        assert!(!is_valid_after(|c| c.nbf = c.iat + 90));
         let old = Claims { exp: 1, ..claims() };
         let old = tokens.sign(&old).unwrap();
         assert_eq!(tokens.check(&old), Err(Rejection::Expired));
         let foreign = Tokens::new(&[2; 32]).unwrap().check(&old);
         assert_eq!(foreign, Err(Rejection::Invalid));
-        assert!(!valid(|c| c.aud = "elsewhere".into()));
-        assert!(!valid(|c| c.iss = "elsewhere".into()));
+        assert!(!is_valid_after(|c| c.aud = "elsewhere".into()));
+        assert!(!is_valid_after(|c| c.iss = "elsewhere".into()));
     }
 
     #[test]
     fn other_keys_algorithms_and_key_ids_are_rejected() {
-        let (ours, theirs) = (tokens(1), tokens(2));
-        let token = ours.sign(&claims()).unwrap();
-        assert!(theirs.verify(&token).is_none());
+        let (cluster, other_cluster) = (tokens(1), tokens(2));
+        let token = cluster.sign(&claims()).unwrap();
+        assert!(other_cluster.verify(&token).is_none());
         let body = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&claims()).unwrap());
         let header = |json: String| URL_SAFE_NO_PAD.encode(json);
-        let kid = &ours.kid;
+        let kid = &cluster.kid;
         for alg in ["none", "None", "HS256", "RS256"] {
             let head = header(format!(r#"{{"alg":"{alg}","typ":"JWT","kid":"{kid}"}}"#));
             for signature in ["", "AAAA"] {
                 let forged = format!("{head}.{body}.{signature}");
-                assert!(ours.verify(&forged).is_none(), "{alg}");
+                assert!(cluster.verify(&forged).is_none(), "{alg}");
             }
         }
         // HS256 keyed with the public key, which everyone knows.
         let head = header(format!(r#"{{"alg":"HS256","kid":"{kid}"}}"#));
-        let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &ours.public);
+        let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &cluster.public);
         let mac = ring::hmac::sign(&key, format!("{head}.{body}").as_bytes());
         let mac = URL_SAFE_NO_PAD.encode(mac.as_ref());
-        assert!(ours.verify(&format!("{head}.{body}.{mac}")).is_none());
+        assert!(cluster.verify(&format!("{head}.{body}.{mac}")).is_none());
         // The signature is valid, but the key id is missing.
         let bare = Header::new(Algorithm::EdDSA);
-        let token = jsonwebtoken::encode(&bare, &claims(), &ours.signing).unwrap();
-        assert!(ours.verify(&token).is_none());
+        let token = jsonwebtoken::encode(&bare, &claims(), &cluster.signing).unwrap();
+        assert!(cluster.verify(&token).is_none());
         // One changed character of the body.
-        let token = ours.sign(&claims()).unwrap();
+        let token = cluster.sign(&claims()).unwrap();
         let mut parts: Vec<_> = token.split('.').map(str::to_owned).collect();
         parts[1] = URL_SAFE_NO_PAD.encode(
             serde_json::to_vec(&Claims {
@@ -388,7 +388,7 @@ mod tests {
             })
             .unwrap(),
         );
-        assert!(ours.verify(&parts.join(".")).is_none());
+        assert!(cluster.verify(&parts.join(".")).is_none());
     }
 
     #[test]
@@ -398,22 +398,22 @@ mod tests {
             let result = tokens.mint(&ns(), binding(), subject, custom, Duration::from_secs(secs));
             result.map_err(|e| e.message)
         };
-        let none = BTreeMap::new;
+        let no_claims = BTreeMap::new;
         let assert_error = |result: Result<_, String>, text: &str| {
             let message = result.map(|_: Zeroizing<String>| ()).unwrap_err();
             assert!(message.contains(text), "{message}");
         };
-        assert_error(mint("", none(), 60), "subject");
-        assert_error(mint(&"x".repeat(257), none(), 60), "256");
-        assert_error(mint("ak_x", none(), 60), "API key");
-        assert_error(mint("a:b", none(), 60), "API key");
-        assert_error(mint("a", none(), 0), "expires_in");
-        assert_error(mint("a", none(), 24 * 60 * 60 + 1), "86400");
+        assert_error(mint("", no_claims(), 60), "subject");
+        assert_error(mint(&"x".repeat(257), no_claims(), 60), "256");
+        assert_error(mint("ak_x", no_claims(), 60), "API key");
+        assert_error(mint("a:b", no_claims(), 60), "API key");
+        assert_error(mint("a", no_claims(), 0), "expires_in");
+        assert_error(mint("a", no_claims(), 24 * 60 * 60 + 1), "86400");
         let many = (0..17).map(|i| (i.to_string(), String::new())).collect();
         assert_error(mint("a", many, 60), "limit is 16");
         let big = BTreeMap::from([("k".to_owned(), "v".repeat(4096))]);
         assert_error(mint("a", big, 60), "4097");
-        let fits = BTreeMap::from([("k".to_owned(), "v".repeat(4095))]);
-        assert!(mint(&"é".repeat(256), fits, 24 * 60 * 60).is_ok());
+        let largest_allowed = BTreeMap::from([("k".to_owned(), "v".repeat(4095))]);
+        assert!(mint(&"é".repeat(256), largest_allowed, 24 * 60 * 60).is_ok());
     }
 }

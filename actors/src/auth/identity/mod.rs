@@ -194,7 +194,7 @@ impl Identity {
                 confirm().await?;
                 self.authenticate(directory, credential)
             }
-            known => known,
+            result => result,
         }
     }
 
@@ -309,8 +309,8 @@ fn is_binding_valid(directory: &impl Directory, namespace: &Namespace, claims: &
             binding.born == created_at && is_key_valid
         }
         None => {
-            let known = !is_management_token || !directory.tokens_include_key_id();
-            known && claims.iat + jwt::LEEWAY_SECS >= created_at.secs()
+            let may_be_unbound = !is_management_token || !directory.tokens_include_key_id();
+            may_be_unbound && claims.iat + jwt::LEEWAY_SECS >= created_at.secs()
         }
     }
 }

@@ -27,7 +27,7 @@ const NUMBER_MAX_BYTES: usize = 8 * 1024;
 /// The claims that an error shows, so that a namespace's owner can see what to configure.
 const CLAIMS_IN_ERRORS: [&str; 4] = ["iss", "aud", "azp", "client_id"];
 /// The claims about the token itself, which functions do not get.
-const REGISTERED: [&str; 7] = ["iss", "sub", "aud", "exp", "nbf", "iat", "jti"];
+const REGISTERED_CLAIMS: [&str; 7] = ["iss", "sub", "aud", "exp", "nbf", "iat", "jti"];
 /// Google's `iss` claim may omit the scheme.
 const GOOGLE: &str = "https://accounts.google.com";
 
@@ -110,9 +110,9 @@ impl<'a> OidcToken<'a> {
 
     /// Whether the token names this issuer. A trailing slash in the URL is ignored.
     pub(crate) fn is_from(&self, issuer: &Issuer) -> bool {
-        let named = self.text("iss").unwrap_or_default().trim_end_matches('/');
-        let known = issuer.issuer.trim_end_matches('/');
-        named == known || (known == GOOGLE && GOOGLE.strip_prefix("https://") == Some(named))
+        let claimed_url = self.text("iss").unwrap_or_default().trim_end_matches('/');
+        let configured_url = issuer.issuer.trim_end_matches('/');
+        claimed_url == configured_url || (configured_url == GOOGLE && GOOGLE.strip_prefix("https://") == Some(claimed_url))
     }
 
     pub(crate) fn is_for(&self, issuer: &Issuer) -> bool {
@@ -180,7 +180,7 @@ impl<'a> OidcToken<'a> {
         let custom = self
             .claims
             .iter()
-            .filter(|(name, _)| !REGISTERED.contains(&name.as_str()));
+            .filter(|(name, _)| !REGISTERED_CLAIMS.contains(&name.as_str()));
         let claims = custom.map(|(name, value)| {
             let text = value
                 .as_str()

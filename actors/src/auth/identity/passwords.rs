@@ -22,7 +22,7 @@ use crate::keyed_semaphore::KeyedSemaphore;
 const MEMORY_MAX_KIB: u32 = (64 * MIB / KIB) as u32;
 const PASSES_MAX: u32 = 4;
 /// A dummy hash for unknown users, with the default parameters and a digest that no password produces.
-const NO_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
 pub(crate) struct Passwords {
     /// Limits all namespaces together to half of the CPUs.
@@ -68,11 +68,11 @@ impl Passwords {
         hash: String,
     ) -> Result<bool, String> {
         check_length(&password)?;
-        let hash = if hash.is_empty() { NO_HASH } else { &hash };
+        let hash = if hash.is_empty() { DUMMY_HASH } else { &hash };
         let parsed = PasswordHash::new(hash).ok().and_then(|hash| {
             let params = Params::try_from(&hash).ok()?;
-            let fits = params.m_cost() <= MEMORY_MAX_KIB && params.t_cost() <= PASSES_MAX;
-            fits.then_some(hash)
+            let is_within_limits = params.m_cost() <= MEMORY_MAX_KIB && params.t_cost() <= PASSES_MAX;
+            is_within_limits.then_some(hash)
         });
         let hash = parsed.ok_or(
             "the hash must come from `hash_password`, or be an Argon2 hash with up to 64 MiB and 4 passes",
@@ -94,13 +94,13 @@ impl Passwords {
         namespace: &Namespace,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, String> {
-        let stopping = |_| "this node is shutting down".to_owned();
+        let shutdown_error = |_| "this node is shutting down".to_owned();
         let namespace_permit = self.namespace_permits.for_key(namespace).acquire_owned();
-        let namespace_permit = namespace_permit.await.map_err(stopping)?;
+        let namespace_permit = namespace_permit.await.map_err(shutdown_error)?;
         let permit = Arc::clone(&self.node_permits).acquire_owned();
-        let permit = permit.await.map_err(stopping)?;
+        let permit = permit.await.map_err(shutdown_error)?;
         let account = self.metering.account(namespace.as_str());
-        let done = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             // The work continues if its caller is cancelled, so it must own the permits.
             let _permits = (namespace_permit, permit);
             let before = thread_cpu_time();
@@ -111,8 +111,8 @@ impl Passwords {
             }
             result
         });
-        let done = done.await;
-        done.map_err(|_| "the computation was interrupted".to_owned())
+        let result = task.await;
+        result.map_err(|_| "the computation was interrupted".to_owned())
     }
 }
 
@@ -157,9 +157,9 @@ mod tests {
         assert_eq!(check("correct horse", &hash).await, Ok(true));
         assert_eq!(check("correct horsE", &hash).await, Ok(false));
         // This hash would need 4 GiB.
-        let greedy = hash.replace("m=19456", "m=4194304");
-        let endless = hash.replace("t=2", "t=4000000");
-        for hash in ["secret", &greedy, &endless] {
+        let too_much_memory = hash.replace("m=19456", "m=4194304");
+        let too_many_passes = hash.replace("t=2", "t=4000000");
+        for hash in ["secret", &too_much_memory, &too_many_passes] {
             assert!(check("correct horse", hash).await.is_err(), "{hash}");
         }
         assert!(passwords.hash(&ns, text("")).await.is_err());
@@ -195,8 +195,8 @@ mod tests {
         let ns = Namespace::parse("shop").unwrap();
         let password = || Zeroizing::new("correct horse".to_owned());
         let real = passwords.hash(&ns, password()).await.unwrap();
-        assert!(real.split('$').take(4).eq(NO_HASH.split('$').take(4)));
-        assert_eq!(real.len(), NO_HASH.len());
+        assert!(real.split('$').take(4).eq(DUMMY_HASH.split('$').take(4)));
+        assert_eq!(real.len(), DUMMY_HASH.len());
 
         let permit = passwords
             .namespace_permits
@@ -214,19 +214,19 @@ mod tests {
     async fn hashing_keeps_its_permit_when_the_caller_is_cancelled() {
         let passwords = Passwords::new(Metering::default());
         let ns = Namespace::parse("shop").unwrap();
-        let (begin, begun) = tokio::sync::oneshot::channel();
-        let (end, ended) = std::sync::mpsc::channel::<()>();
+        let (started_tx, started_rx) = tokio::sync::oneshot::channel();
+        let (finish_tx, finish_rx) = std::sync::mpsc::channel::<()>();
         let work = move || {
-            begin.send(()).unwrap();
-            ended.recv().unwrap();
+            started_tx.send(()).unwrap();
+            finish_rx.recv().unwrap();
         };
         tokio::select! {
-            _ = passwords.compute(&ns, work) => panic!("it waits for the test"),
-            began = begun => began.unwrap(),
+            _ = passwords.compute(&ns, work) => panic!("the work ended before the test released it"),
+            started = started_rx => started.unwrap(),
         }
         let semaphore = passwords.namespace_permits.for_key(&ns);
         assert!(semaphore.try_acquire().is_err());
-        end.send(()).unwrap();
+        finish_tx.send(()).unwrap();
         drop(semaphore.acquire().await.unwrap());
     }
 }

@@ -9,7 +9,7 @@ use orama_proto::{Namespace, Timestamp};
 use super::Wallet;
 
 /// The resource by which a message names its namespace.
-const NAMESPACE: &str = "- urn:orama:namespace:";
+const NAMESPACE_PREFIX: &str = "- urn:orama:namespace:";
 
 /// The fields of a message that a sign-in uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl<'a> SignInMessage<'a> {
         lines.extend(self.expires_at.map(|at| format!("Expiration Time: {at}")));
         lines.extend(self.not_before.map(|at| format!("Not Before: {at}")));
         let namespace = self.namespace.as_ref();
-        lines.extend(namespace.map(|name| format!("Resources:\n{NAMESPACE}{name}")));
+        lines.extend(namespace.map(|name| format!("Resources:\n{NAMESPACE_PREFIX}{name}")));
         lines.join("\n")
     }
 
@@ -68,7 +68,7 @@ impl<'a> SignInMessage<'a> {
         if !field("Version: ").map_or(is_solana, |version| version == "1") {
             return Err("its version is not 1");
         }
-        let namespace = field(NAMESPACE).map(Namespace::parse).transpose();
+        let namespace = field(NAMESPACE_PREFIX).map(Namespace::parse).transpose();
         Ok(Self {
             domain: site.split_once("://").map_or(site, |(_, domain)| domain),
             wallet,
@@ -118,7 +118,7 @@ mod tests {
             domain in "[a-z.]{1,20}(:80)?",
             key: [u8; 32],
             nonce in "[0-9a-f]{64}",
-            end in prop::option::of(0..4_000_000_000_000_000u64),
+            expiry in prop::option::of(0..4_000_000_000_000_000u64),
             cut in 0..400usize,
             omitted in prop::sample::subsequence(vec!["Sign in to", "URI", "Version", "Chain ID", "Issued At"], 0..=5),
         ) {
@@ -127,12 +127,12 @@ mod tests {
                 wallet: Wallet::Solana(key),
                 nonce: &nonce,
                 namespace: Namespace::parse("shop").ok(),
-                not_before: end.map(|end| Timestamp(end / 2)),
-                expires_at: end.map(Timestamp),
+                not_before: expiry.map(|expiry| Timestamp(expiry / 2)),
+                expires_at: expiry.map(Timestamp),
             };
             let text = message.text("https", "devnet", Timestamp(1));
-            let kept = text.split('\n').filter(|line| !omitted.iter().any(|name| line.starts_with(name)));
-            let text = kept.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n");
+            let lines = text.split('\n').filter(|line| !omitted.iter().any(|name| line.starts_with(name)));
+            let text = lines.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n");
             prop_assert_eq!(SignInMessage::parse(&text), Ok(message));
             let _ = SignInMessage::parse(&text[..cut.min(text.len())]);
         }

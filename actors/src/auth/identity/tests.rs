@@ -107,11 +107,11 @@ fn user_named_like_the_namespace_cannot_manage_it() {
     let ns = Namespace::parse("shop").unwrap();
     let record = key_record(&identity, &ns, &new_key(&ns));
     let born = Timestamp::now();
-    let is_valid = |subject: &str, binding: &Option<TokenBinding>, all_name_keys| {
+    let is_valid = |subject: &str, binding: &Option<TokenBinding>, tokens_include_key_id| {
         let directory = FakeDirectory(
             vec![Arc::clone(&record)],
             vec![(ns.clone(), born)],
-            all_name_keys,
+            tokens_include_key_id,
         );
         let ttl = Duration::from_secs(60);
         let any = TokenBinding { born, key_id: None };
@@ -124,15 +124,15 @@ fn user_named_like_the_namespace_cannot_manage_it() {
     };
     let binding = |key_id| Some(TokenBinding { born, key_id });
     // The expected validity with current members, and with members older than 0.2.3.
-    for (subject, binding, now, before) in [
+    for (subject, binding, valid_if_upgraded, valid_if_mixed) in [
         ("shop", binding(Some(record.id.clone())), true, true),
         ("shop", binding(None), false, false),
         ("shop", None, false, true),
         ("ada", binding(None), true, true),
         ("ada", None, true, true),
     ] {
-        let found = [true, false].map(|all| is_valid(subject, &binding, all));
-        assert_eq!(found, [now, before], "{subject} {binding:?}");
+        let validity = [true, false].map(|is_upgraded| is_valid(subject, &binding, is_upgraded));
+        assert_eq!(validity, [valid_if_upgraded, valid_if_mixed], "{subject} {binding:?}");
     }
 }
 
@@ -178,10 +178,10 @@ async fn only_well_formed_unknown_credentials_are_confirmed_with_the_leader() {
     *stale.0.lock() = FakeDirectory(vec![], vec![], true);
     assert_eq!(check(&token).await, (true, 1));
     // Without the leader's response, validity is unknown.
-    let none = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
+    let empty = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
     let unavailable = || std::future::ready(Err(ApiError::new(ErrorCode::ServiceUnavailable, "")));
     let result = identity
-        .authenticate_confirmed(&none, &key, unavailable)
+        .authenticate_confirmed(&empty, &key, unavailable)
         .await;
     assert_eq!(result.unwrap_err().code, ErrorCode::ServiceUnavailable);
 }

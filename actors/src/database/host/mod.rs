@@ -32,7 +32,7 @@ pub use store::SqlStore;
 const LOGGED_ERRORS_MAX: u32 = 100;
 
 /// How much of the pending statement is logged when a function times out.
-const SQL_SHOWN_BYTES: usize = 500;
+const LOGGED_SQL_MAX_BYTES: usize = 500;
 
 /// The database state of one invocation.
 #[derive(Default)]
@@ -217,14 +217,14 @@ fn begin_wait(guest: &mut Guest, sql: String) {
 /// The first statement, shortened, and how many follow.
 pub(crate) fn sql_summary<'a>(mut statements: impl ExactSizeIterator<Item = &'a String>) -> String {
     let first = statements.next().map_or("", String::as_str);
-    let end = first.floor_char_boundary(SQL_SHOWN_BYTES);
+    let end = first.floor_char_boundary(LOGGED_SQL_MAX_BYTES);
     let mut text = first.get(..end).unwrap_or_default().to_owned();
     if end < first.len() {
         text.push('…');
     }
     match statements.len() {
         0 => text,
-        further => format!("{text} (and {further} more)"),
+        remaining => format!("{text} (and {remaining} more)"),
     }
 }
 
@@ -281,7 +281,7 @@ fn statement(
 pub(crate) fn json<T>(
     caller: &mut Caller<'_, Guest>,
     at: Slice,
-    what: &str,
+    label: &str,
     parse: impl FnOnce(&[u8]) -> Result<T, SqlError>,
 ) -> Result<T, SqlError> {
     if !caller.data().in_call {
@@ -293,14 +293,14 @@ pub(crate) fn json<T>(
         let len = at.len;
         return Err(SqlError::new(
             SqlCode::PayloadTooLarge,
-            format!("{what}: {len} bytes, the limit is {SQL_BODY_MAX_BYTES}"),
+            format!("{label}: {len} bytes, the limit is {SQL_BODY_MAX_BYTES}"),
         ));
     }
     let (memory, _) = split(caller);
     match memory.get(at) {
         Ok(bytes) => parse(bytes),
         Err(_) => Err(SqlError::invalid(format!(
-            "{what}: not within the function's memory"
+            "{label}: not within the function's memory"
         ))),
     }
 }
@@ -335,13 +335,13 @@ async fn return_or_omit_rows<T>(
     caller: &mut Caller<'_, Guest>,
     mut result: Result<T, SqlError>,
     envelope: impl Fn(&Result<T, SqlError>) -> Vec<u8>,
-    leave_rows_out: impl Fn(&mut T),
+    strip_rows: impl Fn(&mut T),
 ) -> HostResult {
     let packed = try_return_bytes(caller, &envelope(&result)).await?;
     let (None, Ok(response)) = (packed, &mut result) else {
         return Ok(packed.unwrap_or_default());
     };
-    leave_rows_out(response);
+    strip_rows(response);
     return_bytes(caller, &envelope(&result)).await
 }
 
@@ -360,10 +360,10 @@ fn log_read_errors(
 ) {
     match result {
         Ok(response) => {
-            let single = response.results.len() == 1;
+            let is_single = response.results.len() == 1;
             for (index, result) in response.results.iter().enumerate() {
                 if let Err(error) = result {
-                    log_error(caller, function, (!single).then_some(index), error);
+                    log_error(caller, function, (!is_single).then_some(index), error);
                 }
             }
         }

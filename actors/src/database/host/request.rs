@@ -27,7 +27,7 @@ use crate::runtime::memory::Slice;
 use crate::runtime::{operations, slices};
 
 /// The result of `db_start` for a request that has already ended. No operation has this descriptor.
-const ENDED: u32 = 1;
+const ALREADY_ENDED: u32 = 1;
 /// Every Nth request runs asynchronously even if it could complete immediately, so that a script that queries in a loop
 /// still yields to its timers and other operations.
 const OPERATION_EVERY: u32 = 32;
@@ -193,7 +193,7 @@ pub(super) async fn start(
     ops: Slice,
 ) -> HostResult<u32> {
     let kinds = [Kind::Queries, Kind::Transaction, Kind::Statements];
-    let kind = kinds.into_iter().find(|known| *known as u32 == kind);
+    let kind = kinds.into_iter().find(|candidate| *candidate as u32 == kind);
     let (Some(kind), None) = (
         kind,
         &caller
@@ -218,11 +218,11 @@ pub(super) async fn start(
     });
     guest.host_state.get_or_default::<PendingRequest>().0 = Some((kind, receiver));
     begin_wait(guest, sql);
-    let starts = &mut guest.host_state.get_or_default::<StartCount>().0;
-    *starts = (*starts + 1) % OPERATION_EVERY;
+    let start_count = &mut guest.host_state.get_or_default::<StartCount>().0;
+    *start_count = (*start_count + 1) % OPERATION_EVERY;
     // Poll once before spawning: a cheap local read completes immediately, and costs less than an operation.
-    if *starts != 0 && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
-        return Ok(ENDED);
+    if *start_count != 0 && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
+        return Ok(ALREADY_ENDED);
     }
     let mut unspawned = Some(task);
     let descriptor = operations::start(caller.data_mut(), |_| {
@@ -233,7 +233,7 @@ pub(super) async fn start(
     };
     // No descriptor is free. The request may already have started, so block until it completes.
     slices::wait(&mut caller, task).await;
-    Ok(ENDED)
+    Ok(ALREADY_ENDED)
 }
 
 /// Waits for the request if its operation has not ended. Returns 0 if none was started.
@@ -247,7 +247,7 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
     else {
         return Ok(0);
     };
-    let (response, ended) = slices::wait(&mut caller, receiver)
+    let (response, ended_at) = slices::wait(&mut caller, receiver)
         .await
         .unwrap_or_else(|_| {
             let message = "the operation was cancelled; whether it wrote is not known";
@@ -255,7 +255,7 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
             (kind.failed(cancelled), Instant::now())
         });
     let guest = caller.data_mut();
-    guest.sql_wait.stop_at(ended);
+    guest.sql_wait.stop_at(ended_at);
     guest.pending_sql = None;
     response.return_bytes(&mut caller).await
 }

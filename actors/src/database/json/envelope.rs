@@ -12,7 +12,7 @@ use orama_proto::sql::{OpDone, OpKind, Rows, SqlCode, SqlError, SqlOutcome};
 use crate::database::guest_message;
 
 /// Roughly the bytes of an envelope without its rows.
-const FRAME_BYTES: usize = 256;
+const OVERHEAD_BYTES: usize = 256;
 
 /// The result of `db_query_v2`.
 pub fn query_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
@@ -79,7 +79,7 @@ pub fn transaction_envelope(result: &Result<Written, SqlError>, kinds: &[OpKind]
     {
         results.push(OpResult::Failed(*kind, error));
     }
-    out.array("results", &results, |out, of| match of {
+    out.array("results", &results, |out, op_result| match op_result {
         OpResult::Failed(kind, error) => {
             out.kind(*kind);
             out.error(error);
@@ -215,13 +215,13 @@ pub(crate) fn single_result(result: &Result<QueryResponse, SqlError>) -> Result<
 /// The error for a truncated result.
 pub(crate) fn cut(rows: &Rows) -> SqlError {
     let count = rows.count;
-    let why = match usize::try_from(count) {
+    let message = match usize::try_from(count) {
         Ok(SQL_ROWS_MAX | SQL_ROWS_ALONE_MAX) => {
             format!("there are more than {count} rows; the rest is not shown")
         }
         _ => format!("the rows are too large; only the first {count} are shown"),
     };
-    SqlError::new(SqlCode::PayloadTooLarge, why)
+    SqlError::new(SqlCode::PayloadTooLarge, message)
 }
 
 /// The error for an unexpected number of results.
@@ -233,7 +233,7 @@ fn unexpected_results() -> SqlError {
 }
 
 fn rows_bytes(done: &OpDone) -> usize {
-    done.rows.as_ref().map_or(0, |rows| rows.json.len()) + FRAME_BYTES
+    done.rows.as_ref().map_or(0, |rows| rows.json.len()) + OVERHEAD_BYTES
 }
 
 /// Writes a JSON object.
@@ -243,7 +243,7 @@ struct Object {
 
 impl Object {
     fn with_capacity(rows: usize) -> Self {
-        let mut out = Vec::with_capacity(rows + FRAME_BYTES);
+        let mut out = Vec::with_capacity(rows + OVERHEAD_BYTES);
         out.push(b'{');
         Self { out }
     }
@@ -278,7 +278,7 @@ impl Object {
         let _ = serde_json::to_writer(&mut self.out, value);
     }
 
-    fn array<T>(&mut self, key: &str, items: &[T], each: impl Fn(&mut Self, &T)) {
+    fn array<T>(&mut self, key: &str, items: &[T], write_item: impl Fn(&mut Self, &T)) {
         self.key(key);
         self.out.push(b'[');
         for (index, item) in items.iter().enumerate() {
@@ -286,7 +286,7 @@ impl Object {
                 self.out.push(b',');
             }
             self.out.push(b'{');
-            each(self, item);
+            write_item(self, item);
             self.out.push(b'}');
         }
         self.out.push(b']');

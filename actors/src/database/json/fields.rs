@@ -24,7 +24,7 @@ pub enum UnknownFields {
 pub struct Fields<'a> {
     /// The path of the object; empty for the request itself.
     path: String,
-    all: Vec<(&'static str, &'a RawValue)>,
+    entries: Vec<(&'static str, &'a RawValue)>,
 }
 
 impl<'a> Fields<'a> {
@@ -52,7 +52,7 @@ impl<'a> Fields<'a> {
         known: &[&[&'static str]],
         unknown: UnknownFields,
     ) -> Result<Self, SqlError> {
-        let mut all: Vec<(&'static str, &'a RawValue)> = Vec::new();
+        let mut entries: Vec<(&'static str, &'a RawValue)> = Vec::new();
         let location = if path.is_empty() {
             "the request"
         } else {
@@ -60,8 +60,8 @@ impl<'a> Fields<'a> {
         };
         members(raw, location, |key, value| {
             // Names are case-insensitive, because Go clients send the names of their struct fields.
-            let known_as = |name: &&&'static str| name.eq_ignore_ascii_case(&key);
-            let Some(name) = known.iter().copied().flatten().find(known_as) else {
+            let matches_key = |name: &&&'static str| name.eq_ignore_ascii_case(&key);
+            let Some(name) = known.iter().copied().flatten().find(matches_key) else {
                 return match unknown {
                     UnknownFields::Ignored => Ok(()),
                     UnknownFields::Rejected => Err(SqlError::invalid(format!(
@@ -71,13 +71,13 @@ impl<'a> Fields<'a> {
                     ))),
                 };
             };
-            if all.iter().any(|(other, _)| other == name) {
+            if entries.iter().any(|(other, _)| other == name) {
                 return Err(SqlError::invalid(format!("{location}: {name} comes twice")));
             }
-            all.push((name, value));
+            entries.push((name, value));
             Ok(())
         })?;
-        Ok(Self { path, all })
+        Ok(Self { path, entries })
     }
 
     /// The path of a field, as errors name it.
@@ -90,8 +90,8 @@ impl<'a> Fields<'a> {
 
     /// A field as JSON. `null` counts as missing.
     pub fn raw(&self, name: &str) -> Option<&'a RawValue> {
-        let found = self.all.iter().find(|(known, _)| *known == name);
-        present(found.map(|(_, raw)| *raw))
+        let entry = self.entries.iter().find(|(known, _)| *known == name);
+        present(entry.map(|(_, raw)| *raw))
     }
 
     /// # Errors
@@ -108,18 +108,18 @@ impl<'a> Fields<'a> {
         let flag = |raw: &RawValue| match raw.get() {
             "true" => Ok(true),
             "false" => Ok(false),
-            _ => Err(self.other(name, raw, "true or false")),
+            _ => Err(self.type_error(name, raw, "true or false")),
         };
         self.raw(name).map(flag).transpose()
     }
 
     /// An integer of 64 bits.
     pub fn integer(&self, name: &str) -> Result<Option<i64>, SqlError> {
-        let whole = |raw: &RawValue| match raw.get().parse() {
+        let parse_integer = |raw: &RawValue| match raw.get().parse() {
             Ok(number) => Ok(number),
-            Err(_) => Err(self.other(name, raw, "a whole number of 64 bits")),
+            Err(_) => Err(self.type_error(name, raw, "a whole number of 64 bits")),
         };
-        self.raw(name).map(whole).transpose()
+        self.raw(name).map(parse_integer).transpose()
     }
 
     /// The arguments of a statement.
@@ -148,8 +148,8 @@ impl<'a> Fields<'a> {
             )));
         }
         let elements = elements.into_iter().enumerate();
-        let all = elements.map(|(index, raw)| read(raw, format!("{path}[{index}]")));
-        all.collect::<Result<_, _>>().map(Some)
+        let entries = elements.map(|(index, raw)| read(raw, format!("{path}[{index}]")));
+        entries.collect::<Result<_, _>>().map(Some)
     }
 
     /// An array of at most `max` texts.
@@ -166,38 +166,38 @@ impl<'a> Fields<'a> {
         name: &str,
         max: usize,
     ) -> Result<Vec<(Cow<'a, str>, &'a RawValue)>, SqlError> {
-        let mut all: Vec<(Cow<'a, str>, &'a RawValue)> = Vec::new();
+        let mut entries: Vec<(Cow<'a, str>, &'a RawValue)> = Vec::new();
         let Some(raw) = self.raw(name) else {
-            return Ok(all);
+            return Ok(entries);
         };
         let path = self.path(name);
         members(raw, &path, |key, value| {
-            if all.iter().any(|(known, _)| *known == key) {
+            if entries.iter().any(|(known, _)| *known == key) {
                 let key = quote_for_error(&key);
                 return Err(SqlError::invalid(format!("{path}: {key} comes twice")));
             }
-            if all.len() == max {
+            if entries.len() == max {
                 return Err(SqlError::invalid(format!(
                     "{path}: more fields than {max}, the limit"
                 )));
             }
-            all.push((key, value));
+            entries.push((key, value));
             Ok(())
         })?;
-        Ok(all)
+        Ok(entries)
     }
 
-    fn other(&self, name: &str, raw: &RawValue, expected: &str) -> SqlError {
+    fn type_error(&self, name: &str, raw: &RawValue, expected: &str) -> SqlError {
         let (path, kind) = (self.path(name), kind(raw));
         SqlError::invalid(format!("{path}: {kind} where {expected} is expected"))
     }
 }
 
-/// Passes each member of an object to `take`, and stops at its first error.
+/// Passes each member of an object to `on_member`, and stops at its first error.
 fn members<'a>(
     raw: &'a RawValue,
     location: &str,
-    take: impl FnMut(Cow<'a, str>, &'a RawValue) -> Result<(), SqlError>,
+    on_member: impl FnMut(Cow<'a, str>, &'a RawValue) -> Result<(), SqlError>,
 ) -> Result<(), SqlError> {
     // serde would also accept an array here.
     if kind(raw) != "an object" {
@@ -208,7 +208,7 @@ fn members<'a>(
     }
     let mut first_error = None;
     let read = serde_json::Deserializer::from_str(raw.get()).deserialize_map(Members {
-        take,
+        on_member,
         first_error: &mut first_error,
     });
     match (first_error, read) {
@@ -222,7 +222,7 @@ fn members<'a>(
 }
 
 struct Members<'r, F> {
-    take: F,
+    on_member: F,
     first_error: &'r mut Option<SqlError>,
 }
 
@@ -238,7 +238,7 @@ where
 
     fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<(), A::Error> {
         while let Some((Text(key), value)) = map.next_entry::<Text<'a>, &'a RawValue>()? {
-            if let Err(error) = (self.take)(key, value) {
+            if let Err(error) = (self.on_member)(key, value) {
                 *self.first_error = Some(error);
                 return Err(A::Error::custom("refused"));
             }

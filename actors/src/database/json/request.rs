@@ -53,9 +53,9 @@ impl TransactionRequest {
                 "exec" => OpKind::Exec,
                 "query" => OpKind::Query,
                 _ => {
-                    let shown = quote_for_error(&kind);
+                    let quoted = quote_for_error(&kind);
                     return Err(SqlError::invalid(format!(
-                        "{path} is {shown}: only \"exec\" and \"query\" are known"
+                        "{path} is {quoted}: only \"exec\" and \"query\" are known"
                     )));
                 }
             };
@@ -70,8 +70,8 @@ impl BatchRequest {
     /// # Errors
     /// An error that names the wrong op or field.
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
-        let known = &["ops", "consistency", "freshness", "freshness_strict"];
-        let fields = Fields::from_request(json, &[known], UnknownFields::Ignored)?;
+        let field_names = &["ops", "consistency", "freshness", "freshness_strict"];
+        let fields = Fields::from_request(json, &[field_names], UnknownFields::Ignored)?;
         let level = fields.text("consistency")?;
         let read = read_options(
             level.as_deref().map(|level| ("consistency", level)),
@@ -115,15 +115,15 @@ fn ops<T>(
 }
 
 fn statement(fields: &Fields<'_>) -> Result<(String, Vec<SqlValue>), SqlError> {
-    let wrong = |why| {
+    let invalid_sql = |problem| {
         Err(SqlError::invalid(format!(
-            "{} is {why}",
+            "{} is {problem}",
             fields.path("sql")
         )))
     };
     match fields.text("sql")? {
-        None => wrong("missing"),
-        Some(sql) if sql.trim().is_empty() => wrong("empty"),
+        None => invalid_sql("missing"),
+        Some(sql) if sql.trim().is_empty() => invalid_sql("empty"),
         Some(sql) => Ok((sql.into_owned(), fields.args("args")?)),
     }
 }
@@ -140,14 +140,14 @@ pub fn read_options(
 ) -> Result<ReadOptions, SqlError> {
     let level = match level {
         None => ReadLevel::default(),
-        Some((field, given)) => match &*given.to_ascii_lowercase() {
+        Some((field, value)) => match &*value.to_ascii_lowercase() {
             "" | "linearizable" | "strong" | "auto" => ReadLevel::Linearizable,
             "weak" => ReadLevel::Weak,
             "none" => ReadLevel::None,
             _ => {
-                let shown = quote_for_error(given);
+                let quoted = quote_for_error(value);
                 return Err(SqlError::invalid(format!(
-                    "{field} is {shown}: only \"none\", \"weak\", \"strong\" and \"linearizable\" are known"
+                    "{field} is {quoted}: only \"none\", \"weak\", \"strong\" and \"linearizable\" are known"
                 )));
             }
         },

@@ -17,7 +17,7 @@ fn args(json: &str) -> Result<Vec<SqlValue>, SqlError> {
 #[track_caller]
 fn assert_rejected<T>(result: Result<T, SqlError>, code: SqlCode, words: &[&str]) {
     let Err(error) = result else {
-        panic!("it was accepted, {words:?}");
+        panic!("expected a rejection with {words:?}");
     };
     assert_eq!(error.code, code, "{error}");
     for word in words {
@@ -55,8 +55,8 @@ fn arguments_keep_their_type_and_precision() {
         Blob(vec![]),
     ];
     assert!(accepted == expected, "{accepted:?}");
-    for none in ["", "  \n", "null", "[]", " [ ] "] {
-        assert_eq!(args(none).unwrap(), [], "{none:?}");
+    for empty in ["", "  \n", "null", "[]", " [ ] "] {
+        assert_eq!(args(empty).unwrap(), [], "{empty:?}");
     }
 }
 
@@ -318,23 +318,23 @@ fn read_results_have_the_expected_json() {
         query_envelope(&response(vec![Ok(Rows::default())])),
         r#"{"rows":[]}"#,
     );
-    let wrong = error(INVALID, "no such table: \"t\"\n");
+    let no_table = error(INVALID, "no such table: \"t\"\n");
     let failed = r#"{"rows":[],"error":"no such table: \"t\"\n","code":"INVALID_ARGUMENT"}"#;
-    assert_json(query_envelope(&response(vec![Err(wrong.clone())])), failed);
-    assert_json(query_envelope(&Err(wrong.clone())), failed);
-    let cut = Rows {
+    assert_json(query_envelope(&response(vec![Err(no_table.clone())])), failed);
+    assert_json(query_envelope(&Err(no_table.clone())), failed);
+    let truncated_rows = Rows {
         truncated: true,
         ..rows(r#"[{"a":1}]"#, 10_000)
     };
     assert_json(
-        query_envelope(&response(vec![Ok(cut.clone())])),
+        query_envelope(&response(vec![Ok(truncated_rows.clone())])),
         r#"{"rows":[{"a":1}],"error":"there are more than 10000 rows; the rest is not shown","code":"PAYLOAD_TOO_LARGE"}"#,
     );
     assert_json(
         batch_envelope(&response(vec![
             Ok(rows("[]", 0)),
-            Err(wrong),
-            Ok(Rows { count: 3, ..cut }),
+            Err(no_table),
+            Ok(Rows { count: 3, ..truncated_rows }),
         ])),
         concat!(
             r#"{"results":[{"kind":"query","rows":[]},"#,
@@ -369,11 +369,11 @@ fn write_results_have_the_expected_json() {
         execute_envelope(&committed(vec![returning])),
         r#"{"rows_affected":1,"last_insert_id":-5,"rows":[{"a":1}]}"#,
     );
-    let cut = Rows {
+    let truncated_rows = Rows {
         truncated: true,
         ..rows("[]", 0)
     };
-    let too_many = done(OpKind::Exec, 9, 0, Some(cut));
+    let too_many = done(OpKind::Exec, 9, 0, Some(truncated_rows));
     assert_json(
         execute_envelope(&committed(vec![too_many])),
         r#"{"rows_affected":9,"rows":[],"rows_cut":true}"#,
@@ -393,9 +393,9 @@ fn write_results_have_the_expected_json() {
         execute_envelope(&rolled_back(0, vec![])),
         r#"{"rows_affected":0,"error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}"#,
     );
-    let lost = error(SqlCode::OutcomeUnknown, "not known");
+    let outcome_unknown = error(SqlCode::OutcomeUnknown, "not known");
     assert_json(
-        execute_envelope(&Err(lost.clone())),
+        execute_envelope(&Err(outcome_unknown.clone())),
         r#"{"rows_affected":0,"error":"not known","code":"UNAVAILABLE","outcome_unknown":true}"#,
     );
     let read = done(OpKind::Query, 0, 7, Some(rows(r#"[{"a":1}]"#, 1)));
@@ -409,7 +409,7 @@ fn write_results_have_the_expected_json() {
         r#"{"results":[{"kind":"exec","rows_affected":1,"last_insert_id":7},{"kind":"query","error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}],"committed":false,"failed_index":1,"error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}"#,
     );
     assert_json(
-        transaction_envelope(&Err(lost), &kinds),
+        transaction_envelope(&Err(outcome_unknown), &kinds),
         r#"{"results":[],"committed":false,"error":"not known","code":"UNAVAILABLE","outcome_unknown":true}"#,
     );
 }

@@ -35,17 +35,17 @@ pub fn parse_args(json: &[u8]) -> Result<Vec<SqlValue>, SqlError> {
     args(Some(raw), "args")
 }
 
-pub(super) fn text<'a>(json: &'a [u8], what: &str) -> Result<&'a str, SqlError> {
+pub(super) fn text<'a>(json: &'a [u8], label: &str) -> Result<&'a str, SqlError> {
     std::str::from_utf8(json).map_err(|e| {
         let at = e.valid_up_to();
-        SqlError::invalid(format!("{what}: not UTF-8 at byte {at}"))
+        SqlError::invalid(format!("{label}: not UTF-8 at byte {at}"))
     })
 }
 
 /// The error for invalid JSON. It shows only the position, because the parser's own message for a wrong type
 /// contains the value.
-pub(super) fn not_json(what: &str, error: &serde_json::Error) -> SqlError {
-    let why = if error.is_syntax() || error.is_eof() {
+pub(super) fn not_json(label: &str, error: &serde_json::Error) -> SqlError {
+    let reason = if error.is_syntax() || error.is_eof() {
         error.to_string()
     } else {
         format!(
@@ -54,7 +54,7 @@ pub(super) fn not_json(what: &str, error: &serde_json::Error) -> SqlError {
             error.column()
         )
     };
-    SqlError::invalid(format!("{what}: not valid JSON: {why}"))
+    SqlError::invalid(format!("{label}: not valid JSON: {reason}"))
 }
 
 /// The kind of a JSON value in words.
@@ -137,21 +137,21 @@ impl<'a> Visitor<'a> for Bounded {
     }
 
     fn visit_seq<A: SeqAccess<'a>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
-        let mut kept = Vec::new();
-        while kept.len() < self.max {
+        let mut items = Vec::new();
+        while items.len() < self.max {
             match seq.next_element::<&RawValue>()? {
-                Some(element) => kept.push(element),
+                Some(element) => items.push(element),
                 None => {
-                    let count = kept.len();
-                    return Ok((kept, count));
+                    let count = items.len();
+                    return Ok((items, count));
                 }
             }
         }
-        let mut count = kept.len();
+        let mut count = items.len();
         while seq.next_element::<IgnoredAny>()?.is_some() {
             count += 1;
         }
-        Ok((kept, count))
+        Ok((items, count))
     }
 }
 

@@ -84,10 +84,10 @@ impl Running {
 
     /// Releases the limited functions that have room again. Returns whether there are any.
     pub(super) fn release(&mut self, limit: impl Fn(&FunctionName) -> Limit) -> bool {
-        let (before, counts) = (self.limited.len(), &self.counts);
+        let (limited_before, counts) = (self.limited.len(), &self.counts);
         self.limited
             .retain(|f| counts.get(f).is_some_and(|n| *n > limit(f).refill_at));
-        self.limited.len() < before
+        self.limited.len() < limited_before
     }
 
     /// How many events to read, when at most `room` can start.

@@ -25,7 +25,7 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
     let (mut schedules, mut clock) = (ScheduleStates::default(), ClockWatch::new());
     // The databases that this node has scanned since it became their leader.
     let mut scanned: HashSet<DatabaseId> = HashSet::new();
-    let mut applied = None;
+    let mut last_index = None;
     let mut ticks = tokio::time::interval(ROUND_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -36,24 +36,24 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
         if dispatcher.stopped.load(Ordering::Relaxed) {
             return;
         }
-        let now: BTreeSet<GroupId> = dispatcher.cluster.data().led_groups().into_iter().collect();
-        let changed = *dispatcher.led.read() != now;
-        *dispatcher.led.write() = now;
+        let led_now: BTreeSet<GroupId> = dispatcher.cluster.data().led_groups().into_iter().collect();
+        let leadership_changed = *dispatcher.led.read() != led_now;
+        *dispatcher.led.write() = led_now;
         // Update `led` before scanning, so that `on_write` catches any write that the scan misses.
         let index = dispatcher.meta.applied_index();
-        if changed || applied != Some(index) {
-            applied = Some(index);
+        if leadership_changed || last_index != Some(index) {
+            last_index = Some(index);
             let active = dispatcher.active_databases();
-            let new: Vec<DatabaseId> = active.difference(&scanned).cloned().collect();
-            new.iter().for_each(|new| dispatcher.wake(new));
-            if !new.is_empty() {
+            let unscanned: Vec<DatabaseId> = active.difference(&scanned).cloned().collect();
+            unscanned.iter().for_each(|database| dispatcher.wake(database));
+            if !unscanned.is_empty() {
                 // The previous leader's clock may have been wrong.
                 tokio::spawn(wrong_clock::correct_all(
                     Arc::downgrade(&dispatcher),
-                    new.clone(),
+                    unscanned.clone(),
                 ));
                 // Delete results that expired during downtime, or were already expired when a backup was restored.
-                tokio::spawn(delete_expired_in(Arc::downgrade(&dispatcher), new));
+                tokio::spawn(delete_expired_in(Arc::downgrade(&dispatcher), unscanned));
             }
             scanned = active;
             // Rescan databases with held events, since their function may have been enabled or redeployed.

@@ -113,14 +113,14 @@ impl Dispatcher {
         .abort_handle()
     }
 
-    pub(super) async fn stop(&self, within: Duration) {
+    pub(super) async fn stop(&self, max_wait: Duration) {
         self.stopped.store(true, Ordering::Relaxed);
-        let settled = async {
+        let all_recorded = async {
             while self.pending_results.load(Ordering::SeqCst) > 0 {
                 tokio::time::sleep(SETTLE_CHECK_INTERVAL).await;
             }
         };
-        if tokio::time::timeout(within, settled).await.is_err() {
+        if tokio::time::timeout(max_wait, all_recorded).await.is_err() {
             tracing::warn!(
                 events = self.pending_results.load(Ordering::SeqCst),
                 "failed to record the results of events; another node will redeliver them"

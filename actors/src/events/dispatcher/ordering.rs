@@ -41,9 +41,9 @@ impl Dispatcher {
                 return Ok(due);
             } else {
                 let group = self.meta.group_of(database);
-                let leads =
+                let is_leader =
                     group.is_some_and(|group| self.cluster.data().led_groups().contains(&group));
-                if std::mem::replace(&mut has_claimed, true) || !leads {
+                if std::mem::replace(&mut has_claimed, true) || !is_leader {
                     return Err(SqlError::invalid("another node has taken over the queue"));
                 }
                 self.claim(database).await?;

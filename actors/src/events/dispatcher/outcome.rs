@@ -77,7 +77,7 @@ impl Dispatcher {
     ) {
         let now = Timestamp::now();
         let mut ops = Vec::new();
-        let mut done = Vec::new();
+        let mut to_delete = Vec::new();
         let mut dead = Vec::new();
         // A trigger shows only its last run.
         let mut last_runs = BTreeMap::new();
@@ -89,7 +89,7 @@ impl Dispatcher {
         } in &handled
         {
             if event.is_cancelled() {
-                done.push((event.id, event.event.as_str()));
+                to_delete.push((event.id, event.event.as_str()));
                 continue;
             }
             let attempts = event.attempts + u32::from(*was_tried);
@@ -106,20 +106,20 @@ impl Dispatcher {
             }
             match store_result(event, result.as_ref(), &step, now) {
                 Some(op) if event.kind == Trigger::Function => {
-                    let has_output = matches!(result, Some(Ok(done)) if !done.output.is_empty());
+                    let has_output = matches!(result, Some(Ok(completed)) if !completed.output.is_empty());
                     ops.push(op);
-                    let limited = has_output.then(|| {
+                    let limit_op = has_output.then(|| {
                         self.sources
                             .invocations
                             .limit_output(&database.namespace, event)
                     });
-                    ops.extend(limited.flatten());
+                    ops.extend(limit_op.flatten());
                 }
                 Some(op) => drop(last_runs.insert(&event.source, op)),
                 None => {}
             }
             match step {
-                NextStep::Done | NextStep::Dropped => done.push((event.id, event.event.as_str())),
+                NextStep::Done | NextStep::Dropped => to_delete.push((event.id, event.event.as_str())),
                 NextStep::Postponed(pause) => {
                     ops.push(statements::postpone(
                         event,
@@ -141,8 +141,8 @@ impl Dispatcher {
             }
         }
         ops.extend(last_runs.into_values());
-        if !done.is_empty() {
-            ops.push(statements::delete_handled(&done));
+        if !to_delete.is_empty() {
+            ops.push(statements::delete_handled(&to_delete));
         }
         for ops in split_transactions(ops) {
             if !self.write(database, ops, epoch).await {
@@ -216,14 +216,14 @@ impl Dispatcher {
         let request_id = RequestId::random();
         let (mut is_full, mut tries) = (false, 0);
         loop {
-            let checked = epoch.map(check_epoch).into_iter().chain(ops.clone());
+            let fenced_ops = epoch.map(check_epoch).into_iter().chain(ops.clone());
             let headroom = match is_full {
                 true => Headroom::Platform,
                 false => Headroom::None,
             };
             let committed =
                 self.queue
-                    .try_commit_in(database, &request_id, checked.collect(), headroom);
+                    .try_commit_in(database, &request_id, fenced_ops.collect(), headroom);
             let (error, rolled_back) = match committed.await {
                 Ok(None) => return true,
                 Ok(Some(error)) if is_superseded(&error) => {
@@ -287,14 +287,14 @@ impl Dispatcher {
             return;
         };
         let input = STANDARD.encode(event.function_input(namespace));
-        let mut letter = json!({
+        let mut dead_letter = json!({
             "function_id": function.function_id, "function_name": event.function, "namespace": namespace,
             "request_id": event.event, "event_id": event.event, "error": error, "failed_at": now,
             "trigger_type": event.kind, "attempts": attempts,
         });
         // Omit an input that is too large for a message in base64. The stored dead letter still has it.
         if input.len() + 64 * 1024 < MESSAGE_MAX_BYTES {
-            letter["input"] = input.into();
+            dead_letter["input"] = input.into();
         }
         let request_id = event.request_id();
         let publisher = Publisher {
@@ -304,7 +304,7 @@ impl Dispatcher {
             end_user: None,
             trigger_depth: event.depth,
         };
-        let message = Message::new(topic, letter.to_string());
+        let message = Message::new(topic, dead_letter.to_string());
         if let Err(error) = self.sources.topics.publish(publisher, vec![message]).await {
             tracing::warn!(%namespace, function = %event.function, %error, "a dead letter could not be published on its topic");
         }
@@ -328,8 +328,8 @@ fn store_result(
         _ => None,
     };
     if event.kind != Trigger::Function {
-        let ran = !matches!(step, NextStep::Postponed(_));
-        return ran.then(|| record_run(&event.source, now, status, error.as_deref()));
+        let has_run = !matches!(step, NextStep::Postponed(_));
+        return has_run.then(|| record_run(&event.source, now, status, error.as_deref()));
     }
     if !matches!(step, NextStep::Done | NextStep::Dead(_) | NextStep::Dropped) {
         return None;

@@ -108,11 +108,11 @@ impl Dispatcher {
             }
         }
         // Nothing below may fail, because the selected events already count as running.
-        let (read, limited) = (due.events.len(), running.limited().len());
+        let (read_count, limited) = (due.events.len(), running.limited().len());
         let mut limits = HashMap::new();
         for event in due.events {
             let function = &event.function;
-            let is_expired = result.expired.iter().any(|g| g.event.id == event.id);
+            let is_expired = result.expired.iter().any(|expired| expired.event.id == event.id);
             let limit = limits
                 .entry(function.clone())
                 .or_insert_with(|| self.limit(namespace, function));
@@ -124,7 +124,7 @@ impl Dispatcher {
                 result.start.push(event);
             }
         }
-        running.adapt_batch(batch, read, result.start.len());
+        running.adapt_batch(batch, read_count, result.start.len());
         // Also rescan if a function has just reached its limit: the next read skips it and finds other functions'
         // events.
         result.more = due.more && (!result.start.is_empty() || running.limited().len() > limited);
@@ -143,12 +143,12 @@ impl Dispatcher {
     async fn check_timers(
         &self,
         database: &DatabaseId,
-        first: Option<u64>,
+        first_due: Option<u64>,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let first = Timestamp(first?);
-        if first > now {
-            return Some(first);
+        let first_due = Timestamp(first_due?);
+        if first_due > now {
+            return Some(first_due);
         }
         if !self.has_wrong_clock()
             && let Err(error) = self.queue.fire_timers(database, now).await
@@ -199,11 +199,11 @@ fn expiry_cutoff(
     max_bytes: u64,
     now: Timestamp,
 ) -> Option<(Timestamp, String)> {
-    let age = EVENTS_WAITING_DAYS * 24 * 3600 * 1_000_000;
-    let before = now.0.saturating_sub(age);
-    if backlog.oldest.is_some_and(|oldest| oldest < before) {
+    let max_age = EVENTS_WAITING_DAYS * 24 * 3600 * 1_000_000;
+    let cutoff = now.0.saturating_sub(max_age);
+    if backlog.oldest.is_some_and(|oldest| oldest < cutoff) {
         let reason = format!("it waited for {EVENTS_WAITING_DAYS} days");
-        return Some((Timestamp(before), reason));
+        return Some((Timestamp(cutoff), reason));
     }
     // Start expiring at 90% of the limit, so that publishers are not rejected in the meantime.
     let is_full =

@@ -62,7 +62,7 @@ pub(super) async fn run(
     let mut in_flight: HashMap<i64, usize> = HashMap::new();
     let mut handled: Vec<HandledEvent> = Vec::new();
     let mut recording: Option<BoxFuture<'static, Vec<i64>>> = None;
-    let mut next: Option<Timestamp> = None;
+    let mut next_scan_at: Option<Timestamp> = None;
     let mut should_scan = true;
     let mut throttles = Throttles::default();
     let mut running = Running::default();
@@ -82,7 +82,7 @@ pub(super) async fn run(
                 .room_for_events(namespace, running.total()),
         );
         if should_scan && is_served && has_room && room == 0 {
-            next = Some(after(Timestamp::now(), OVER_LIMIT_INTERVAL));
+            next_scan_at = Some(after(Timestamp::now(), OVER_LIMIT_INTERVAL));
         } else if should_scan && is_served && has_room {
             should_scan = false;
             let scan = dispatcher.scan(
@@ -94,14 +94,14 @@ pub(super) async fn run(
                 &mut running,
             );
             match scan.await {
-                Ok(found) => {
-                    should_scan = found.more;
-                    next = found.next;
-                    for event in found.start {
+                Ok(selection) => {
+                    should_scan = selection.more;
+                    next_scan_at = selection.next;
+                    for event in selection.start {
                         in_flight.insert(event.id, event.input.len());
                         dispatcher.start_event(&database, event, &report);
                     }
-                    for expired in found.expired {
+                    for expired in selection.expired {
                         in_flight.insert(expired.event.id, expired.event.input.len());
                         handled.push(expired);
                     }
@@ -114,7 +114,7 @@ pub(super) async fn run(
                     if LIMITER.due() {
                         tracing::warn!(namespace = %database.namespace, error = error.message, "events cannot be read");
                     }
-                    next = Some(Timestamp(
+                    next_scan_at = Some(Timestamp(
                         Timestamp::now().0 + READ_RETRY_DELAY.as_micros() as u64,
                     ));
                 }
@@ -132,24 +132,24 @@ pub(super) async fn run(
                     .boxed(),
             );
         }
-        if in_flight.is_empty() && (!is_served || next.is_none()) {
+        if in_flight.is_empty() && (!is_served || next_scan_at.is_none()) {
             if dispatcher.retire(&database, &server) {
                 return;
             }
             should_scan = true;
             continue;
         }
-        let timer = next.filter(|_| is_served && has_room);
+        let timer = next_scan_at.filter(|_| is_served && has_room);
         tokio::select! {
             () = server.wakeup.notified() => should_scan = true,
             Some(first) = reports.recv() => {
-                let before = handled.len();
+                let first_new = handled.len();
                 handled.push(first);
-                while let Ok(further) = reports.try_recv() {
-                    handled.push(further);
+                while let Ok(another) = reports.try_recv() {
+                    handled.push(another);
                 }
                 let now = Timestamp::now();
-                for ended in &mut handled[before..] {
+                for ended in &mut handled[first_new..] {
                     running.ended(&ended.event.function);
                     if !throttles.ended(&ended.event, ended.result.as_ref(), now) {
                         let reason = "the function keeps failing";
@@ -200,9 +200,9 @@ impl Dispatcher {
         let (id, due) = (invoke.request_id, Timestamp(event.due.max(event.at)));
         let topic = if event.is_ordered() { "" } else { &event.topic };
         invoke.request_id = (self.telemetry).dequeued(id, &event.function, topic, due);
-        let waited = Timestamp::now().0.saturating_sub(event.at);
+        let waited_micros = Timestamp::now().0.saturating_sub(event.at);
         if event.attempts == 0 {
-            self.metrics.delay.observe(waited as f64 / 1e6);
+            self.metrics.delay.observe(waited_micros as f64 / 1e6);
         }
         let is_cancelled = event.is_cancelled();
         let mut report = Report {

@@ -72,9 +72,9 @@ impl Dispatcher {
         (waiting, held, timers): (u64, u64, u64),
         oldest: Option<Timestamp>,
     ) {
-        let change = |count: &AtomicU64, now: u64| {
-            let before = count.swap(now, Ordering::Relaxed);
-            i64::try_from(now).unwrap_or(i64::MAX) - i64::try_from(before).unwrap_or(0)
+        let change = |count: &AtomicU64, value: u64| {
+            let before = count.swap(value, Ordering::Relaxed);
+            i64::try_from(value).unwrap_or(i64::MAX) - i64::try_from(before).unwrap_or(0)
         };
         let metrics = &self.metrics;
         metrics.waiting.add(change(&server.waiting, waiting));

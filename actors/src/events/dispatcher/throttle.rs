@@ -14,7 +14,7 @@ use crate::invoke::InvokeOutput;
 /// A function's events are held after this many different events have failed in a row.
 const FAILURE_THRESHOLD: usize = 5;
 /// The minimum and maximum pause between probes. The pause doubles with each failure.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const PAUSE_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 /// The window of the rate limit for released events.
 const WINDOW: Duration = Duration::from_millis(100);
 const RELEASED_PER_WINDOW: u32 = EVENTS_RETURNING_PER_SEC / 10;
@@ -31,7 +31,7 @@ struct Throttle {
     failed: BTreeSet<String>,
     /// The pause before the next probe, and when it ends.
     pause: Duration,
-    until: Timestamp,
+    paused_until: Timestamp,
     /// The running event that probes whether the function works again.
     probing: Option<i64>,
     /// When the function recovered.
@@ -62,20 +62,20 @@ impl Throttle {
 }
 
 impl Throttles {
-    /// The functions that are throttled now. A function that has `changed` since its failures is reset, because its new
+    /// The functions that are throttled now. A function that has changed since its failures is reset, because its new
     /// version may work.
     pub(super) fn held(
         &mut self,
         now: Timestamp,
-        changed: impl Fn(&FunctionName) -> Timestamp,
+        changed_at: impl Fn(&FunctionName) -> Timestamp,
     ) -> Held {
         self.0.retain(|function, throttle| {
             after(throttle.updated_at, STATE_TTL) > now
-                && (changed(function) <= throttle.updated_at || !throttle.is_failing())
+                && (changed_at(function) <= throttle.updated_at || !throttle.is_failing())
         });
         let mut held = Held::default();
         for (function, throttle) in &self.0 {
-            if throttle.is_failing() && throttle.probing.is_none() && throttle.until <= now {
+            if throttle.is_failing() && throttle.probing.is_none() && throttle.paused_until <= now {
                 held.probing.push(function.clone());
             } else if throttle.is_failing() || throttle.is_rate_limited(now) {
                 held.waiting.push(function.clone());
@@ -87,7 +87,7 @@ impl Throttles {
     /// When the result of [`Self::held`] changes next, unless an event ends earlier.
     pub(super) fn next(&self, now: Timestamp) -> Option<Timestamp> {
         let next = self.0.values().map(|throttle| match () {
-            () if throttle.is_failing() && throttle.until > now => throttle.until,
+            () if throttle.is_failing() && throttle.paused_until > now => throttle.paused_until,
             () if throttle.is_rate_limited(now) => throttle.released.0,
             () => after(throttle.updated_at, STATE_TTL),
         });
@@ -99,30 +99,30 @@ impl Throttles {
         self.0.get(function).is_some_and(Throttle::is_failing)
     }
 
-    /// Whether an event may start now. `changed` is when its function was last enabled or deployed.
-    pub(super) fn may_start(&mut self, event: &Event, changed: Timestamp, now: Timestamp) -> bool {
+    /// Whether an event may start now. `changed_at` is when its function was last enabled or deployed.
+    pub(super) fn may_start(&mut self, event: &Event, changed_at: Timestamp, now: Timestamp) -> bool {
         let throttle = self.0.get_mut(&event.function);
         let recovered_at = throttle
             .as_ref()
             .map_or(Timestamp(0), |throttle| throttle.recovered_at);
         if let Some(throttle) = throttle.filter(|throttle| throttle.is_failing()) {
-            let allowed = throttle.probing.is_none() && throttle.until <= now;
-            if allowed {
+            let is_allowed = throttle.probing.is_none() && throttle.paused_until <= now;
+            if is_allowed {
                 throttle.probing = Some(event.id);
             }
-            return allowed;
+            return is_allowed;
         }
-        if event.at >= changed.max(recovered_at).0 {
+        if event.at >= changed_at.max(recovered_at).0 {
             return true;
         }
         let throttle = self.0.entry(event.function.clone()).or_default();
         if throttle.released.0 <= now {
             throttle.released = (after(now, WINDOW), 0);
         }
-        let allowed = !throttle.is_rate_limited(now);
-        throttle.released.1 += u32::from(allowed);
+        let is_allowed = !throttle.is_rate_limited(now);
+        throttle.released.1 += u32::from(is_allowed);
         throttle.updated_at = now;
-        allowed
+        is_allowed
     }
 
     /// Records an event's result, and returns whether it counts as an attempt. A failure does not count if concurrent
@@ -136,10 +136,10 @@ impl Throttles {
         if let Some(throttle) = self.0.get_mut(&event.function) {
             throttle.probing = throttle.probing.filter(|id| *id != event.id);
         }
-        let failures = [ErrorCode::FunctionExecutionFailed, ErrorCode::Timeout];
+        let failure_codes = [ErrorCode::FunctionExecutionFailed, ErrorCode::Timeout];
         match result {
             Some(Ok(_)) => self.succeeded(&event.function, now),
-            Some(Err(error)) if failures.contains(&error.code) => return self.failed(event, now),
+            Some(Err(error)) if failure_codes.contains(&error.code) => return self.failed(event, now),
             // The function did not run.
             _ => {}
         }
@@ -161,15 +161,15 @@ impl Throttles {
     fn failed(&mut self, event: &Event, now: Timestamp) -> bool {
         let throttle = self.0.entry(event.function.clone()).or_default();
         throttle.updated_at = now;
-        if throttle.is_failing() && throttle.until > now {
+        if throttle.is_failing() && throttle.paused_until > now {
             return false;
         }
         if !throttle.is_failing() {
             throttle.failed.insert(event.event.clone());
         }
         if throttle.is_failing() {
-            throttle.pause = (throttle.pause * 2).clamp(PAUSES.0, PAUSES.1);
-            throttle.until = after(now, throttle.pause);
+            throttle.pause = (throttle.pause * 2).clamp(PAUSE_RANGE.0, PAUSE_RANGE.1);
+            throttle.paused_until = after(now, throttle.pause);
         }
         true
     }
@@ -183,7 +183,7 @@ mod tests {
 
     const SECOND: u64 = 1_000_000;
 
-    fn numbered(id: i64) -> Event {
+    fn event_with_id(id: i64) -> Event {
         Event {
             id,
             event: id.to_string(),
@@ -196,7 +196,7 @@ mod tests {
         Err(ApiError::new(ErrorCode::FunctionExecutionFailed, "no"))
     }
 
-    fn done() -> Result<InvokeOutput, ApiError> {
+    fn success() -> Result<InvokeOutput, ApiError> {
         Ok(InvokeOutput {
             output: bytes::Bytes::new(),
             http: None,
@@ -214,18 +214,18 @@ mod tests {
         let mut throttles = Throttles::default();
         let now = Timestamp(SECOND);
         for _ in 0..20 {
-            throttles.ended(&numbered(1), Some(&failed()), now);
+            throttles.ended(&event_with_id(1), Some(&failed()), now);
         }
-        assert!(!throttles.is_failing(&numbered(1).function));
+        assert!(!throttles.is_failing(&event_with_id(1).function));
         assert!(throttles.held(now, unchanged).waiting.is_empty());
-        assert!(throttles.may_start(&numbered(2), Timestamp(0), now));
+        assert!(throttles.may_start(&event_with_id(2), Timestamp(0), now));
     }
 
     #[test]
     fn failing_function_is_probed_with_backoff_until_it_recovers() {
         let mut throttles = Throttles::default();
         let mut now = Timestamp(SECOND);
-        let tries = (1..=9).filter(|id| throttles.ended(&numbered(*id), Some(&failed()), now));
+        let tries = (1..=9).filter(|id| throttles.ended(&event_with_id(*id), Some(&failed()), now));
         assert_eq!(
             tries.count(),
             FAILURE_THRESHOLD,
@@ -234,28 +234,28 @@ mod tests {
         let mut pauses = Vec::new();
         for id in 10..17 {
             assert_eq!(throttles.held(now, unchanged).waiting.len(), 1);
-            assert!(!throttles.may_start(&numbered(id), Timestamp(0), now));
-            let until = throttles.next(now).unwrap();
-            pauses.push((until.0 - now.0) / SECOND);
-            now = until;
+            assert!(!throttles.may_start(&event_with_id(id), Timestamp(0), now));
+            let paused_until = throttles.next(now).unwrap();
+            pauses.push((paused_until.0 - now.0) / SECOND);
+            now = paused_until;
             assert_eq!(throttles.held(now, unchanged).probing.len(), 1);
-            assert!(throttles.may_start(&numbered(id), Timestamp(0), now));
-            assert!(!throttles.may_start(&numbered(99), Timestamp(0), now));
-            assert!(throttles.ended(&numbered(id), Some(&failed()), now));
+            assert!(throttles.may_start(&event_with_id(id), Timestamp(0), now));
+            assert!(!throttles.may_start(&event_with_id(99), Timestamp(0), now));
+            assert!(throttles.ended(&event_with_id(id), Some(&failed()), now));
         }
         assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30]);
 
         // A new version gets events immediately.
-        let deployed = Timestamp(now.0 + 1);
+        let deployed_at = Timestamp(now.0 + 1);
         let mut other = Throttles::default();
         for id in 1..=5 {
-            other.ended(&numbered(id), Some(&failed()), now);
+            other.ended(&event_with_id(id), Some(&failed()), now);
         }
-        assert!(other.held(deployed, |_| deployed).waiting.is_empty());
+        assert!(other.held(deployed_at, |_| deployed_at).waiting.is_empty());
 
         now = throttles.next(now).unwrap();
-        assert!(throttles.may_start(&numbered(17), Timestamp(0), now));
-        throttles.ended(&numbered(17), Some(&done()), now);
+        assert!(throttles.may_start(&event_with_id(17), Timestamp(0), now));
+        throttles.ended(&event_with_id(17), Some(&success()), now);
         let held = throttles.held(now, unchanged);
         assert!(held.waiting.is_empty() && held.probing.is_empty());
     }
@@ -263,19 +263,19 @@ mod tests {
     #[test]
     fn held_events_are_released_at_a_bounded_rate() {
         let mut throttles = Throttles::default();
-        let enabled = Timestamp(SECOND);
+        let enabled_at = Timestamp(SECOND);
         let mut started = 0;
         for tick in 0..1_000 {
-            let now = Timestamp(enabled.0 + tick * SECOND / 1_000);
-            let allowed = (0..5).filter(|id| throttles.may_start(&numbered(*id), enabled, now));
+            let now = Timestamp(enabled_at.0 + tick * SECOND / 1_000);
+            let allowed = (0..5).filter(|id| throttles.may_start(&event_with_id(*id), enabled_at, now));
             started += allowed.count() as u32;
         }
         assert_eq!(started, EVENTS_RETURNING_PER_SEC);
         // The rate limit does not apply to new events.
         let new = Event {
-            at: enabled.0,
-            ..numbered(1)
+            at: enabled_at.0,
+            ..event_with_id(1)
         };
-        assert!((0..1_000).all(|_| throttles.may_start(&new, enabled, enabled)));
+        assert!((0..1_000).all(|_| throttles.may_start(&new, enabled_at, enabled_at)));
     }
 }

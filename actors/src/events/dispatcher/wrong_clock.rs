@@ -35,7 +35,7 @@ const CORRECTIONS: [(&str, &str); 2] = [
 pub(super) struct ClockWatch {
     last_reading: Timestamp,
     corrected_at: Instant,
-    is_pending: bool,
+    needs_correction: bool,
 }
 
 impl ClockWatch {
@@ -43,29 +43,29 @@ impl ClockWatch {
         Self {
             last_reading: Timestamp::now(),
             corrected_at: Instant::now(),
-            is_pending: false,
+            needs_correction: false,
         }
     }
 
     pub(super) fn round(&mut self, dispatcher: &Arc<Dispatcher>) {
         let now = Timestamp::now();
-        let before = std::mem::replace(&mut self.last_reading, now);
-        if is_ahead(before, now) {
-            let seconds = before.secs() - now.secs();
+        let previous_reading = std::mem::replace(&mut self.last_reading, now);
+        if is_ahead(previous_reading, now) {
+            let seconds = previous_reading.secs() - now.secs();
             tracing::warn!(
                 seconds,
                 "the clock was set back; schedules and timers continue from the new time"
             );
-            self.is_pending = true;
+            self.needs_correction = true;
             // Wake the servers, because they computed their sleep times from the wrong clock.
             let servers = dispatcher.servers.lock();
             servers
                 .values()
                 .for_each(|server| server.wakeup.notify_one());
         }
-        self.is_pending |= !dispatcher.cluster.wrong_clocks().is_empty();
-        if self.is_pending && self.corrected_at.elapsed() >= CORRECTION_INTERVAL {
-            (self.is_pending, self.corrected_at) = (false, Instant::now());
+        self.needs_correction |= !dispatcher.cluster.wrong_clocks().is_empty();
+        if self.needs_correction && self.corrected_at.elapsed() >= CORRECTION_INTERVAL {
+            (self.needs_correction, self.corrected_at) = (false, Instant::now());
             tokio::spawn(correct_all(
                 Arc::downgrade(dispatcher),
                 dispatcher.led_databases(),
@@ -98,13 +98,13 @@ impl Dispatcher {
 
     async fn correct(&self, database: &DatabaseId) -> Result<(), SqlError> {
         let (namespace, now) = (&database.namespace, Timestamp::now().0);
-        let limit = integer(now + CLOCK_ERROR_MIN.as_micros() as u64);
+        let threshold = integer(now + CLOCK_ERROR_MIN.as_micros() as u64);
         for (find, update) in CORRECTIONS {
-            let found = self
+            let future_rows = self
                 .queue
-                .rows::<IgnoredAny>(namespace, find, vec![limit.clone()]);
-            if !found.await?.is_empty() {
-                let ops = vec![platform_op(update, vec![limit.clone(), integer(now)])];
+                .rows::<IgnoredAny>(namespace, find, vec![threshold.clone()]);
+            if !future_rows.await?.is_empty() {
+                let ops = vec![platform_op(update, vec![threshold.clone(), integer(now)])];
                 self.queue
                     .commit_in(database, &RequestId::random(), ops)
                     .await?;

@@ -100,9 +100,9 @@ async fn start(
     let call = parse_call(&mut caller, callee, input);
     let guest = caller.data_mut();
     let bytes = call.as_ref().map_or(0, |(.., input)| input.len());
-    let held = match operations::hold(guest, bytes) {
-        Ok(held) => held,
-        Err(failed) => return Ok(operations::fail(guest, failed)),
+    let input_memory = match operations::hold(guest, bytes) {
+        Ok(input_memory) => input_memory,
+        Err(failure) => return Ok(operations::fail(guest, failure)),
     };
     let slot = Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0);
     Ok(operations::start(guest, |frames| async move {
@@ -113,7 +113,7 @@ async fn start(
             }
             Err(error) => Err(error),
         };
-        drop(held);
+        drop(input_memory);
         match output {
             Ok(output) => frames.send(OUTPUT, output).await,
             Err(error) => frames.send(ERROR, error_json(&error)).await,

@@ -120,18 +120,18 @@ impl Events {
     ) -> Result<Published, SqlError> {
         let admitted = self.await_messages(context, 1).await;
         admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
-        let by = publisher(context);
-        let done = self.topics().execute_and_publish(
-            by,
+        let sender = publisher(context);
+        let result = self.topics().execute_and_publish(
+            sender,
             ops,
             topic,
             template,
             (context.deadline, context.sql_caller()),
         );
-        let done = done.await?;
+        let result = result.await?;
         Ok(Published {
-            written: done.written,
-            message: done
+            written: result.written,
+            message: result
                 .published
                 .map(|message| (message.sequence, message.error)),
         })

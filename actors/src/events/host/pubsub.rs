@@ -119,8 +119,8 @@ async fn send(
 pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> NativeResult {
     let context = call.context;
     match (call.function, call.bytes, call.numbers) {
-        ("pubsub_publish", [to, data], []) => {
-            let message = Message::new(native::topic(to)?, data.clone());
+        ("pubsub_publish", [topic, data], []) => {
+            let message = Message::new(native::topic(topic)?, data.clone());
             events
                 .publish_for_guest(context, vec![message])
                 .await

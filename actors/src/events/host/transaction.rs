@@ -80,7 +80,7 @@ async fn publish(
     log_write_error(&mut caller, function, &result);
     let envelope = |result: &_| {
         let message = message.as_ref();
-        let message = message.map(|(number, error)| (*number, error.as_deref()));
+        let message = message.map(|(sequence, error)| (*sequence, error.as_deref()));
         published_envelope(result, &kinds, message)
     };
     return_write_result(&mut caller, result, envelope).await
@@ -89,15 +89,15 @@ async fn publish(
 /// Serves the calls that the SDKs forward from native tests.
 pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> NativeResult {
     let envelope = match (call.function, call.bytes) {
-        ("exec_and_publish", [request, to, template]) => {
+        ("exec_and_publish", [request, topic, template]) => {
             let request = TransactionRequest::parse(request);
             let ops = request.iter().flat_map(|request| &request.ops);
             let kinds: Vec<_> = ops.map(|op| op.kind).collect();
             let published = async {
-                let to = native::topic(to).map_err(SqlError::invalid)?;
+                let topic = native::topic(topic).map_err(SqlError::invalid)?;
                 let template = native::text(template).map_err(SqlError::invalid)?;
                 events
-                    .commit_for_guest(call.context, request?.ops, to, template)
+                    .commit_for_guest(call.context, request?.ops, topic, template)
                     .await
             };
             let (written, message) = match published.await {
@@ -106,7 +106,7 @@ pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> Nati
             };
             let message = message
                 .as_ref()
-                .map(|(number, error)| (*number, error.as_deref()));
+                .map(|(sequence, error)| (*sequence, error.as_deref()));
             published_envelope(&written, &kinds, message)
         }
         _ => return Err(native::not_offered()),

@@ -47,15 +47,15 @@ impl AsyncInvocations {
             event: String,
         }
         let sql = "SELECT event FROM _orama_invocation_ids WHERE function = ?1 AND id = ?2";
-        let found = self
+        let lookup = self
             .queue
             .rows::<Row>(namespace, sql, vec![text(function.as_str()), text(id)]);
-        let found = found
+        let lookup = lookup
             .await
             .map_err(|error| database::api_error(&error))?
             .pop();
         let expired =
             || crate::errors::unavailable("the id has just expired; nothing was queued".to_owned());
-        found.map(|row| row.event).ok_or_else(expired)
+        lookup.map(|row| row.event).ok_or_else(expired)
     }
 }

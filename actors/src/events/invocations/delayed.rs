@@ -22,8 +22,8 @@ impl AsyncInvocations {
             rfc3339!("due"),
             " AS run_at FROM _orama_timers WHERE event = ?1 AND kind = 'function'"
         );
-        let found = self.queue.rows(namespace, sql, vec![text(id)]).await;
-        Ok(found.map_err(|error| database::api_error(&error))?.pop())
+        let rows = self.queue.rows(namespace, sql, vec![text(id)]).await;
+        Ok(rows.map_err(|error| database::api_error(&error))?.pop())
     }
 
     /// Cancels a delayed invocation that is not due yet. Cancelling it again changes nothing.
@@ -57,7 +57,7 @@ impl AsyncInvocations {
             let outcome = written
                 .map_err(|error| database::api_error(&error))?
                 .outcome;
-            if matches!(&outcome, SqlOutcome::Committed(done) if done.iter().any(|op| op.rows_affected > 0))
+            if matches!(&outcome, SqlOutcome::Committed(results) if results.iter().any(|op| op.rows_affected > 0))
             {
                 (state.status, state.completed_at, state.run_at) =
                     ("cancelled".into(), Some(now), None);

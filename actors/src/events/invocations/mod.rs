@@ -95,7 +95,7 @@ impl AsyncInvocations {
             .target(&principal, &namespace, &name, version)
             .await?;
         // A credential of another namespace is treated as anonymous, also for quotas.
-        let is_foreign = principal.namespace().is_some_and(|own| *own != namespace);
+        let is_foreign = principal.namespace().is_some_and(|caller_namespace| *caller_namespace != namespace);
         // Only developers may set options. End users could take each other's ids, block each other's keys and fill the
         // quota.
         let is_developer =
@@ -212,12 +212,12 @@ impl AsyncInvocations {
                 duplicate: false,
             }),
             (Err(error), Some(dedup_id)) if error.guard == Some(Guard::UniqueId) => {
-                let first = self
+                let original_id = self
                     .invocation_with_id(call.namespace, call.function, dedup_id)
                     .await?;
-                let state = self.state(call.namespace, &first).await;
+                let state = self.state(call.namespace, &original_id).await;
                 Ok(InvocationAccepted {
-                    invocation_id: first,
+                    invocation_id: original_id,
                     status: state.map_or_else(|_| "unknown".into(), |state| state.status),
                     duplicate: true,
                 })
@@ -242,9 +242,9 @@ impl AsyncInvocations {
         let sql = "SELECT id, function, status, at, ended_at, duration_ms, error, output FROM _orama_calls \
              WHERE id = ?1 AND at >= ?2";
         let args = vec![text(id), integer(expiry_cutoff(Timestamp::now()).0)];
-        let found = self.queue.rows::<CallRow>(namespace, sql, args).await;
-        let mut found = found.map_err(|error| database::api_error(&error))?;
-        let row = found.pop().ok_or_else(|| {
+        let rows = self.queue.rows::<CallRow>(namespace, sql, args).await;
+        let mut rows = rows.map_err(|error| database::api_error(&error))?;
+        let row = rows.pop().ok_or_else(|| {
             ApiError::not_found(format!(
                 "Invocation not found: {id:?} (results are kept for {ASYNC_CALL_KEPT_HOURS} hours)"
             ))

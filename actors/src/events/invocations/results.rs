@@ -45,16 +45,16 @@ macro_rules! results_where {
 
 /// Results of invocations before this time have expired.
 pub(super) fn expiry_cutoff(now: Timestamp) -> Timestamp {
-    let kept = ASYNC_CALL_KEPT_HOURS * 3_600 * 1_000_000;
-    Timestamp(now.0.saturating_sub(kept))
+    let retention_micros = ASYNC_CALL_KEPT_HOURS * 3_600 * 1_000_000;
+    Timestamp(now.0.saturating_sub(retention_micros))
 }
 
 impl AsyncInvocations {
     /// The quotas of anonymous callers and of all others in bytes, once every member counts the usage.
     fn result_quotas(&self, namespace: &Namespace) -> Option<(u64, u64)> {
-        let anonymous = self.queue.sql.max_bytes_of(namespace) / ANONYMOUS_CALLS_SHARE;
+        let anonymous_quota = self.queue.sql.max_bytes_of(namespace) / ANONYMOUS_CALLS_SHARE;
         let is_counted = self.meta.topology().members_support(Release::RESULT_QUOTAS);
-        is_counted.then(|| (anonymous, self.queue.results_max_bytes(namespace)))
+        is_counted.then(|| (anonymous_quota, self.queue.results_max_bytes(namespace)))
     }
 
     /// Adds the statements that record a new invocation as pending.
@@ -71,21 +71,21 @@ impl AsyncInvocations {
             integer(call.version.unwrap_or(0)),
             integer(now.0),
         ];
-        let Some((anonymous, others)) = self.result_quotas(call.namespace) else {
+        let Some((anonymous_quota, authenticated_quota)) = self.result_quotas(call.namespace) else {
             transaction.push(platform_op(RECORD, args));
             return;
         };
         if call.lineage.call_depth > 0 {
             // Calls from functions are never rejected by this quota. Their results are stored only while less than half
             // of it is used, which leaves room for clients.
-            args.extend([0, others / 2].map(integer));
+            args.extend([0, authenticated_quota / 2].map(integer));
             transaction.push(platform_op(RECORD_IF_SPARE, args));
         } else if call.is_anonymous() {
-            args.extend([1, anonymous].map(integer));
+            args.extend([1, anonymous_quota].map(integer));
             transaction.push(platform_op(MARK_ANONYMOUS, vec![id]));
             transaction.push_guard(Guard::ResultQuota, platform_op(RECORD_WITHIN_QUOTA, args));
         } else {
-            args.extend([0, others].map(integer));
+            args.extend([0, authenticated_quota].map(integer));
             transaction.push_guard(Guard::ResultQuota, platform_op(RECORD_WITHIN_QUOTA, args));
         }
     }
@@ -93,10 +93,10 @@ impl AsyncInvocations {
     /// The statement that drops a just-recorded output if usage exceeds twice the quota. A burst can exceed the quota,
     /// because output sizes are unknown when invocations are accepted.
     pub(crate) fn limit_output(&self, namespace: &Namespace, event: &Event) -> Option<SqlOp> {
-        let (anonymous, others) = self.result_quotas(namespace)?;
+        let (anonymous_quota, authenticated_quota) = self.result_quotas(namespace)?;
         // Allow for the input, which still counts against the anonymous quota but is about to be deleted.
-        let anonymous = 2 * anonymous + event.input.len() as u64;
-        let args = vec![text(&event.event), integer(anonymous), integer(2 * others)];
+        let anonymous_quota = 2 * anonymous_quota + event.input.len() as u64;
+        let args = vec![text(&event.event), integer(anonymous_quota), integer(2 * authenticated_quota)];
         Some(platform_op(DROP_OUTPUT, args))
     }
 
@@ -119,8 +119,8 @@ impl AsyncInvocations {
 
     /// Deletes expired results. A failure is only logged, because the next sweep tries again.
     pub(crate) async fn delete_expired(&self, database: &DatabaseId) {
-        let expired = integer(expiry_cutoff(Timestamp::now()).0);
-        let deleted = self.delete_in_batches(database, results_where!("at < ?1"), expired);
+        let cutoff = integer(expiry_cutoff(Timestamp::now()).0);
+        let deleted = self.delete_in_batches(database, results_where!("at < ?1"), cutoff);
         if let Err(error) = deleted.await {
             tracing::debug!(namespace = %database.namespace, error = error.message, "expired results were not deleted");
         }
@@ -131,7 +131,7 @@ impl AsyncInvocations {
         &self,
         database: &DatabaseId,
         query: &'static str,
-        matching: SqlValue,
+        filter_value: SqlValue,
     ) -> Result<u64, SqlError> {
         #[derive(Deserialize)]
         struct Row {
@@ -142,7 +142,7 @@ impl AsyncInvocations {
         let (mut deleted, mut from, until) = (0, 0, Timestamp::now().0);
         // Stop at the start time, so that newly arriving results cannot keep the loop running.
         while from <= until {
-            let args = vec![matching.clone(), integer(from)];
+            let args = vec![filter_value.clone(), integer(from)];
             let rows: Vec<Row> = self.queue.rows(&database.namespace, query, args).await?;
             let (mut ids, mut bytes) = (Vec::new(), 0);
             for row in rows {
@@ -189,12 +189,12 @@ impl AsyncInvocations {
         &self,
         namespace: &Namespace,
         query: &'static str,
-        matching: &str,
+        filter_value: &str,
     ) -> Result<u64, ApiError> {
         let Some(database) = self.queue.database_of(namespace) else {
             return Ok(0);
         };
-        let deleted = self.delete_in_batches(&database, query, text(matching));
+        let deleted = self.delete_in_batches(&database, query, text(filter_value));
         deleted.await.map_err(|error| database::api_error(&error))
     }
 }

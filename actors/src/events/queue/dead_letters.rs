@@ -155,13 +155,13 @@ impl Queue {
             true => LIST_WITH_INPUT,
             false => LIST,
         };
-        let found = self.page::<serde_json::Value>(namespace, sql, args).await;
-        let (rows, is_truncated) = found.map_err(|error| database::api_error(&error))?;
-        let read = |row: &serde_json::Value| match page.with_input {
+        let query = self.page::<serde_json::Value>(namespace, sql, args).await;
+        let (rows, is_truncated) = query.map_err(|error| database::api_error(&error))?;
+        let parse_row = |row: &serde_json::Value| match page.with_input {
             true => with_input(row, namespace),
             false => DeadLetterRow::deserialize(row).ok().map(Into::into),
         };
-        let letters: Option<Vec<DeadLetter>> = rows.iter().map(read).collect();
+        let letters: Option<Vec<DeadLetter>> = rows.iter().map(parse_row).collect();
         let dead_letters = letters.ok_or_else(unreadable)?;
         let last = rows.last().and_then(|row| row["id"].as_u64());
         let sql = "SELECT dead, dropped FROM _orama_event_counts WHERE function = ?1";
@@ -192,8 +192,8 @@ impl Queue {
             with_input: true,
             after: None,
         };
-        let found = self.dead_letters(namespace, function, &filter, &page);
-        let letter = found.await?.dead_letters.pop();
+        let query = self.dead_letters(namespace, function, &filter, &page);
+        let letter = query.await?.dead_letters.pop();
         letter.ok_or_else(|| not_found_error(event))
     }
 
@@ -255,12 +255,12 @@ impl Queue {
             args.extend([cursor, last, BATCH_MAX.0 as u64].map(integer));
             let letters: Vec<Letter> = self.rows(namespace, NEXT_BATCH, args).await?;
             let mut bytes = 0;
-            let fit = letters.iter().take_while(|letter| {
+            let within_limit = letters.iter().take_while(|letter| {
                 let is_first = bytes == 0;
                 bytes += letter.size + 1;
                 is_first || bytes <= BATCH_MAX.1
             });
-            let batch: Vec<_> = fit.map(|letter| (letter.id, &letter.event)).collect();
+            let batch: Vec<_> = within_limit.map(|letter| (letter.id, &letter.event)).collect();
             let Some((id, _)) = batch.last() else {
                 return Ok(());
             };
@@ -325,14 +325,14 @@ impl Queue {
         struct Last {
             id: Option<u64>,
         }
-        let found = self.rows::<Last>(
+        let query = self.rows::<Last>(
             namespace,
             "SELECT max(id) AS id FROM (SELECT id, sum(size) OVER (ORDER BY id) - size AS before FROM \
              (SELECT id, length(input) + length(error) + 256 AS size FROM _orama_dead_letters WHERE function = ?1 \
              ORDER BY id LIMIT ?2 / 256 + 1)) WHERE before < ?2",
             vec![text(function.as_str()), integer(bytes)],
         );
-        let Some(last) = found.await?.pop().and_then(|last| last.id) else {
+        let Some(last) = query.await?.pop().and_then(|last| last.id) else {
             return Ok(0);
         };
         let args = vec![text(function.as_str()), integer(last)];

@@ -139,19 +139,19 @@ impl Queue {
         let skipped = [query.held, query.probing].concat();
         let args = vec![now.clone(), in_flight.clone(), limit, names(&skipped)];
         let probe_args = vec![now.clone(), in_flight, names(query.probing)];
-        let counts = vec![now, integer(query.dead_bytes)];
+        let count_args = vec![now, integer(query.dead_bytes)];
         let queries = vec![
             (BY_FUNCTION, args.clone()),
             (PROBES, probe_args),
-            (COUNTS, counts),
+            (COUNTS, count_args),
             (
                 "SELECT waiting FROM _orama_queue WHERE id = 1",
                 Vec::<SqlValue>::new(),
             ),
             (DISPATCH, Vec::new()),
         ];
-        let found = self.read(namespace, queries, level).await?;
-        let [events, probing, functions, waiting, dispatch] = &found[..] else {
+        let results = self.read(namespace, queries, level).await?;
+        let [events, probing, functions, waiting, dispatch] = &results[..] else {
             return Ok(DueEvents::default());
         };
         let waiting = read_rows::<Waiting>(waiting)?;
@@ -205,9 +205,9 @@ impl Queue {
             row_ids(in_flight),
             integer(limit as u64),
         ];
-        let found = self
+        let results = self
             .read(namespace, vec![(OLDEST, args)], ReadLevel::None)
             .await?;
-        found.first().map_or(Ok(Vec::new()), read_rows)
+        results.first().map_or(Ok(Vec::new()), read_rows)
     }
 }

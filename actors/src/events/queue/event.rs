@@ -240,8 +240,8 @@ pub(crate) mod tests {
         }
         let binary = function_input(Trigger::Pubsub, b"\xff\x00");
         assert_eq!(binary, wrapped(r#"null,"data_base64":"/wA=""#));
-        let read: Value = serde_json::from_str(&binary).unwrap();
-        assert_eq!(read["data_base64"], "/wA=");
+        let parsed: Value = serde_json::from_str(&binary).unwrap();
+        assert_eq!(parsed["data_base64"], "/wA=");
     }
 
     #[test]
@@ -258,7 +258,7 @@ pub(crate) mod tests {
     fn a_traceparent_is_kept_once_all_members_can_read_it() {
         let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
         let id = RequestId::in_trace(parent.unwrap());
-        for (version, kept) in [("0.2.8", None), ("0.2.9", parent), ("0.2.11", parent)] {
+        for (version, expected_parent) in [("0.2.8", None), ("0.2.9", parent), ("0.2.11", parent)] {
             let member = Member {
                 id: NodeId(1),
                 name: "n1".into(),
@@ -274,7 +274,7 @@ pub(crate) mod tests {
                 event.caller = caller_text(text, Some("ada"), &id, &topology);
                 assert_eq!(event.caller.contains("ada"), version == "0.2.11");
                 let invoke = event.invoke(&Namespace::parse("tenant").unwrap());
-                assert_eq!(invoke.request_id.parent(), kept);
+                assert_eq!(invoke.request_id.parent(), expected_parent);
                 assert_eq!(*invoke.principal, principal);
             }
         }

@@ -59,8 +59,8 @@ impl Queue {
         }
         let sql = "SELECT count(*) AS waiting FROM _orama_events WHERE function = ?1";
         let args = vec![text(function.as_str())];
-        let found = self.rows::<Waiting>(namespace, sql, args).await;
-        let found = found.map_err(|error| database::api_error(&error))?;
-        Ok(found.first().map_or(0, |found| found.waiting))
+        let rows = self.rows::<Waiting>(namespace, sql, args).await;
+        let rows = rows.map_err(|error| database::api_error(&error))?;
+        Ok(rows.first().map_or(0, |row| row.waiting))
     }
 }

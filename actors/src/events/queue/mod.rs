@@ -107,10 +107,10 @@ impl Queue {
         ops: Vec<SqlOp>,
         headroom: Headroom,
     ) -> Result<Option<SqlError>, SqlError> {
-        let until = Instant::now() + DATABASE_TIMEOUT;
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
         let written = self
             .sql
-            .execute_in(database, request_id, ops, headroom, until);
+            .execute_in(database, request_id, ops, headroom, deadline);
         Ok(committed(written.await?).err())
     }
 
@@ -136,12 +136,12 @@ impl Queue {
         let request_id = RequestId::random();
         let caller = SqlCaller::new(namespace, &request_id);
         let queries = vec![platform_query(sql, args)];
-        let until = Instant::now() + DATABASE_TIMEOUT;
-        let found = self
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
+        let results = self
             .sql
-            .query_internal(caller, queries, ReadOptions::default(), until)
+            .query_internal(caller, queries, ReadOptions::default(), deadline)
             .await?;
-        match found.first() {
+        match results.first() {
             Some(rows) => Ok((read_rows(rows)?, rows.truncated)),
             None => Ok((Vec::new(), false)),
         }
@@ -174,9 +174,9 @@ impl Queue {
         };
         let queries = queries.into_iter();
         let queries = queries.map(|(sql, args)| platform_query(sql, args));
-        let until = Instant::now() + DATABASE_TIMEOUT;
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
         self.sql
-            .query_internal(caller, queries.collect(), read, until)
+            .query_internal(caller, queries.collect(), read, deadline)
             .await
     }
 }

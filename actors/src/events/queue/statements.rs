@@ -16,7 +16,7 @@ use crate::database::platform_op;
 /// The maximum size of the statements in one transaction.
 const TRANSACTION_MAX_BYTES: usize = SQL_REQUEST_MAX_BYTES - 8 * 1024;
 /// SQLite's error when [`add`] finds the queue full, and therefore inserts NULL as the event's id.
-const FULL: &str = "NOT NULL constraint failed: _orama_events.event";
+const QUEUE_FULL_ERROR: &str = "NOT NULL constraint failed: _orama_events.event";
 
 /// An event to queue for one or more functions.
 pub(crate) struct NewEvent<'a> {
@@ -179,7 +179,7 @@ pub(crate) fn next_sequence() -> SqlOp {
 
 /// Whether a transaction was rolled back because the queue is full.
 pub(crate) fn is_full(error: &SqlError) -> bool {
-    error.code == SqlCode::ConstraintViolation && error.message.contains(FULL)
+    error.code == SqlCode::ConstraintViolation && error.message.contains(QUEUE_FULL_ERROR)
 }
 
 /// Deletes events that were handled. The row id alone does not identify one: SQLite reuses the id of a deleted
@@ -212,25 +212,25 @@ pub(crate) fn make_dead_letter(
     now: Timestamp,
     error: &str,
 ) -> [SqlOp; 2] {
-    let (id, name) = (SqlValue::Integer(event.id), text(&event.event));
-    let moved = platform_op(
+    let (id, event_id) = (SqlValue::Integer(event.id), text(&event.event));
+    let copy = platform_op(
         "INSERT OR IGNORE INTO _orama_dead_letters \
          (event, function, version, kind, source, topic, depth, calls, caller, at, attempts, failed_at, error, input) \
          SELECT event, function, version, kind, source, topic, depth, calls, caller, at, ?3, ?4, ?5, input \
          FROM _orama_events WHERE id = ?1 AND event = ?2",
         vec![
             id.clone(),
-            name.clone(),
+            event_id.clone(),
             integer(attempts.into()),
             integer(now.0),
             text(error),
         ],
     );
-    let removed = platform_op(
+    let delete = platform_op(
         "DELETE FROM _orama_events WHERE id = ?1 AND event = ?2",
-        vec![id, name],
+        vec![id, event_id],
     );
-    [moved, removed]
+    [copy, delete]
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ pub(crate) fn set(
     max_bytes: u64,
 ) -> [SqlOp; 2] {
     let function = text(receiver.function.as_str());
-    let has_room = platform_op(
+    let check_room = platform_op(
         "INSERT INTO _orama_events (event) SELECT NULL FROM _orama_event_counts \
          WHERE function = ?1 AND (waiting >= ?2 OR waiting_bytes >= ?3)",
         vec![
@@ -61,7 +61,7 @@ pub(crate) fn set(
             new.input,
         ],
     );
-    [has_room, set]
+    [check_room, set]
 }
 
 impl Queue {
@@ -88,7 +88,7 @@ impl Queue {
         });
         let ids: Vec<i64> = fitting.map(|row| row.id).collect();
         let args = vec![text(&json!(ids).to_string()), integer(now.0)];
-        let results = due_timers!(
+        let record_pending = due_timers!(
             "INSERT OR IGNORE INTO _orama_calls (id, function, version, status, at) \
              SELECT event, function, version, 'pending', ?2 FROM",
             " AND kind = 'function' AND (SELECT bytes FROM _orama_call_usage WHERE anonymous = 0) < ?3"
@@ -108,7 +108,7 @@ impl Queue {
             due_timers!("DELETE FROM", ""),
         ];
         let mut ops = vec![platform_op(
-            results,
+            record_pending,
             [
                 &args[..],
                 &[integer(self.results_max_bytes(&database.namespace))],

@@ -144,8 +144,8 @@ impl Schedules {
             *state = ScheduleState::new(state.schedule.clone(), now);
             return Ok(());
         }
-        if let Some((tick, earlier)) = state.schedule.latest_tick(state.last, now) {
-            self.tick(trigger, tick, earlier, now).await?;
+        if let Some((tick, earlier_count)) = state.schedule.latest_tick(state.last, now) {
+            self.tick(trigger, tick, earlier_count, now).await?;
             *state = ScheduleState::new(state.schedule.clone(), tick);
         }
         Ok(())
@@ -157,16 +157,16 @@ impl Schedules {
             ticked_at: u64,
         }
         let sql = "SELECT ticked_at FROM _orama_triggers WHERE id = ?1";
-        let found: Vec<Last> = self.queue.rows(namespace, sql, vec![text(id)]).await?;
-        Ok(Timestamp(found.first().map_or(0, |last| last.ticked_at)))
+        let rows: Vec<Last> = self.queue.rows(namespace, sql, vec![text(id)]).await?;
+        Ok(Timestamp(rows.first().map_or(0, |last| last.ticked_at)))
     }
 
-    /// Queues a tick, or skips it if it is too late. The `earlier` ticks count as missed.
+    /// Queues a tick, or skips it if it is too late. The `earlier_count` ticks before it count as missed.
     async fn tick(
         &self,
         trigger: &Trigger,
         tick: Timestamp,
-        earlier: u64,
+        earlier_count: u64,
         now: Timestamp,
     ) -> Result<(), SqlError> {
         let record = &trigger.record;
@@ -178,13 +178,13 @@ impl Schedules {
         let request_id = RequestId::random();
         let ops = match is_late || !is_active {
             // A disabled function is not started, and this does not count as missed.
-            true => ticks::skip(&record.id, tick, if is_active { earlier + 1 } else { 0 }),
+            true => ticks::skip(&record.id, tick, if is_active { earlier_count + 1 } else { 0 }),
             false => ticks::enqueue(
                 (&record.id, record.source.as_str()),
                 &record.function,
                 tick,
                 request_id.as_str(),
-                earlier,
+                earlier_count,
             ),
         };
         let Some(database) = self.queue.database_of(&record.namespace) else {
@@ -197,7 +197,7 @@ impl Schedules {
         if let Some(error) = committed.await? {
             return Err(error);
         }
-        self.metrics.missed.inc_by(earlier + u64::from(is_late));
+        self.metrics.missed.inc_by(earlier_count + u64::from(is_late));
         Ok(())
     }
 }

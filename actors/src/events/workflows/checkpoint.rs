@@ -28,7 +28,7 @@ impl Stepper<'_> {
     /// The statement that stores a step's state. It fails with a NOT NULL violation if the step has already ended.
     pub(super) fn checkpoint(&self, position: usize, state: State<'_>, now: u64) -> SqlOp {
         let step = &self.execution.history.steps[position];
-        let (status, ended, due, error, output) = match state {
+        let (status, ended_at, due, error, output) = match state {
             State::Waiting(due, error) => ("waiting", None, due, error, None),
             State::Done(output) => ("done", Some(now), None, None, Some(output)),
             State::Failed(error, details) => ("failed", Some(now), None, Some(error), details),
@@ -45,7 +45,7 @@ impl Stepper<'_> {
                 text(status),
                 integer(step.attempts.into()),
                 integer(step.started_at.unwrap_or(now)),
-                ended.map_or(SqlValue::Null, integer),
+                ended_at.map_or(SqlValue::Null, integer),
                 due.map_or(SqlValue::Null, integer),
                 error.map_or(SqlValue::Null, text),
                 output.map_or(SqlValue::Null, text),
@@ -71,15 +71,15 @@ impl Stepper<'_> {
         headroom: Headroom,
     ) -> Result<Result<Vec<OpDone>, SqlError>, SqlError> {
         let (queue, namespace) = (&self.workflows.queue, self.context.namespace());
-        let admits = headroom == Headroom::None;
+        let starts_step = headroom == Headroom::None;
         let mut transaction = GuardedTransaction::default();
         transaction.extend(tenant_ops);
         transaction.extend(ops);
-        if admits {
+        if starts_step {
             let quota = 2 * queue.durable_max_bytes(namespace);
             transaction.push_guard(Guard::DurableQuota, check_durable_bytes(quota));
         }
-        if admits && self.execution.is_paused {
+        if starts_step && self.execution.is_paused {
             let args = vec![text(&self.execution.run), SqlValue::Null];
             transaction.push(platform_op(SET_ERROR, args));
         }
@@ -96,9 +96,9 @@ impl Stepper<'_> {
         self.execution.written = written.index;
         self.execution.last_write = Some(Instant::now());
         Ok(match guards.interpret(written.outcome) {
-            Ok(done) => {
-                self.execution.is_paused &= !admits;
-                Ok(done)
+            Ok(results) => {
+                self.execution.is_paused &= !starts_step;
+                Ok(results)
             }
             Err(failure) if failure.guard == Some(Guard::DurableQuota) => {
                 self.workflows.metrics.durable_over_quota.inc();

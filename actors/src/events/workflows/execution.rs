@@ -155,12 +155,12 @@ impl Stepper<'_> {
 
     /// The time until half of the function's timeout has passed.
     fn until_yield(&self) -> Duration {
-        let ends = self
+        let ends_at = self
             .execution
             .function_deadline
             .unwrap_or(self.context.deadline);
-        let left = ends.saturating_duration_since(Instant::now());
-        left.saturating_sub(self.function_timeout() / 2)
+        let remaining = ends_at.saturating_duration_since(Instant::now());
+        remaining.saturating_sub(self.function_timeout() / 2)
     }
 
     /// Whether further steps are left to the next invocation. Each invocation gets to write at least once.

@@ -55,7 +55,7 @@ pub(super) struct History {
     pub(super) positions: HashMap<String, usize>,
     pub(super) result_bytes: usize,
     /// The latest time in any row.
-    clock: u64,
+    latest_timestamp: u64,
 }
 
 impl History {
@@ -83,15 +83,15 @@ impl History {
         Self {
             positions: names.zip(0..).collect(),
             result_bytes: steps.iter().map(|step| step.size).sum(),
-            clock: times.max().unwrap_or(0),
+            latest_timestamp: times.max().unwrap_or(0),
             steps,
         }
     }
 
     /// Returns the current time, raised above every recorded time, so that timestamps order steps despite clock skew.
     pub(super) fn next_timestamp(&mut self) -> u64 {
-        self.clock = Timestamp::now().0.max(self.clock + 1);
-        self.clock
+        self.latest_timestamp = Timestamp::now().0.max(self.latest_timestamp + 1);
+        self.latest_timestamp
     }
 
     /// The names of the finished steps, in the order in which they finished.
@@ -156,13 +156,13 @@ impl History {
         }
         if self.steps[position].needs_read() {
             let mut bytes = 0;
-            let later = self.steps[position + 1..].iter().take(1_000);
-            let later = later.filter(|step| step.needs_read() && !step.is_reached);
-            let fitting = later.take_while(|step| {
+            let later_steps = self.steps[position + 1..].iter().take(1_000);
+            let later_steps = later_steps.filter(|step| step.needs_read() && !step.is_reached);
+            let prefetched = later_steps.take_while(|step| {
                 bytes += step.size;
                 bytes <= PREFETCH_BYTES
             });
-            let mut ids: Vec<i64> = fitting.map(|step| step.id).collect();
+            let mut ids: Vec<i64> = prefetched.map(|step| step.id).collect();
             ids.push(self.steps[position].id);
             let sql = "SELECT name, output, error FROM _orama_steps \
                 WHERE id IN (SELECT value FROM json_each(?1)) AND +run = ?2";

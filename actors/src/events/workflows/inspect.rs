@@ -13,7 +13,7 @@ use crate::events::queue::statements::{integer, rfc3339, text};
 
 const LISTED_MAX: u64 = 1_000;
 /// A run's details include step results, oldest first, up to this total size.
-const SHOWN_MAX_BYTES: u64 = 8 << 20;
+const STEP_RESULTS_MAX_BYTES: u64 = 8 << 20;
 
 /// A query of runs, with further columns.
 macro_rules! runs_where {
@@ -100,11 +100,11 @@ impl Workflows {
         namespace: &Namespace,
         id: &str,
     ) -> Result<WorkflowRun, ApiError> {
-        let found = self
+        let result = self
             .queue
             .rows(namespace, runs_where!("", "run = ?1"), vec![text(id)])
             .await;
-        found
+        result
             .map_err(|error| database::api_error(&error))?
             .pop()
             .ok_or_else(|| no_run(id))
@@ -117,8 +117,8 @@ impl Workflows {
         namespace: &Namespace,
         id: &str,
     ) -> Result<RunDetails, ApiError> {
-        let found = self.read_details(namespace, id).await;
-        found
+        let result = self.read_details(namespace, id).await;
+        result
             .map_err(|error| database::api_error(&error))?
             .ok_or_else(|| no_run(id))
     }
@@ -137,11 +137,11 @@ impl Workflows {
             ),
         ];
         let queries = queries.map(|sql| (sql, vec![text(id)])).into();
-        let found = self
+        let result = self
             .queue
             .read(namespace, queries, ReadLevel::Linearizable)
             .await?;
-        let [run, signals] = &found[..] else {
+        let [run, signals] = &result[..] else {
             return Ok(None);
         };
         let Some(run) = read_rows::<Row<WorkflowRun>>(run)?.pop() else {
@@ -165,7 +165,7 @@ impl Workflows {
         let args = vec![
             text(id),
             integer(is_running.into()),
-            integer(SHOWN_MAX_BYTES),
+            integer(STEP_RESULTS_MAX_BYTES),
         ];
         let steps = self.queue.rows::<Row<WorkflowStep>>(namespace, sql, args);
         let steps = steps.await?.into_iter().map(|row| WorkflowStep {

@@ -80,8 +80,8 @@ impl Workflows {
                 execution,
                 fence,
             };
-            let steps = stepper.time_out().await.into_iter().next();
-            failure = (InvocationStatus::Timeout, steps.unwrap_or(failure.1));
+            let first_step_error = stepper.time_out().await.into_iter().next();
+            failure = (InvocationStatus::Timeout, first_step_error.unwrap_or(failure.1));
         }
         // If the invocation made progress, report its failure as a suspension, so that it does not use up a retry.
         if execution.has_progressed {
@@ -97,9 +97,9 @@ impl Workflows {
         step: NextStep,
         now: Timestamp,
     ) -> Vec<SqlOp> {
-        let op = |sql, more: Vec<SqlValue>| {
+        let op = |sql, extra_args: Vec<SqlValue>| {
             let row = [SqlValue::Integer(event.id), integer(event.due)];
-            platform_op(sql, row.into_iter().chain(more).collect())
+            platform_op(sql, row.into_iter().chain(extra_args).collect())
         };
         let postpone = |pause, attempts: u32| {
             let sql = "UPDATE _orama_events SET due = ?3, attempts = ?4 WHERE id = ?1 AND due = ?2";
@@ -108,7 +108,7 @@ impl Workflows {
                 vec![integer(after(now, pause).0), integer(attempts.into())],
             )]
         };
-        let end = |status, output, error| {
+        let end_run = |status, output, error| {
             self.metrics.count_run(status);
             let sql = "UPDATE _orama_runs SET status = ?3, ended_at = ?4, output = ?5, error = ?6 WHERE ended_at IS NULL \
                 AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2)";
@@ -122,8 +122,8 @@ impl Workflows {
             _ => Report::Error("the function was deleted".into()),
         };
         let mut ops = match report {
-            Report::Output(value) => end("completed", text(value.get()), SqlValue::Null),
-            Report::Error(error) => end("failed", SqlValue::Null, text(&truncate_error(&error))),
+            Report::Output(value) => end_run("completed", text(value.get()), SqlValue::Null),
+            Report::Error(error) => end_run("failed", SqlValue::Null, text(&truncate_error(&error))),
             Report::Suspend(until) => vec![
                 op(
                     "UPDATE _orama_runs SET status = 'sleeping' WHERE ended_at IS NULL \

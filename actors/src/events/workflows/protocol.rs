@@ -143,9 +143,9 @@ pub(super) fn retry_pause(
         let message = format!("a step may have at most {RETRIES_MAX} retries");
         return Err(ApiError::validation(message));
     }
-    let first = backoff.map_or(Ok(BACKOFF_DEFAULT), |text| duration("backoff", text))?;
-    let doubled = first.saturating_mul(2_u32.saturating_pow(attempt.saturating_sub(1)));
-    Ok((attempt <= retries).then(|| doubled.min(BACKOFF_MAX.max(first))))
+    let initial = backoff.map_or(Ok(BACKOFF_DEFAULT), |text| duration("backoff", text))?;
+    let doubled = initial.saturating_mul(2_u32.saturating_pow(attempt.saturating_sub(1)));
+    Ok((attempt <= retries).then(|| doubled.min(BACKOFF_MAX.max(initial))))
 }
 
 #[cfg(test)]

@@ -204,8 +204,8 @@ impl Workflows {
             .change_guarded(namespace, &request_id, transaction)
             .await
         {
-            Ok(done) => Ok(Some(
-                done.iter().skip(1).map(|op| op.rows_affected).collect(),
+            Ok(results) => Ok(Some(
+                results.iter().skip(1).map(|op| op.rows_affected).collect(),
             )),
             Err(failure) if failure.guard == Some(Guard::RunStatus) => Ok(None),
             Err(failure) => Err(database::api_error(&failure.error)),
@@ -250,9 +250,9 @@ impl Workflows {
             ),
         ];
         // A failed run may be retried, so it must keep receiving signals.
-        let receiving = [RunStatus::Running, RunStatus::Sleeping, RunStatus::Failed];
+        let allowed_statuses = [RunStatus::Running, RunStatus::Sleeping, RunStatus::Failed];
         match self
-            .change_run(namespace, id, &receiving, ops)
+            .change_run(namespace, id, &allowed_statuses, ops)
             .await?
             .as_deref()
         {
@@ -334,9 +334,9 @@ impl Workflows {
             output = NULL WHERE run = ?1 AND status = 'failed' \
             AND (SELECT status FROM _orama_runs WHERE run = ?1) = 'failed' \
             AND ended_at >= (SELECT max(started_at) FROM _orama_steps WHERE run = ?1)";
-        let handled =
+        let count_handled =
             "UPDATE _orama_steps SET attempts = attempts WHERE run = ?1 AND status = 'failed'";
-        let statements = [reset, handled, UNQUEUE[0], UNQUEUE[1]];
+        let statements = [reset, count_handled, UNQUEUE[0], UNQUEUE[1]];
         let mut ops = Vec::from(statements.map(|sql| platform_op(sql, vec![text(id)])));
         ops.push(platform_op(
             "UPDATE _orama_runs SET status = 'running', version = ?2, ended_at = NULL, error = NULL WHERE run = ?1",
@@ -349,9 +349,9 @@ impl Workflows {
              FROM _orama_runs WHERE run = ?1",
             vec![text(id), integer(Timestamp::now().0)],
         ));
-        let changed = self.change_run(namespace, id, statuses, ops).await?;
+        let row_counts = self.change_run(namespace, id, statuses, ops).await?;
         let run = self.run(namespace, id).await?;
-        match changed.as_deref() {
+        match row_counts.as_deref() {
             Some(&[repeated_failures, handled_failures, ..]) => Ok(RunRetried {
                 run,
                 repeated_failures,

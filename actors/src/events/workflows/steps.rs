@@ -53,10 +53,10 @@ impl Stepper<'_> {
         if step.started_at.is_none() {
             // `retry_run` treats a failure as handled if any step started after it. So backdate a step that the
             // workflow called before it saw a failure to the time of that failure.
-            let unseen = failures.and_then(|seen| self.execution.failures.get(seen).copied());
+            let unseen_failure_at = failures.and_then(|seen_count| self.execution.failures.get(seen_count).copied());
             let history = &mut self.execution.history;
             history.steps[position].started_at =
-                Some(unseen.unwrap_or_else(|| history.next_timestamp()));
+                Some(unseen_failure_at.unwrap_or_else(|| history.next_timestamp()));
         }
         let response = match &request {
             Request::Sleep { delay, at, .. } => self.sleep(position, delay.as_deref(), *at).await,
@@ -103,13 +103,13 @@ impl Stepper<'_> {
         timeout: Option<&str>,
     ) -> Response {
         let step = &self.execution.history.steps[position];
-        let (attempt, longest) = (step.attempts + 1, self.function_timeout());
+        let (attempt, max_timeout) = (step.attempts + 1, self.function_timeout());
         let last_pause = retry_pause(step.attempts, retries, backoff)?.unwrap_or(DELAY_MAX);
         let due = self.recorded_due(position, last_pause);
         let backoff = retry_pause(attempt, retries, backoff)?;
-        let timeout = timeout.map_or(Ok(longest), |text| duration("timeout", text))?;
-        if timeout > longest || timeout.is_zero() {
-            let message = format!("timeout must be from 1ms to the function's, {longest:?}");
+        let timeout = timeout.map_or(Ok(max_timeout), |text| duration("timeout", text))?;
+        if timeout > max_timeout || timeout.is_zero() {
+            let message = format!("timeout must be from 1ms to the function's, {max_timeout:?}");
             return Err(ApiError::validation(message).into());
         }
         if let Some(due) = due.filter(|due| !self.has_passed(*due)) {

@@ -62,22 +62,22 @@ impl Workflows {
 
     async fn try_sweep_runs(&self, database: &DatabaseId) -> Result<(), ApiError> {
         let (namespace, now) = (&database.namespace, Timestamp::now().0);
-        let ids = in_batches!(
+        let delete_ids = in_batches!(
             "DELETE FROM _orama_invocation_ids",
             "SELECT rowid FROM _orama_invocation_ids WHERE expires < ?1 LIMIT 1000"
         );
-        self.run_in_batches(database, ids, vec![integer(now)])
+        self.run_in_batches(database, delete_ids, vec![integer(now)])
             .await?;
-        let runs = in_batches!(
+        let delete_runs = in_batches!(
             "DELETE FROM _orama_runs",
             "SELECT id FROM _orama_runs WHERE ended_at < ?1 LIMIT 100"
         );
-        let expired = now.saturating_sub(RUN_RETENTION.as_secs() * 1_000_000);
-        self.run_in_batches(database, runs, vec![integer(expired)])
+        let cutoff = now.saturating_sub(RUN_RETENTION.as_secs() * 1_000_000);
+        self.run_in_batches(database, delete_runs, vec![integer(cutoff)])
             .await?;
 
         // Read the pins before the runs, so that a version that is pinned in between stays pinned.
-        let mut unused = self.meta.pinned_versions(namespace);
+        let mut unused_pins = self.meta.pinned_versions(namespace);
         let sql = "SELECT DISTINCT function, version FROM _orama_runs WHERE status IN ('running', 'sleeping', 'failed')";
         let used = self
             .queue
@@ -92,7 +92,7 @@ impl Workflows {
                 .is_some()
             {
                 self.pin(namespace, &function, version).await?;
-                unused.retain(|pin| (&pin.0, pin.1) != (&function, version));
+                unused_pins.retain(|pin| (&pin.0, pin.1) != (&function, version));
                 continue;
             }
             // The version was deleted. Wake its runs, so that they fail now and not up to a year later.
@@ -108,7 +108,7 @@ impl Workflows {
             )
             .await?;
         }
-        for (function, version) in unused {
+        for (function, version) in unused_pins {
             // Keep the current version pinned, since the next run would only pin it again.
             let current = self
                 .meta
@@ -137,20 +137,20 @@ impl Workflows {
         (select, change): (&'static str, &'static str),
         args: Vec<SqlValue>,
     ) -> Result<(), ApiError> {
-        let failed = |error| database::api_error(&error);
+        let to_api_error = |error| database::api_error(&error);
         loop {
             let rows = self
                 .queue
                 .rows::<IgnoredAny>(&database.namespace, select, args.clone())
                 .await;
-            if rows.map_err(failed)?.is_empty() || !self.queue.exists(database) {
+            if rows.map_err(to_api_error)?.is_empty() || !self.queue.exists(database) {
                 return Ok(());
             }
             let ops = vec![platform_op(change, args.clone())];
             self.queue
                 .commit_in(database, &RequestId::random(), ops)
                 .await
-                .map_err(failed)?;
+                .map_err(to_api_error)?;
         }
     }
 

@@ -60,15 +60,15 @@ impl Stepper<'_> {
             let (namespace, run) = (self.context.namespace(), text(&self.execution.run));
             signals = self.workflows.queue.rows(namespace, sql, vec![run]).await?;
         }
-        let signalled = signals
+        let signalled_step = signals
             .iter()
             .find_map(|Signal { name, at }| Some((*at, *self.execution.waits.get(name)?.first()?)));
-        let next = self.execution.timers.first().copied();
-        let passed = next.filter(|(due, _)| self.has_passed(*due));
+        let next_timer = self.execution.timers.first().copied();
+        let expired_timer = next_timer.filter(|(due, _)| self.has_passed(*due));
         let execution = &mut *self.execution;
-        let Some((_, position)) = signalled.into_iter().chain(passed).min() else {
+        let Some((_, position)) = signalled_step.into_iter().chain(expired_timer).min() else {
             let now = Timestamp::now();
-            let until = next.map_or(after(now, DELAY_MAX).0, |(due, _)| due);
+            let until = next_timer.map_or(after(now, DELAY_MAX).0, |(due, _)| due);
             let mut pause = Duration::from_micros(until.saturating_sub(now.0));
             if !execution.waits.is_empty() {
                 pause = pause.min(SIGNAL_POLL_INTERVAL);
@@ -89,14 +89,14 @@ impl Stepper<'_> {
         Ok(StepResponse::Due { name })
     }
 
-    /// The step's recorded due time. Ignored if it was set by a clock that was ahead and is more than `longest` away.
-    pub(super) fn recorded_due(&self, position: usize, longest: Duration) -> Option<u64> {
+    /// The step's recorded due time. Ignored if it was set by a clock that was ahead and is more than `max_delay` away.
+    pub(super) fn recorded_due(&self, position: usize, max_delay: Duration) -> Option<u64> {
         let (step, now) = (&self.execution.history.steps[position], Timestamp::now());
         let started_ahead = step
             .started_at
             .is_some_and(|at| is_ahead(Timestamp(at), now));
         step.due
-            .filter(|due| !started_ahead || !is_ahead(Timestamp(*due), after(now, longest)))
+            .filter(|due| !started_ahead || !is_ahead(Timestamp(*due), after(now, max_delay)))
     }
 
     fn may_end(&self, position: usize) -> bool {
@@ -119,9 +119,9 @@ impl Stepper<'_> {
     ) -> Response {
         let now = Timestamp::now();
         self.execution.history.steps[position].attempts = 1;
-        let longest = delay.and_then(|text| duration("delay", at_least_zero(text)).ok());
-        let recorded = self.recorded_due(position, longest.unwrap_or(DELAY_MAX));
-        let due = match (recorded, delay.and_then(Timestamp::parse)) {
+        let max_delay = delay.and_then(|text| duration("delay", at_least_zero(text)).ok());
+        let recorded_due = self.recorded_due(position, max_delay.unwrap_or(DELAY_MAX));
+        let due = match (recorded_due, delay.and_then(Timestamp::parse)) {
             (Some(due), _) => due,
             (None, Some(at)) => due_time(None, Some(at), now)?.unwrap_or(now).0,
             (None, None) => {
@@ -132,12 +132,12 @@ impl Stepper<'_> {
         };
         let state = match self.may_end(position) && self.has_passed(due) {
             true => State::Done("null"),
-            false if recorded.is_some() => return Ok(self.wait_until(position, due)),
+            false if recorded_due.is_some() => return Ok(self.wait_until(position, due)),
             false => State::Waiting(Some(due), None),
         };
         match self.should_defer(position) {
             true => Ok(yielded()),
-            false => self.record(position, state, headroom(recorded)).await,
+            false => self.record(position, state, headroom(recorded_due)).await,
         }
     }
 
@@ -155,12 +155,12 @@ impl Stepper<'_> {
         check_name("a signal's name", signal)?;
         let timeout = timeout.map(|text| duration("timeout", at_least_zero(text)));
         let timeout = timeout.unwrap_or(Ok(DELAY_MAX))?;
-        let recorded = self.recorded_due(position, timeout);
+        let recorded_due = self.recorded_due(position, timeout);
         let step = &mut self.execution.history.steps[position];
         (step.attempts, step.signal) = (1, Some(signal.to_owned()));
         let name = text(&step.name);
-        let due = recorded.unwrap_or_else(|| after(Timestamp::now(), timeout).0);
-        if recorded.is_some() && !self.may_end(position) {
+        let due = recorded_due.unwrap_or_else(|| after(Timestamp::now(), timeout).0);
+        if recorded_due.is_some() && !self.may_end(position) {
             return Ok(self.wait_until(position, due));
         }
         if self.should_defer(position) {
@@ -171,7 +171,7 @@ impl Stepper<'_> {
             State::Waiting(Some(due), None),
         );
         let mut ops = Vec::new();
-        if recorded.is_none() {
+        if recorded_due.is_none() {
             ops.push(self.checkpoint(position, waiting, now));
         }
         if self.may_end(position) {
@@ -188,8 +188,8 @@ impl Stepper<'_> {
                 vec![run, signal],
             ));
         }
-        let done = self.commit(ops, headroom(recorded)).await??;
-        let mut rows = done.iter().filter_map(|op| op.rows.as_ref());
+        let results = self.commit(ops, headroom(recorded_due)).await??;
+        let mut rows = results.iter().filter_map(|op| op.rows.as_ref());
         let received = rows.find(|rows| rows.count > 0).map(read_rows::<Received>);
         match received.transpose()?.and_then(|mut rows| rows.pop()) {
             Some(Received { output }) => self.recorded(position, State::Done(&output), now),
@@ -199,6 +199,6 @@ impl Stepper<'_> {
 }
 
 /// A step with a recorded due time has already passed the quota check, so it may use the reserve.
-fn headroom(recorded: Option<u64>) -> Headroom {
-    recorded.map_or(Headroom::None, |_| Headroom::Reserve)
+fn headroom(recorded_due: Option<u64>) -> Headroom {
+    recorded_due.map_or(Headroom::None, |_| Headroom::Reserve)
 }

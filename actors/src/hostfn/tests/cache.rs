@@ -18,8 +18,8 @@ pub(crate) struct FakeCache(parking_lot::Mutex<std::collections::HashMap<String,
 impl CacheStore for FakeCache {
     async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
         assert_eq!(namespace.as_str(), "tenant");
-        let found = self.0.lock().get(key).cloned();
-        Ok(found)
+        let value = self.0.lock().get(key).cloned();
+        Ok(value)
     }
 
     async fn set(
@@ -31,12 +31,12 @@ impl CacheStore for FakeCache {
         if_absent: bool,
     ) -> Result<bool, String> {
         assert!(ttl.is_none_or(|ttl| ttl == Duration::from_secs(7)));
-        let mut pairs = self.0.lock();
-        let sets = !if_absent || !pairs.contains_key(key);
-        if sets {
-            pairs.insert(key.into(), value);
+        let mut entries = self.0.lock();
+        let should_set = !if_absent || !entries.contains_key(key);
+        if should_set {
+            entries.insert(key.into(), value);
         }
-        Ok(sets)
+        Ok(should_set)
     }
 
     async fn add(
@@ -47,8 +47,8 @@ impl CacheStore for FakeCache {
         ttl: Option<Duration>,
     ) -> Result<i64, String> {
         assert!(ttl.is_none_or(|ttl| ttl == Duration::from_secs(7)));
-        let mut pairs = self.0.lock();
-        let text = pairs
+        let mut entries = self.0.lock();
+        let text = entries
             .get(key)
             .map(|value| String::from_utf8_lossy(value).into_owned());
         let sum = text
@@ -56,7 +56,7 @@ impl CacheStore for FakeCache {
             .parse()
             .map(|value: i64| value + by);
         if let Ok(sum) = &sum {
-            pairs.insert(key.into(), sum.to_string().into());
+            entries.insert(key.into(), sum.to_string().into());
         }
         sum.map_err(|_| "no number".into())
     }

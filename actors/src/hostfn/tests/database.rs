@@ -175,7 +175,7 @@ async fn sql_failures_are_logged_and_return_zero_or_an_envelope() {
         ],
     )
     .await;
-    let starts = [
+    let prefixes = [
         "none",
         "none",
         "none",
@@ -187,8 +187,8 @@ async fn sql_failures_are_logged_and_return_zero_or_an_envelope() {
         r#"{"results":[],"committed":false,"error":"the request: not valid JSON"#,
         r#"{"results":[],"stale_rejected":true,"stale_detail":"9 s behind","error""#,
     ];
-    assert_eq!(results.len(), starts.len());
-    for (result, start) in results.iter().zip(starts) {
+    assert_eq!(results.len(), prefixes.len());
+    for (result, start) in results.iter().zip(prefixes) {
         assert!(result.starts_with(start), "{result}");
     }
     let expected = [
@@ -211,7 +211,7 @@ async fn sql_failures_are_logged_and_return_zero_or_an_envelope() {
 #[tokio::test]
 async fn invalid_pointers_never_reach_the_database() {
     let database = Arc::default();
-    for (sql, args, words) in [
+    for (sql, args, expected_error) in [
         (
             At(131_070, 10),
             At(0, 0),
@@ -250,11 +250,11 @@ async fn invalid_pointers_never_reach_the_database() {
         .await;
         assert_eq!(results[..2], ["none", "0"]);
         assert!(
-            results[2].starts_with(&format!(r#"{{"rows":[],"error":"{words}"#)),
+            results[2].starts_with(&format!(r#"{{"rows":[],"error":"{expected_error}"#)),
             "{results:?}"
         );
         assert!(
-            results[3].starts_with(&format!(r#"{{"rows_affected":0,"error":"{words}"#)),
+            results[3].starts_with(&format!(r#"{{"rows_affected":0,"error":"{expected_error}"#)),
             "{results:?}"
         );
         assert_eq!(warnings.len(), 4, "{warnings:?}");

@@ -152,7 +152,7 @@ async fn callers_without_a_jwt_have_no_subject() {
 #[tokio::test]
 async fn allocator_is_required_and_orama_alloc_is_preferred() {
     let node = Node::new();
-    let at = |allocators: &str| {
+    let pointer_module = |allocators: &str| {
         let module = calling_module("env", "get_env", Some("KEY"), allocators);
         // Writes the pointer it was given in place of the bytes.
         module.replace("(i32.store (i32.const 4) (i32.wrap_i64 (local.get $p)))",
@@ -160,11 +160,11 @@ async fn allocator_is_required_and_orama_alloc_is_preferred() {
     };
     let both = format!("{MALLOC} {ORAMA_ALLOC}");
     for (allocators, ptr) in [(MALLOC, 8192u32), (ORAMA_ALLOC, 16384), (&both, 16384)] {
-        let output = node.run(&at(allocators), b"").await.result.unwrap();
+        let output = node.run(&pointer_module(allocators), b"").await.result.unwrap();
         assert_eq!(output.as_ref(), ptr.to_le_bytes());
     }
     // A module without an allocator is rejected at deploy. The error names the import that needs it.
-    let wasm = Bytes::from(wat::parse_str(at("")).unwrap());
+    let wasm = Bytes::from(wat::parse_str(pointer_module("")).unwrap());
     let error = node
         .runtime
         .prepare(ContentId::of(&wasm), wasm)

@@ -11,7 +11,7 @@ const MESSAGE: &str = r#"{"title":"Grüße"}"#;
 #[tokio::test]
 async fn push_send_reports_the_delivery_result() {
     let node = Node::new();
-    for (user, message, sent, warning) in [
+    for (user, message, is_sent, warning) in [
         ("ada", MESSAGE, true, None),
         (
             "bob",
@@ -45,7 +45,7 @@ async fn push_send_reports_the_delivery_result() {
         // The guest outputs the returned number as one byte.
         assert_eq!(
             outcome.result.as_ref().unwrap().as_ref(),
-            [u8::from(sent)],
+            [u8::from(is_sent)],
             "{user} {message}"
         );
         let warnings = lines(&outcome, LogLevel::Warn);
@@ -63,7 +63,7 @@ async fn push_send_reports_the_delivery_result() {
             .run(&caller("push_send_v2", &[user, message], "i64", 2), b"")
             .await;
         let report: Value = serde_json::from_slice(&outcome.result.unwrap()).unwrap();
-        assert_eq!(report["ok"], sent, "{report}");
+        assert_eq!(report["ok"], is_sent, "{report}");
     }
     let outcome = node
         .run(&caller("push_send_v2", &["ada", MESSAGE], "i64", 2), b"")

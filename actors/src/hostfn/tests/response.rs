@@ -22,11 +22,11 @@ fn setter(status: u32, headers: &str) -> String {
 #[tokio::test]
 async fn valid_response_is_set_and_invalid_response_is_logged() {
     let node = Node::new();
-    let run = async |raw: bool, status: u32, headers: &str| {
+    let run = async |is_raw: bool, status: u32, headers: &str| {
         let module = node.prepare(&setter(status, headers)).await;
         let mut call = node.call(b"");
         Arc::make_mut(&mut call.function).spec.options = KnownOptions {
-            raw_http_response: raw,
+            raw_http_response: is_raw,
             ..KnownOptions::default()
         }
         .into();
@@ -45,7 +45,7 @@ async fn valid_response_is_set_and_invalid_response_is_logged() {
         (201, vec!["A=1".into(), "B=2".into(), "B=3".to_owned()])
     );
 
-    for (raw, status, headers, why) in [
+    for (is_raw, status, headers, expected_warning) in [
         (false, 200, "", "raw_http_response"),
         (true, 199, "", "200 to 599"),
         (true, 70_000, "", "200 to 599"),
@@ -53,11 +53,11 @@ async fn valid_response_is_set_and_invalid_response_is_logged() {
         (true, 200, r#"{"A":"1\r\nB: 2"}"#, "has a line end"),
         (true, 200, r#"{"A B":"1"}"#, "not a valid header name"),
     ] {
-        let outcome = run(raw, status, headers).await;
+        let outcome = run(is_raw, status, headers).await;
         assert!(outcome.http.is_none() && outcome.result.as_ref().unwrap().is_empty());
         let warnings = lines(&outcome, LogLevel::Warn);
         assert!(
-            warnings.len() == 1 && warnings[0].contains(why),
+            warnings.len() == 1 && warnings[0].contains(expected_warning),
             "{warnings:?}"
         );
     }

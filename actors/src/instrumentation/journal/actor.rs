@@ -87,7 +87,7 @@ pub(super) struct JournalActor {
     shared: Arc<Shared>,
     sink: Arc<dyn Sink>,
     pending: Arc<Mutex<PendingBatch>>,
-    reported: u64,
+    reported_drops: u64,
 }
 
 impl JournalActor {
@@ -100,7 +100,7 @@ impl JournalActor {
             shared,
             sink,
             pending,
-            reported: 0,
+            reported_drops: 0,
         }
     }
 
@@ -121,10 +121,10 @@ impl JournalActor {
 
     fn report(&mut self, _: &mut Context<Self>) {
         let dropped = self.shared.metrics.dropped();
-        if dropped > self.reported {
-            let lost = dropped - self.reported;
+        if dropped > self.reported_drops {
+            let lost = dropped - self.reported_drops;
             tracing::warn!(lost, "invocation records were lost");
-            self.reported = dropped;
+            self.reported_drops = dropped;
         }
     }
 }
@@ -175,9 +175,9 @@ pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
 
 /// Deletes records beyond the retention period or the size limit.
 async fn prune(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
-    let keep = u64::try_from(shared.options.retention.as_micros()).unwrap_or(u64::MAX);
-    let before = Timestamp(Timestamp::now().0.saturating_sub(keep));
-    match tokio::task::spawn_blocking(move || sink.prune(before)).await {
+    let retention_micros = u64::try_from(shared.options.retention.as_micros()).unwrap_or(u64::MAX);
+    let cutoff = Timestamp(Timestamp::now().0.saturating_sub(retention_micros));
+    match tokio::task::spawn_blocking(move || sink.prune(cutoff)).await {
         Ok(Ok(removed)) => {
             shared.metrics.pruned.inc_by(removed);
             tracing::debug!(removed, "journal retention enforced");
@@ -237,9 +237,9 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
             buffer.clear();
             pending.spare = buffer;
         }
-        for done in pending.waiters.drain(..) {
+        for waiter in pending.waiters.drain(..) {
             // The waiter may have timed out.
-            let _ = done.send(());
+            let _ = waiter.send(());
         }
         if sink.has_grown() {
             prune(Arc::clone(&shared), Arc::clone(&sink)).await;

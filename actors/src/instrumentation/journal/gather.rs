@@ -101,10 +101,10 @@ impl Gather {
             silent.sort();
             return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, silent));
         };
-        let older = query.for_older();
-        let older = older.filter(|_| !cluster.topology().members_support(Release::LOGS));
-        let request = match older {
-            Some(older) => record::encode(GATHER_VERSION, &older),
+        let legacy_query = query.for_older();
+        let legacy_query = legacy_query.filter(|_| !cluster.topology().members_support(Release::LOGS));
+        let request = match legacy_query {
+            Some(legacy_query) => record::encode(GATHER_VERSION, &legacy_query),
             None => record::encode(JOURNAL_VERSION, &JournalRequest::Search(query.clone())),
         };
         let remote = call_others(
@@ -155,11 +155,11 @@ impl Gather {
         let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (mut responses, silent): (Vec<Vec<_>>, _) = remote.await;
         responses.push(self.journal.calls(namespace));
-        let mut all: HashMap<FunctionName, FunctionCalls> = HashMap::new();
+        let mut merged: HashMap<FunctionName, FunctionCalls> = HashMap::new();
         for (name, calls) in responses.into_iter().flatten() {
-            all.entry(name).or_default().add(calls);
+            merged.entry(name).or_default().add(calls);
         }
-        Ok((all, silent))
+        Ok((merged, silent))
     }
 
     /// The bytes of records of each namespace on all members together, and the names of members that did not
@@ -177,11 +177,11 @@ impl Gather {
         );
         let (local, (remote, silent)) = futures::join!(self.local_sizes(), remote);
         let remote: Vec<BTreeMap<Namespace, u64>> = remote;
-        let mut all = local?;
+        let mut merged = local?;
         for (namespace, bytes) in remote.into_iter().flatten() {
-            *all.entry(namespace).or_insert(0) += bytes;
+            *merged.entry(namespace).or_insert(0) += bytes;
         }
-        Ok((all, silent))
+        Ok((merged, silent))
     }
 
     /// When a namespace last used its functions, secrets and files on any member, and the names of members that did
@@ -196,12 +196,12 @@ impl Gather {
         let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (local, (mut responses, silent)) = futures::join!(self.local_uses(namespace), remote);
         responses.push(local?);
-        let mut all: HashMap<UsedResource, Timestamp> = HashMap::new();
-        for (used, at) in responses.into_iter().flatten() {
-            let last = all.entry(used).or_insert(at);
+        let mut merged: HashMap<UsedResource, Timestamp> = HashMap::new();
+        for (resource, at) in responses.into_iter().flatten() {
+            let last = merged.entry(resource).or_insert(at);
             *last = at.max(*last);
         }
-        Ok((all, silent))
+        Ok((merged, silent))
     }
 
     async fn local_uses(
@@ -262,13 +262,13 @@ impl Gather {
         let _permit = acquire_permit(&self.response_permits, incoming.deadline)
             .await
             .ok_or_else(|| Declined("too many concurrent journal queries".into()))?;
-        let is_older = incoming.body.first() == Some(&GATHER_VERSION);
-        let request = match is_older {
+        let is_legacy = incoming.body.first() == Some(&GATHER_VERSION);
+        let request = match is_legacy {
             true => record::decode::<GatherRequest>(GATHER_VERSION, &incoming.body)
-                .map(|older| JournalRequest::Search(older.into())),
+                .map(|legacy_query| JournalRequest::Search(legacy_query.into())),
             false => record::decode(JOURNAL_VERSION, &incoming.body),
         };
-        let failed = |error| {
+        let log_and_decline = |error| {
             // Log the cause here, because the requesting node only lists this node as unresponsive.
             tracing::error!(%error, "a peer's journal request failed");
             Declined("its journal cannot be used".to_owned())
@@ -276,19 +276,19 @@ impl Gather {
         let reply = match request.map_err(|error| declined(&error))? {
             JournalRequest::Search(query) => {
                 let limit = query.limit;
-                let found = self.search_local(query, PEER_FLUSH_TIMEOUT).await;
-                let found = trim(found.map_err(failed)?);
-                match is_older {
-                    true => write_older(&found, limit),
-                    false => write(&found),
+                let page = self.search_local(query, PEER_FLUSH_TIMEOUT).await;
+                let page = trim(page.map_err(log_and_decline)?);
+                match is_legacy {
+                    true => write_older(&page, limit),
+                    false => write(&page),
                 }
             }
             JournalRequest::Delete(range) => {
-                let deleted = self.delete_local(range).await.map_err(failed)?;
+                let deleted = self.delete_local(range).await.map_err(log_and_decline)?;
                 record::encode(JOURNAL_VERSION, &deleted)
             }
             JournalRequest::Sizes => {
-                let sizes = self.local_sizes().await.map_err(failed)?;
+                let sizes = self.local_sizes().await.map_err(log_and_decline)?;
                 record::encode(JOURNAL_VERSION, &sizes)
             }
             JournalRequest::Keep(records) => {
@@ -296,7 +296,7 @@ impl Gather {
                 record::encode(JOURNAL_VERSION, &count)
             }
             JournalRequest::Uses(namespace) => {
-                let uses = self.local_uses(&namespace).await.map_err(failed)?;
+                let uses = self.local_uses(&namespace).await.map_err(log_and_decline)?;
                 record::encode(JOURNAL_VERSION, &uses)
             }
             JournalRequest::NoteUses(uses) => {

@@ -24,11 +24,11 @@ fn large_record(id: &str) -> InvocationRecord {
     }
 }
 
-/// A node's response. With `is_more`, the node has older records too.
-fn response(ids: &[&str], is_more: bool) -> SearchPage {
+/// A node's response. With `has_more`, the node has older records too.
+fn response(ids: &[&str], has_more: bool) -> SearchPage {
     SearchPage {
         records: ids.iter().map(|id| record(id)).collect(),
-        next: ids.last().filter(|_| is_more).map(|id| (*id).to_owned()),
+        next: ids.last().filter(|_| has_more).map(|id| (*id).to_owned()),
         since: None,
     }
 }
@@ -78,11 +78,11 @@ fn merging_truncated_responses_leaves_no_gap() {
     assert_eq!(ids(&merged.records), ["9", "8", "7", "6"]);
     assert_eq!(merged.next.as_deref(), Some("6"));
     // A node that found nothing may have searched only part of its journal.
-    let nothing = SearchPage {
+    let empty_page = SearchPage {
         next: Some("5".into()),
         ..SearchPage::default()
     };
-    let merged = merge(vec![response(&["9", "4"], false), nothing], 9);
+    let merged = merge(vec![response(&["9", "4"], false), empty_page], 9);
     assert_eq!(
         (ids(&merged.records), merged.next.as_deref()),
         (vec!["9"], Some("5"))
@@ -91,26 +91,26 @@ fn merging_truncated_responses_leaves_no_gap() {
 
 #[test]
 fn large_response_is_trimmed_to_a_frame_and_has_a_cursor() {
-    let found = |records: Vec<InvocationRecord>| SearchPage {
+    let search_page = |records: Vec<InvocationRecord>| SearchPage {
         records,
         ..SearchPage::default()
     };
     let many = (0..100)
         .map(|i| large_record(&format!("{:03}", 999 - i)))
         .collect();
-    let trimmed = trim(found(many));
+    let trimmed = trim(search_page(many));
     let count = trimmed.records.len();
     assert!((41..50).contains(&count) && trimmed.records[0].id == "999");
     assert_eq!(trimmed.next.as_ref(), Some(&trimmed.records[count - 1].id));
     let bytes = write(&trimmed).unwrap();
     assert!(bytes.len() <= GATHER_MAX_BYTES && bytes.len() < Lane::Calls.frame_max());
     assert_eq!(read(Ok(bytes.into()), LOGS_MAX).unwrap(), trimmed);
-    assert_eq!(trim(found(vec![large_record("1")])).next, None);
+    assert_eq!(trim(search_page(vec![large_record("1")])).next, None);
     // The merged response has a size limit too.
     let responses = (0..3)
         .map(|node| {
             let ids = (0..40).map(|i| format!("{i:02}{node}"));
-            found(ids.rev().map(|id| large_record(&id)).collect())
+            search_page(ids.rev().map(|id| large_record(&id)).collect())
         })
         .collect();
     let merged = merge(responses, LOGS_MAX).records;
@@ -120,12 +120,12 @@ fn large_response_is_trimmed_to_a_frame_and_has_a_cursor() {
 
 #[test]
 fn cursor_is_inferred_for_the_older_response_format() {
-    let found = response(&["3", "2", "1"], true);
-    let bytes = Bytes::from(write_older(&found, 3).unwrap());
-    assert_eq!(read(Ok(bytes.clone()), 3).unwrap(), found);
+    let search_page = response(&["3", "2", "1"], true);
+    let bytes = Bytes::from(write_older(&search_page, 3).unwrap());
+    assert_eq!(read(Ok(bytes.clone()), 3).unwrap(), search_page);
     assert_eq!(read(Ok(bytes), 9).unwrap().next, None);
-    let cut = Bytes::from(write_older(&found, 9).unwrap());
-    assert_eq!(read(Ok(cut), 9).unwrap(), found);
+    let truncated = Bytes::from(write_older(&search_page, 9).unwrap());
+    assert_eq!(read(Ok(truncated), 9).unwrap(), search_page);
 }
 
 #[test]

@@ -237,8 +237,8 @@ impl Journal {
 
     /// Records the last-use times that a worker has reported.
     pub(super) fn note_uses(&self, uses: Vec<(Namespace, UsedResource, Timestamp)>) {
-        for (namespace, used, at) in uses {
-            self.0.shared.uses.record_at(&namespace, used, at);
+        for (namespace, resource, at) in uses {
+            self.0.shared.uses.record_at(&namespace, resource, at);
         }
     }
 

@@ -16,45 +16,45 @@ use super::handle::estimated_size;
 pub(super) const MERGED_MAX_BYTES: usize = 16 * MIB;
 
 /// Drops the oldest records that exceed the size limit of a response.
-pub(super) fn trim(found: SearchPage) -> SearchPage {
-    newest(found, GATHER_MAX_BYTES)
+pub(super) fn trim(page: SearchPage) -> SearchPage {
+    newest(page, GATHER_MAX_BYTES)
 }
 
 /// Keeps the newest records that fit in `max` bytes, and at least one. The in-memory size is used as an upper bound for
 /// the encoded size.
-fn newest(mut found: SearchPage, max: usize) -> SearchPage {
+fn newest(mut page: SearchPage, max: usize) -> SearchPage {
     let mut bytes = 0;
-    let fit = found.records.iter().take_while(|record| {
+    let fitting = page.records.iter().take_while(|record| {
         bytes += estimated_size(record);
         bytes <= max
     });
-    let fit = fit.count().max(1);
-    truncate(&mut found, fit);
-    found
+    let fitting = fitting.count().max(1);
+    truncate(&mut page, fitting);
+    page
 }
 
 /// Keeps the first `count` records, and sets the cursor after them.
-fn truncate(found: &mut SearchPage, count: usize) {
-    if found.records.len() > count {
-        found.records.truncate(count);
-        found.next = found.records.last().map(|record| record.id.clone());
+fn truncate(page: &mut SearchPage, count: usize) {
+    if page.records.len() > count {
+        page.records.truncate(count);
+        page.next = page.records.last().map(|record| record.id.clone());
     }
 }
 
-pub(super) fn write(found: &SearchPage) -> Result<Vec<u8>, RecordError> {
-    let page = JournalPage {
-        records: encoded(&found.records)?,
-        next: found.next.clone(),
-        since: found.since,
+pub(super) fn write(page: &SearchPage) -> Result<Vec<u8>, RecordError> {
+    let wire_page = JournalPage {
+        records: encoded(&page.records)?,
+        next: page.next.clone(),
+        since: page.since,
     };
-    record::encode(JOURNAL_VERSION, &page)
+    record::encode(JOURNAL_VERSION, &wire_page)
 }
 
 /// Encodes a page for a node of an earlier release, which assumes that more records may follow a full page.
-pub(super) fn write_older(found: &SearchPage, limit: usize) -> Result<Vec<u8>, RecordError> {
+pub(super) fn write_older(page: &SearchPage, limit: usize) -> Result<Vec<u8>, RecordError> {
     let response = GatherResponse {
-        records: encoded(&found.records)?,
-        truncated: found.next.is_some() && found.records.len() < limit,
+        records: encoded(&page.records)?,
+        truncated: page.next.is_some() && page.records.len() < limit,
     };
     record::encode(GATHER_VERSION, &response)
 }
@@ -69,10 +69,10 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Sear
     let bytes = reply?;
     let page = match bytes.first() {
         Some(&GATHER_VERSION) => record::decode::<GatherResponse>(GATHER_VERSION, &bytes)
-            .map(|older| {
+            .map(|legacy| {
                 (
-                    older.truncated || older.records.len() >= limit,
-                    older.records,
+                    legacy.truncated || legacy.records.len() >= limit,
+                    legacy.records,
                 )
             })
             .map(|(is_truncated, records)| (records, is_truncated, None, None)),
@@ -115,11 +115,11 @@ pub(super) fn merge(responses: Vec<SearchPage>, limit: usize) -> SearchPage {
     }
     records.sort_by(|a, b| b.id.cmp(&a.id));
     records.dedup_by(|a, b| a.id == b.id);
-    let mut all = SearchPage {
+    let mut merged = SearchPage {
         records,
         next,
         since,
     };
-    truncate(&mut all, limit);
-    newest(all, MERGED_MAX_BYTES)
+    truncate(&mut merged, limit);
+    newest(merged, MERGED_MAX_BYTES)
 }

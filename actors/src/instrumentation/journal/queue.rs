@@ -56,15 +56,15 @@ impl Queue {
 
     /// Resolves when all earlier records are written. `None` when the queue is closed.
     pub(super) fn flush(&self) -> Option<oneshot::Receiver<()>> {
-        let (done, flushed) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let mut state = self.state.lock();
         if state.closed {
             return None;
         }
-        state.flushes.push(done);
+        state.flushes.push(sender);
         drop(state);
         self.wake.notify_one();
-        Some(flushed)
+        Some(receiver)
     }
 
     /// Stops accepting records. The reader drains the queue and exits.
@@ -93,17 +93,17 @@ impl Queue {
         }
     }
 
-    /// Waits until a batch is full, a flush is requested, or `until` has passed.
-    pub(super) async fn wait_for_batch(&self, until: Instant) {
+    /// Waits until a batch is full, a flush is requested, or `deadline` has passed.
+    pub(super) async fn wait_for_batch(&self, deadline: Instant) {
         loop {
             {
                 let state = self.state.lock();
-                let full = state.records.len() >= self.batch;
-                if full || !state.flushes.is_empty() || state.closed {
+                let is_full = state.records.len() >= self.batch;
+                if is_full || !state.flushes.is_empty() || state.closed {
                     return;
                 }
             }
-            if tokio::time::timeout_at(until, self.wake.notified())
+            if tokio::time::timeout_at(deadline, self.wake.notified())
                 .await
                 .is_err()
             {

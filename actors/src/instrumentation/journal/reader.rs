@@ -72,16 +72,16 @@ impl LogReader {
         // A new namespace must not show records of an earlier one with the same name, which a node that was
         // offline may still have on disk.
         let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);
-        let first = created_at.map(|at| first_id_at(at.0 / 1_000));
-        query.after = query.after.max(first);
+        let first_id = created_at.map(|at| first_id_at(at.0 / 1_000));
+        query.after = query.after.max(first_id);
         let gathered = self.gather.logs(&self.cluster, query).await;
-        let (found, silent) = gathered.map_err(|error| errors::journal(&error))?;
+        let (page, silent) = gathered.map_err(|error| errors::journal(&error))?;
         Ok(Logs {
-            records: found.records,
-            next: found.next,
-            since: found
+            records: page.records,
+            next: page.next,
+            since: page
                 .since
-                .max(created_at.filter(|_| found.since.is_some())),
+                .max(created_at.filter(|_| page.since.is_some())),
             silent,
         })
     }

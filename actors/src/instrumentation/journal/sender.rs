@@ -27,16 +27,16 @@ impl Sender {
 
     /// Tries one member after another until the request succeeds.
     async fn send(&self, request: JournalRequest) -> Result<(), JournalError> {
-        let failed = |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
+        let storage_error = |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
         let request = record::encode(JOURNAL_VERSION, &request);
-        let request = bytes::Bytes::from(request.map_err(|error| failed(&error))?);
+        let request = bytes::Bytes::from(request.map_err(|error| storage_error(&error))?);
         let mesh = self.cluster.mesh();
-        let mesh = mesh.ok_or_else(|| failed(&"the worker has no mesh connections"))?;
+        let mesh = mesh.ok_or_else(|| storage_error(&"the worker has no mesh connections"))?;
         let mut members: Vec<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
         // Each worker tries the members in a different order, which spreads the load.
-        let own = self.cluster.node_id();
-        members.sort_by_key(|member| member.0 ^ own.0);
-        let mut result = Err(failed(&"no member can be reached"));
+        let local_id = self.cluster.node_id();
+        members.sort_by_key(|member| member.0 ^ local_id.0);
+        let mut result = Err(storage_error(&"no member can be reached"));
         for member in members {
             let deadline = Instant::now() + RESPONSE_TIMEOUT;
             let call = mesh.call(
@@ -46,7 +46,7 @@ impl Sender {
                 request.clone(),
                 deadline,
             );
-            result = call.await.map(drop).map_err(|error| failed(&error));
+            result = call.await.map(drop).map_err(|error| storage_error(&error));
             if result.is_ok() {
                 break;
             }
@@ -65,8 +65,8 @@ impl Sink for Sender {
             let encoded = record::encode(RECORD_VERSION, record);
             let encoded = encoded.map_err(|error| JournalError::Storage(error.to_string()))?;
             if bytes + encoded.len() > REQUEST_BYTES && !request.is_empty() {
-                let full = JournalRequest::Keep(std::mem::take(&mut request));
-                runtime.block_on(self.send(full))?;
+                let full_request = JournalRequest::Keep(std::mem::take(&mut request));
+                runtime.block_on(self.send(full_request))?;
                 bytes = 0;
             }
             bytes += encoded.len();

@@ -18,7 +18,7 @@ const FUNCTIONS_MAX: usize = 10_000;
 #[derive(Clone, Copy, Default)]
 struct Hour {
     /// The hours since 1970.
-    at: u64,
+    epoch_hour: u64,
     calls: FunctionCalls,
 }
 
@@ -38,17 +38,17 @@ impl InvocationStats {
     pub(super) fn count(&self, records: &[InvocationRecord]) {
         let mut functions = self.functions.lock();
         for record in records {
-            let at = hour_of(record.completed_at);
+            let epoch_hour = hour_of(record.completed_at);
             let key = (record.namespace.clone(), record.function.clone());
             if !functions.contains_key(&key) {
                 if functions.len() >= FUNCTIONS_MAX {
-                    functions.retain(|_, function| function.last_day(at).count > 0);
+                    functions.retain(|_, function| function.last_day(epoch_hour).count > 0);
                 }
                 if functions.len() >= FUNCTIONS_MAX {
                     continue;
                 }
             }
-            functions.entry(key).or_default().count(record, at);
+            functions.entry(key).or_default().count(record, epoch_hour);
         }
     }
 
@@ -68,13 +68,13 @@ impl InvocationStats {
 }
 
 impl Function {
-    fn count(&mut self, record: &InvocationRecord, at: u64) {
+    fn count(&mut self, record: &InvocationRecord, epoch_hour: u64) {
         let has_failed = record.status != InvocationStatus::Success;
         let micros = record.completed_at.0.saturating_sub(record.started_at.0);
-        if let Some(hour) = self.hours.get_mut(at as usize % HOURS) {
-            if hour.at != at {
+        if let Some(hour) = self.hours.get_mut(epoch_hour as usize % HOURS) {
+            if hour.epoch_hour != epoch_hour {
                 *hour = Hour {
-                    at,
+                    epoch_hour,
                     ..Hour::default()
                 };
             }
@@ -90,7 +90,7 @@ impl Function {
     fn last_day(&self, now: u64) -> FunctionCalls {
         let mut calls = FunctionCalls::default();
         let hours = self.hours.iter();
-        let hours = hours.filter(|hour| hour.at + HOURS as u64 > now);
+        let hours = hours.filter(|hour| hour.epoch_hour + HOURS as u64 > now);
         hours.for_each(|hour| calls.add(hour.calls));
         calls
     }
@@ -109,17 +109,17 @@ mod tests {
     fn statistics_cover_the_last_24_hours() {
         let stats = InvocationStats::default();
         let now = Timestamp::now().0;
-        let ran = |hours: u64, seconds: u64, status| InvocationRecord {
+        let invocation = |hours: u64, seconds: u64, status| InvocationRecord {
             started_at: Timestamp(now - hours * 3_600_000_000 - seconds * 1_000_000),
             completed_at: Timestamp(now - hours * 3_600_000_000),
             status,
             ..sample::record("1")
         };
         stats.count(&[
-            ran(30, 9, InvocationStatus::Error),
-            ran(23, 2, InvocationStatus::Success),
-            ran(1, 3, InvocationStatus::Timeout),
-            ran(0, 1, InvocationStatus::Success),
+            invocation(30, 9, InvocationStatus::Error),
+            invocation(23, 2, InvocationStatus::Success),
+            invocation(1, 3, InvocationStatus::Timeout),
+            invocation(0, 1, InvocationStatus::Success),
         ]);
         let namespace = Namespace::parse("ns").unwrap();
         let expected = FunctionCalls {
@@ -140,7 +140,7 @@ mod tests {
 
         let many = (0..300).map(|n| InvocationRecord {
             function: FunctionName::parse(&format!("f{n}")).unwrap(),
-            ..ran(0, 1, InvocationStatus::Success)
+            ..invocation(0, 1, InvocationStatus::Success)
         });
         stats.count(&many.collect::<Vec<_>>());
         assert_eq!(stats.for_namespace(&namespace).len(), 301);

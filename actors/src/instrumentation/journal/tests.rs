@@ -40,10 +40,10 @@ impl Sink for Disk {
         while *blocked {
             self.unblocked.wait(&mut blocked);
         }
-        let fails = self
+        let injected_failure = self
             .failures
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
-        if fails.is_ok() {
+        if injected_failure.is_ok() {
             return Err(JournalError::Full);
         }
         let ids = records.iter().map(|r| r.id.clone()).collect();
@@ -84,7 +84,7 @@ fn ids(range: std::ops::Range<usize>) -> Vec<String> {
 /// A record with this error makes the actor panic, once.
 pub(super) const PANIC_MARKER: &str = "bomb";
 
-const LONG: Duration = Duration::from_secs(10);
+const LONG_WAIT: Duration = Duration::from_secs(10);
 
 #[actix::test]
 async fn flush_waits_for_earlier_records() {
@@ -92,7 +92,7 @@ async fn flush_waits_for_earlier_records() {
     let journal = start(
         &disk,
         JournalOptions {
-            batch_delay: LONG,
+            batch_delay: LONG_WAIT,
             batch: 512,
             ..JournalOptions::default()
         },
@@ -100,7 +100,7 @@ async fn flush_waits_for_earlier_records() {
     for i in 0..1_000 {
         journal.record(record(i));
     }
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     assert_eq!(disk.written(), ids(0..1_000));
     assert!(disk.batches.lock().iter().all(|b| b.len() <= 512));
     let info = journal.info();
@@ -154,7 +154,7 @@ async fn overflow_is_counted_and_never_waits() {
     assert!((80..=84).contains(&dropped), "{dropped}");
     assert!(!journal.flush(Duration::from_millis(20)).await);
     disk.unblock();
-    while !journal.flush(LONG).await {}
+    while !journal.flush(LONG_WAIT).await {}
     assert_eq!(disk.written().len() as u64 + journal.dropped(), 100);
     assert_eq!(journal.info().mailbox, 0);
 }
@@ -175,11 +175,11 @@ async fn queue_is_bounded_in_bytes() {
     }
     assert_eq!(journal.dropped(), 2);
     disk.unblock();
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     let mut big = record(3);
     big.error_message = "x".repeat(6_000);
     journal.record(big);
-    assert_eq!(journal.dropped(), 2, "room again after the write");
+    assert_eq!(journal.dropped(), 2, "the write did not free queue capacity");
 }
 
 #[actix::test]
@@ -194,7 +194,7 @@ async fn failed_batch_is_retried_in_order() {
     for i in 0..600 {
         journal.record(record(i));
     }
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     assert_eq!(disk.written(), ids(0..600));
     assert_eq!(journal.dropped(), 0);
 }
@@ -206,15 +206,15 @@ async fn batch_is_dropped_and_counted_after_its_last_retry() {
     let options = JournalOptions {
         retry_after: Duration::from_millis(1),
         tries: 2,
-        batch_delay: LONG,
+        batch_delay: LONG_WAIT,
         ..JournalOptions::default()
     };
     let journal = start(&disk, options);
     journal.record(record(0));
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     assert_eq!((disk.written().len(), journal.dropped()), (0, 1));
     journal.record(record(1));
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     assert_eq!(disk.written(), ids(1..2));
 }
 
@@ -229,10 +229,10 @@ async fn journal_restarts_after_a_panic_without_losing_records() {
         }
         journal.record(record);
     }
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     assert_eq!(disk.written(), ids(0..10));
     journal.record(record(10));
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     assert_eq!(disk.written(), ids(0..11));
     assert_eq!((journal.dropped(), journal.info().restarts), (0, 1));
 }
@@ -246,7 +246,7 @@ async fn ids_increase_in_write_order() {
         record.id.clear();
         journal.record(record);
     }
-    assert!(journal.flush(LONG).await);
+    assert!(journal.flush(LONG_WAIT).await);
     let ids = disk.written();
     assert_eq!(ids.len(), 1_000);
     assert!(ids.windows(2).all(|pair| pair[0] < pair[1]));

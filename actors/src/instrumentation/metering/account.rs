@@ -74,8 +74,8 @@ impl FunctionAccount {
     }
 
     /// Counts an attempt that failed without a guest outcome. It affects the error rate, but is not billed.
-    pub(crate) fn failed_without_guest(&self, after: Duration) {
-        self.observe(true, micros(after));
+    pub(crate) fn failed_without_guest(&self, duration: Duration) {
+        self.observe(true, micros(duration));
     }
 
     fn observe(&self, has_failed: bool, micros: u64) {

@@ -13,7 +13,7 @@ use super::{FunctionKey, Quantity};
 /// The minutes that are kept, including the current one.
 pub const HISTORY_MINUTES: u64 = 60;
 /// A past minute keeps this many namespaces and functions, ranked by CPU time.
-const KEPT_MAX: usize = 500;
+const ENTRIES_PER_MINUTE_MAX: usize = 500;
 /// The length of a ranking.
 const RANKED_MAX: usize = 100;
 
@@ -58,8 +58,8 @@ impl AddAssign for Counts {
         self.cpu_micros += other.cpu_micros;
         self.sql_micros += other.sql_micros;
         self.duration_micros += other.duration_micros;
-        for (own, other) in self.buckets.iter_mut().zip(other.buckets) {
-            *own += other;
+        for (sum, other) in self.buckets.iter_mut().zip(other.buckets) {
+            *sum += other;
         }
     }
 }
@@ -152,22 +152,22 @@ fn owned<K: Clone>(ranking: Vec<(&K, Counts)>) -> Vec<(K, Counts)> {
 }
 
 fn trim<K: Ord>(entries: &mut BTreeMap<K, Counts>) {
-    if entries.len() > KEPT_MAX {
-        *entries = BTreeMap::from_iter(busiest(std::mem::take(entries), KEPT_MAX));
+    if entries.len() > ENTRIES_PER_MINUTE_MAX {
+        *entries = BTreeMap::from_iter(busiest(std::mem::take(entries), ENTRIES_PER_MINUTE_MAX));
     }
 }
 
 #[derive(Default)]
 pub(super) struct Minute {
     /// Includes the namespaces that were trimmed.
-    all: Counts,
+    total: Counts,
     namespaces: BTreeMap<Namespace, Counts>,
     functions: BTreeMap<FunctionKey, Counts>,
 }
 
 impl Minute {
     pub(super) fn add_namespace(&mut self, namespace: &Namespace, sample: &Sample) {
-        self.all += sample.into();
+        self.total += sample.into();
         *self.namespaces.entry(namespace.clone()).or_default() += sample.into();
     }
 
@@ -198,7 +198,7 @@ impl History {
         let (namespace, function) = (selection.namespace.as_ref(), selection.function.as_ref());
         let minutes = || self.0.range(selection.first_minute..);
         let counts = |minute: &Minute| match (namespace, function) {
-            (None, _) => Some(minute.all),
+            (None, _) => Some(minute.total),
             (Some(namespace), None) => minute.namespaces.get(namespace).copied(),
             (Some(namespace), Some(name)) => {
                 let key = (namespace.clone(), name.clone());
@@ -210,13 +210,13 @@ impl History {
         let namespaces = namespaces.filter(|(owner, _)| is_selected(owner));
         let functions = minutes().flat_map(|(_, minute)| &minute.functions);
         let functions = functions.filter(|((owner, name), _)| {
-            is_selected(owner) && function.is_none_or(|it| it == name)
+            is_selected(owner) && function.is_none_or(|value| value == name)
         });
         let series = minutes().filter_map(|(at, minute)| Some((*at, counts(minute)?)));
         Excerpt {
             minutes: series.collect(),
-            namespaces: owned(busiest(namespaces.map(|(key, it)| (key, *it)), RANKED_MAX)),
-            functions: owned(busiest(functions.map(|(key, it)| (key, *it)), RANKED_MAX)),
+            namespaces: owned(busiest(namespaces.map(|(key, value)| (key, *value)), RANKED_MAX)),
+            functions: owned(busiest(functions.map(|(key, value)| (key, *value)), RANKED_MAX)),
         }
     }
 
@@ -254,7 +254,7 @@ mod tests {
             add(&mut history, 7, &format!("shop{number}"), number);
         }
         history.at(start_of(8));
-        assert_eq!(history.len(), 2 * KEPT_MAX);
+        assert_eq!(history.len(), 2 * ENTRIES_PER_MINUTE_MAX);
         let excerpt = history.select(&ALL);
         assert_eq!(excerpt.minutes[&7].requests, 600);
         assert_eq!(excerpt.namespaces.len(), RANKED_MAX);

@@ -143,8 +143,8 @@ impl Collector for Metrics {
             gauge(label("of", "history"), history),
         ];
         let mut families = vec![family(ENTRIES, MetricType::GAUGE, entries)];
-        families.extend(NAMESPACES.map(|it| family_of(it, &namespaces)));
-        families.extend(FUNCTIONS.map(|it| family_of(it, &functions)));
+        families.extend(NAMESPACES.map(|definition| family_of(definition, &namespaces)));
+        families.extend(FUNCTIONS.map(|definition| family_of(definition, &functions)));
         families
     }
 }
@@ -206,12 +206,12 @@ fn counter(key: &LabelPair, value: f64) -> Metric {
 }
 
 fn histogram(key: &LabelPair, status: &str, durations: &Durations) -> Metric {
-    let mut below = 0;
+    let mut cumulative = 0;
     let buckets = BUCKETS.iter().zip(durations.buckets).map(|(bound, count)| {
-        below += count;
+        cumulative += count;
         let mut bucket = Bucket::default();
         bucket.set_upper_bound(*bound as f64 / 1e6);
-        bucket.set_cumulative_count(below);
+        bucket.set_cumulative_count(cumulative);
         bucket
     });
     let mut histogram = Histogram::default();

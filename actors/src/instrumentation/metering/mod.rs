@@ -120,9 +120,9 @@ impl Metering {
 
     /// The account of an existing namespace.
     pub fn account(&self, name: &str) -> Option<Account> {
-        let known = self.0.namespaces.get(name);
-        let known = known.map(|(namespace, tally)| Account { namespace, tally });
-        known
+        let existing = self.0.namespaces.get(name);
+        let existing = existing.map(|(namespace, tally)| Account { namespace, tally });
+        existing
             .filter(|account| account.belongs_to(name))
             .or_else(|| {
                 let namespace = Namespace::parse(name).ok()?;

@@ -43,10 +43,10 @@ pub(super) struct Sample {
 impl AddAssign<&Self> for Sample {
     fn add_assign(&mut self, other: &Self) {
         self.totals += other.totals;
-        for (own, other) in self.durations.iter_mut().zip(&other.durations) {
-            own.micros += other.micros;
-            for (own, other) in own.buckets.iter_mut().zip(other.buckets) {
-                *own += other;
+        for (sum, other) in self.durations.iter_mut().zip(&other.durations) {
+            sum.micros += other.micros;
+            for (sum, other) in sum.buckets.iter_mut().zip(other.buckets) {
+                *sum += other;
             }
         }
     }
@@ -98,11 +98,11 @@ impl Tally {
     /// Removes the whole units, and leaves the fractions. Only one thread may take at a time.
     fn take(&self) -> Option<Sample> {
         self.sample(|counter, unit| {
-            let whole = counter.load(Relaxed) / unit;
-            if whole > 0 {
-                counter.fetch_sub(whole * unit, Relaxed);
+            let units = counter.load(Relaxed) / unit;
+            if units > 0 {
+                counter.fetch_sub(units * unit, Relaxed);
             }
-            whole
+            units
         })
     }
 }
@@ -132,10 +132,10 @@ impl<K: Hash + Eq + Clone> Table<K> {
     }
 
     /// Takes the counts since the last call. Calls must not overlap.
-    pub(super) fn drain(&self, mut each: impl FnMut(&K, &Sample)) {
+    pub(super) fn drain(&self, mut on_sample: impl FnMut(&K, &Sample)) {
         for (key, tally) in self.0.read().iter() {
             if let Some(sample) = tally.take() {
-                each(key, &sample);
+                on_sample(key, &sample);
             }
         }
     }

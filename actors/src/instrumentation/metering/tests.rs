@@ -59,25 +59,25 @@ fn succeed(account: &FunctionAccount, duration: Duration) {
 fn every_cursor_gets_every_increment_once() {
     let fixture = Fixture::new();
     fixture.metering.add(&ns("shop"), Quantity::Requests, 7);
-    let (mut often, mut once) = (fixture.metering.cursor(), fixture.metering.cursor());
-    let sum = |taken: Vec<(Namespace, Totals)>| -> u64 {
-        taken.iter().map(|(_, it)| it[Quantity::Requests]).sum()
+    let (mut frequent_cursor, mut final_cursor) = (fixture.metering.cursor(), fixture.metering.cursor());
+    let sum = |usage: Vec<(Namespace, Totals)>| -> u64 {
+        usage.iter().map(|(_, amounts)| amounts[Quantity::Requests]).sum()
     };
-    let mut seen = 0;
+    let mut read_so_far = 0;
     std::thread::scope(|scope| {
         let add =
             || (0..5_000).for_each(|_| fixture.metering.add(&ns("shop"), Quantity::Requests, 1));
         let writers = [scope.spawn(add), scope.spawn(add)];
         while !writers.iter().all(|writer| writer.is_finished()) {
-            seen += sum(often.take());
+            read_so_far += sum(frequent_cursor.take());
             drop(fixture.metering.0.prune());
         }
     });
     assert_eq!(
-        (seen + sum(often.take()), sum(once.take())),
+        (read_so_far + sum(frequent_cursor.take()), sum(final_cursor.take())),
         (10_000, 10_000)
     );
-    assert!(often.take().is_empty());
+    assert!(frequent_cursor.take().is_empty());
     assert!(
         fixture
             .scrape()
@@ -93,7 +93,7 @@ fn fractions_of_a_unit_add_up() {
     for _ in 0..100 {
         account.used_cpu(Duration::from_nanos(250));
         account.ended(true, Duration::from_micros(30), MIB + 1, Duration::ZERO);
-        cursor.take().into_iter().for_each(|(_, it)| totals += it);
+        cursor.take().into_iter().for_each(|(_, amounts)| totals += amounts);
     }
     assert_eq!(totals[Quantity::CpuMicros], 25);
     assert_eq!(totals[Quantity::MemoryMibMillis], 6);
@@ -114,8 +114,8 @@ fn deletion_removes_series_but_cursors_still_get_the_final_usage() {
     fixture.deleted.lock().extend(["shop", "feed"]);
     let text = fixture.scrape();
     assert!(!text.contains("shop") && !text.contains("feed") && text.contains("\"blog\""));
-    let taken: BTreeMap<_, _> = cursor.take().into_iter().collect();
-    assert_eq!(taken[&ns("shop")][Quantity::Invocations], 2);
+    let usage: BTreeMap<_, _> = cursor.take().into_iter().collect();
+    assert_eq!(usage[&ns("shop")][Quantity::Invocations], 2);
     assert!(!connection.belongs_to("shop"));
     assert!(fixture.metering.account("shop").is_none() && fixture.metering.account("?").is_none());
     drop(connection);
@@ -204,12 +204,12 @@ proptest! {
         for round in rounds {
             round.iter().for_each(|(key, amount)| busiest.add(key, &requests(*amount)));
             busiest.decay();
-            let now: BTreeMap<_, _> = busiest.scrape().into_iter().collect();
-            prop_assert!(now.len() <= NAMED_MAX + REPLACED_MAX + 1);
+            let current: BTreeMap<_, _> = busiest.scrape().into_iter().collect();
+            prop_assert!(current.len() <= NAMED_MAX + REPLACED_MAX + 1);
             let mut increase = 0;
-            for (key, sample) in &now {
+            for (key, sample) in &current {
                 let value = sample.totals[Quantity::Requests];
-                let before = last.get(key).map(|it| it.totals[Quantity::Requests]);
+                let before = last.get(key).map(|amounts| amounts.totals[Quantity::Requests]);
                 // A new or reset series must start at 0.
                 match before.filter(|before| *before <= value) {
                     Some(before) => increase += value - before,
@@ -217,7 +217,7 @@ proptest! {
                 }
             }
             prop_assert_eq!(increase, round.iter().map(|(_, amount)| amount).sum::<u64>());
-            last = now;
+            last = current;
         }
     }
 }

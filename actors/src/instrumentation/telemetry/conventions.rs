@@ -146,7 +146,7 @@ impl Span {
 
     pub(crate) fn end_read(self, result: &Result<QueryResponse, SqlError>) {
         let error = match result {
-            Ok(response) => response.results.iter().find_map(|one| one.as_ref().err()),
+            Ok(response) => response.results.iter().find_map(|query_result| query_result.as_ref().err()),
             Err(error) => Some(error),
         };
         self.end(error.map(|error| error.code.as_str()));
@@ -177,14 +177,14 @@ impl Span {
 
 impl OpenSpan {
     fn method(&mut self, method: &str) {
-        let known = METHODS.into_iter().find(|m| m.eq_ignore_ascii_case(method));
-        self.data.name = known.unwrap_or("HTTP").to_owned();
-        self.text("http.request.method", known.unwrap_or("_OTHER"));
+        let standard_method = METHODS.into_iter().find(|m| m.eq_ignore_ascii_case(method));
+        self.data.name = standard_method.unwrap_or("HTTP").to_owned();
+        self.text("http.request.method", standard_method.unwrap_or("_OTHER"));
     }
 
-    fn status(&mut self, status: u16, first_error: u16) {
+    fn status(&mut self, status: u16, min_error_status: u16) {
         self.number("http.response.status_code", status);
-        if status >= first_error {
+        if status >= min_error_status {
             self.fail(&status.to_string(), "");
         }
     }

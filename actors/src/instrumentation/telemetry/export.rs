@@ -108,7 +108,7 @@ impl From<reqwest::Error> for Failure {
 
 impl Exporter {
     async fn run<T: Entry>(self, queue: Arc<Queue<T>>, resource: Resource) {
-        let (metrics, limiter, mut logged) = (&queue.metrics, LogLimiter::new(), None);
+        let (metrics, limiter, mut last_logged_success) = (&queue.metrics, LogLimiter::new(), None);
         // Log only the origin, because the rest of the URL may contain a credential.
         let (signal, endpoint) = (metrics.signal, self.target.url.origin());
         let endpoint = endpoint.ascii_serialization();
@@ -138,8 +138,8 @@ impl Exporter {
                     Some(failure.reason.clone())
                 }
             };
-            if logged != Some(problem.is_none()) && limiter.due() {
-                logged = Some(problem.is_none());
+            if last_logged_success != Some(problem.is_none()) && limiter.due() {
+                last_logged_success = Some(problem.is_none());
                 match problem {
                     None => tracing::info!(signal, endpoint, "the OpenTelemetry export works"),
                     Some(error) => {
@@ -158,14 +158,14 @@ impl Exporter {
 
     /// Sends a batch, with retries until the timeout. Returns the response's body, or the reason for the failure.
     async fn export(&self, mut body: Vec<u8>) -> Result<Vec<u8>, Failure> {
-        let failed = |reason| Failure {
+        let permanent_failure = |reason| Failure {
             reason,
             retry_after: None,
         };
         if self.target.gzip {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-            let packed = encoder.write_all(&body).and_then(|()| encoder.finish());
-            body = packed.map_err(|error| failed(error.to_string()))?;
+            let compressed = encoder.write_all(&body).and_then(|()| encoder.finish());
+            body = compressed.map_err(|error| permanent_failure(error.to_string()))?;
         }
         let (body, limit) = (Bytes::from(body), self.target.timeout);
         let (deadline, mut backoff) = (Instant::now() + limit, FIRST_BACKOFF);
@@ -173,7 +173,7 @@ impl Exporter {
             let failure = match timeout_at(deadline, self.send(body.clone())).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(failure)) => failure,
-                Err(_) => return Err(failed(format!("no response within {limit:?}"))),
+                Err(_) => return Err(permanent_failure(format!("no response within {limit:?}"))),
             };
             let jittered = backoff.mul_f64(0.75 + rand::random::<f64>() / 2.0);
             match failure.retry_after.map(|pause| pause.max(jittered)) {
@@ -214,13 +214,13 @@ impl Exporter {
 /// Reads `Retry-After`, which has seconds or a date.
 pub(super) fn parse_retry_after(header: &HeaderValue) -> Option<Duration> {
     let text = header.to_str().ok()?;
-    let until = || {
+    let until_date = || {
         httpdate::parse_http_date(text)
             .ok()?
             .duration_since(SystemTime::now())
             .ok()
     };
-    let pause = text.parse().ok().map(Duration::from_secs).or_else(until)?;
+    let pause = text.parse().ok().map(Duration::from_secs).or_else(until_date)?;
     Some(pause.min(RETRY_AFTER_MAX))
 }
 

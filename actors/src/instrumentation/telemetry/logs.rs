@@ -29,8 +29,8 @@ impl AttemptLog {
         let shortened = |level, message: &str, timestamp| LogLine {
             level,
             message: match summary(message) {
-                first if first.len() < message.len() => format!("{first}: see `orama logs`"),
-                whole => whole.to_owned(),
+                prefix if prefix.len() < message.len() => format!("{prefix}: see `orama logs`"),
+                full_text => full_text.to_owned(),
             },
             timestamp,
             is_from_platform: true,
@@ -56,7 +56,7 @@ impl AttemptLog {
     fn records(self) -> impl Iterator<Item = LogRecord> {
         let parent = self.request_id.parent();
         let span_id = parent.map(|parent| parent.span_id().to_be_bytes());
-        let shared = LogRecord {
+        let template = LogRecord {
             trace_id: trace_id(&self.request_id).to_be_bytes().into(),
             span_id: span_id.map(Vec::from).unwrap_or_default(),
             flags: parent.map_or(0, |parent| parent.flags().into()),
@@ -81,7 +81,7 @@ impl AttemptLog {
                 severity_number: severity.into(),
                 severity_text: name.to_owned(),
                 body: Some(AnyValue { value }),
-                ..shared.clone()
+                ..template.clone()
             }
         })
     }

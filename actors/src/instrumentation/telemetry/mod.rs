@@ -127,11 +127,11 @@ impl Telemetry {
     pub(crate) async fn stop(&self) {
         let spans = self.traces.iter().map(|(queue, _)| queue.close());
         let logs = self.logs.iter().map(|queue| queue.close());
-        let both = futures::future::join(
+        let all_closed = futures::future::join(
             futures::future::join_all(spans),
             futures::future::join_all(logs),
         );
-        if tokio::time::timeout(STOP_TIMEOUT, both).await.is_err() {
+        if tokio::time::timeout(STOP_TIMEOUT, all_closed).await.is_err() {
             tracing::warn!("the OpenTelemetry collector is too slow for the last export");
         }
     }

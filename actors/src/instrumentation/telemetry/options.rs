@@ -81,15 +81,15 @@ impl Variables<'_> {
     }
 
     fn target(&mut self, signal: &str, delay: &str, default_delay: u32) -> Option<Target> {
-        let off = format!("{} are not exported", signal.to_ascii_lowercase());
+        let consequence = format!("{} are not exported", signal.to_ascii_lowercase());
         let endpoint = self.name(signal, "ENDPOINT");
         let url = self.get(&endpoint)?;
 
         let exporter = format!("OTEL_{signal}_EXPORTER");
         let exporters = self.word(&exporter).unwrap_or_else(|| "otlp".into());
-        if !exporters.split(',').any(|one| one.trim() == "otlp") {
+        if !exporters.split(',').any(|entry| entry.trim() == "otlp") {
             if exporters != "none" {
-                self.warn(&exporter, &format!("only otlp is supported, so {off}"));
+                self.warn(&exporter, &format!("only otlp is supported, so {consequence}"));
             }
             return None;
         }
@@ -99,7 +99,7 @@ impl Variables<'_> {
             // Do not fall back to HTTP, because the endpoint is a gRPC port.
             Some("grpc") => {
                 let problem = "grpc is not supported (use http/protobuf, usually on port 4318)";
-                self.warn(&protocol, &format!("{problem}, so {off}"));
+                self.warn(&protocol, &format!("{problem}, so {consequence}"));
                 return None;
             }
             Some(_) => self.warn(
@@ -109,7 +109,7 @@ impl Variables<'_> {
         }
         let url = Url::parse(&url).ok();
         let Some(mut url) = url.filter(|url| matches!(url.scheme(), "http" | "https")) else {
-            self.warn(&endpoint, &format!("not an http or https URL, so {off}"));
+            self.warn(&endpoint, &format!("not an http or https URL, so {consequence}"));
             return None;
         };
         if !endpoint.contains(signal) {
@@ -181,9 +181,9 @@ impl Variables<'_> {
 
     /// The signal's own variable for a setting of the exporter if it is set, else the general one.
     fn name(&self, signal: &str, setting: &str) -> String {
-        let own = format!("OTEL_EXPORTER_OTLP_{signal}_{setting}");
-        match self.get(&own) {
-            Some(_) => own,
+        let signal_variable = format!("OTEL_EXPORTER_OTLP_{signal}_{setting}");
+        match self.get(&signal_variable) {
+            Some(_) => signal_variable,
             None => format!("OTEL_EXPORTER_OTLP_{setting}"),
         }
     }

@@ -91,21 +91,21 @@ impl<T: Entry> Queue<T> {
 
     /// Removes the oldest entries, up to a full batch. Also returns their number of items.
     pub(super) fn take(&self) -> Option<(Vec<T>, u64)> {
-        let (mut batch, mut taken) = (Vec::new(), Size::default());
-        let (entries, left) = &mut *self.pending.lock();
-        while !taken.fills_batch()
+        let (mut batch, mut batch_size) = (Vec::new(), Size::default());
+        let (entries, remaining) = &mut *self.pending.lock();
+        while !batch_size.fills_batch()
             && let Some((entry, size)) = entries.pop_front()
         {
             batch.push(entry);
-            taken = taken.plus(size);
+            batch_size = batch_size.plus(size);
         }
-        left.items -= taken.items;
-        left.bytes -= taken.bytes;
-        self.metrics.queued_bytes.set(left.bytes as i64);
-        if left.fills_batch() {
+        remaining.items -= batch_size.items;
+        remaining.bytes -= batch_size.bytes;
+        self.metrics.queued_bytes.set(remaining.bytes as i64);
+        if remaining.fills_batch() {
             self.ready.notify_one();
         }
-        (!batch.is_empty()).then_some((batch, taken.items as u64))
+        (!batch.is_empty()).then_some((batch, batch_size.items as u64))
     }
 
     pub(super) fn is_closed(&self) -> bool {

@@ -55,8 +55,8 @@ pub(super) fn trace_id(id: &RequestId) -> u128 {
     if let Some(parent) = id.parent() {
         return parent.trace_id();
     }
-    let shared = id.trace().unwrap_or_default();
-    xxhash_rust::xxh3::xxh3_128(&shared.to_be_bytes()) << 60 | u128::from(shared)
+    let shared_bits = id.trace().unwrap_or_default();
+    xxhash_rust::xxh3::xxh3_128(&shared_bits.to_be_bytes()) << 60 | u128::from(shared_bits)
 }
 
 /// An operation in progress, which is exported when it is dropped. Outside a sampled trace it does nothing.
@@ -130,8 +130,8 @@ impl OpenSpan {
     #[cold]
     fn new(id: &RequestId, kind: SpanKind) -> Option<Box<Self>> {
         let trace = Arc::clone(id.recorder()?).downcast::<Trace>().ok()?;
-        let count = |spans| (spans < SPANS_MAX).then(|| spans + 1);
-        let counted = (trace.spans).fetch_update(Ordering::Relaxed, Ordering::Relaxed, count);
+        let increment = |spans| (spans < SPANS_MAX).then(|| spans + 1);
+        let counted = (trace.spans).fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment);
         if counted.is_err() {
             trace.queue.metrics.over_limit.inc();
             return None;

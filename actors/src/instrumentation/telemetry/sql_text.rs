@@ -13,22 +13,22 @@ pub(super) fn without_literals(sql: &str) -> String {
     let (mut text, mut rest) = (String::new(), sql);
     while let Some(first) = rest.chars().next() {
         // The length of a token that opens with `skip` bytes and closes with `end`, or with the statement.
-        let until = |skip: usize, end: &str| {
-            let found = rest[skip..].find(end);
-            found.map_or(rest.len(), |at| skip + at + end.len())
+        let length_until = |skip: usize, end: &str| {
+            let position = rest[skip..].find(end);
+            position.map_or(rest.len(), |at| skip + at + end.len())
         };
-        let run = |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
+        let length_while = |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
         let (length, replacement) = match first {
-            '\'' => (until(1, "'"), Some('?')),
-            '"' => (until(1, "\""), Some('?')),
+            '\'' => (length_until(1, "'"), Some('?')),
+            '"' => (length_until(1, "\""), Some('?')),
             '?' => (1, Some('?')),
-            '0'..='9' => (run(|c| is_in_name(c) || c == '.'), Some('?')),
-            '-' if rest.starts_with("--") => (until(2, "\n"), Some(' ')),
-            '/' if rest.starts_with("/*") => (until(2, "*/"), Some(' ')),
-            '`' => (until(1, "`"), None),
-            '[' => (until(1, "]"), None),
+            '0'..='9' => (length_while(|c| is_in_name(c) || c == '.'), Some('?')),
+            '-' if rest.starts_with("--") => (length_until(2, "\n"), Some(' ')),
+            '/' if rest.starts_with("/*") => (length_until(2, "*/"), Some(' ')),
+            '`' => (length_until(1, "`"), None),
+            '[' => (length_until(1, "]"), None),
             _ if first.is_whitespace() || first == '\u{feff}' => (first.len_utf8(), Some(' ')),
-            _ if is_in_name(first) => (run(is_in_name), None),
+            _ if is_in_name(first) => (length_while(is_in_name), None),
             _ => (first.len_utf8(), None),
         };
         let (token, after) = rest.split_at(length);
@@ -54,8 +54,8 @@ fn is_in_name(c: char) -> bool {
 /// The keyword that the statement starts with.
 pub(super) fn operation(text: &str) -> Option<&'static str> {
     let word = text.split(|c| !is_in_name(c)).next()?;
-    let mut known = OPERATIONS.into_iter();
-    known.find(|operation| operation.eq_ignore_ascii_case(word))
+    let mut operations = OPERATIONS.into_iter();
+    operations.find(|operation| operation.eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]

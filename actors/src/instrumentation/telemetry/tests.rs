@@ -10,13 +10,13 @@ fn options(variables: &str) -> TelemetryOptions {
     let variables = variables.replace('~', "OTEL_EXPORTER_OTLP_");
     TelemetryOptions::from_environment(&|name| {
         let mut pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
-        let found = pairs.rfind(|(known, _)| *known == name);
-        found.map(|(_, value)| value.to_owned())
+        let entry = pairs.rfind(|(key, _)| *key == name);
+        entry.map(|(_, value)| value.to_owned())
     })
 }
 
 fn urls(options: &TelemetryOptions) -> [&str; 2] {
-    [&options.traces, &options.logs].map(|one| one.as_ref().map_or("", |one| one.url.as_str()))
+    [&options.traces, &options.logs].map(|target| target.as_ref().map_or("", |target| target.url.as_str()))
 }
 
 #[test]
@@ -88,8 +88,8 @@ fn signal_variables_override_general_variables() {
     assert_eq!(traces.headers["authorization"], "Basic eA==");
     assert_eq!(traces.headers["b"], "zoë");
     assert_eq!((traces.headers.len(), logs.headers.len()), (2, 1));
-    let rest = [traces, logs].map(|t| (t.gzip, t.timeout.as_millis(), t.delay.as_millis()));
-    assert_eq!(rest, [(false, 5, 5_000), (true, 7, 10)]);
+    let settings = [traces, logs].map(|t| (t.gzip, t.timeout.as_millis(), t.delay.as_millis()));
+    assert_eq!(settings, [(false, 5, 5_000), (true, 7, 10)]);
     assert_eq!(options.resource["service.name"], "edge");
     assert_eq!(options.resource["team"], "a,b");
 }
@@ -139,28 +139,28 @@ fn sampled(telemetry: &Telemetry, new_id: impl Fn() -> RequestId) -> usize {
 #[test]
 fn sampling_is_decided_at_entry() {
     let from = |header: String| move || RequestId::in_trace(TraceParent::parse(&header).unwrap());
-    let (wants, declines) = (from(HEADER.into()), from(HEADER.replace("-01", "-00")));
+    let (sampled_parent, unsampled_parent) = (from(HEADER.into()), from(HEADER.replace("-01", "-00")));
     // The bounds are more than ten standard deviations from the mean.
     let a_quarter = 300..700;
     let parent_based = sampling(true, 0.25);
     assert!(a_quarter.contains(&sampled(&parent_based, RequestId::random)));
-    assert_eq!(sampled(&parent_based, &wants), 2_000);
-    assert_eq!(sampled(&parent_based, &declines), 0);
+    assert_eq!(sampled(&parent_based, &sampled_parent), 2_000);
+    assert_eq!(sampled(&parent_based, &unsampled_parent), 0);
     // The trace id decides, and not the flag.
     let in_trace = |id, flags| RequestId::in_trace(TraceParent::new(id, 1, flags));
     let by_id = sampling(false, 0.25);
     assert!(a_quarter.contains(&sampled(&by_id, || in_trace(rand::random(), 1))));
     assert_eq!(sampled(&by_id, || in_trace(0xc0 << 48, 0)), 2_000);
     assert_eq!(sampled(&by_id, || in_trace((0xc0 << 48) - 1, 1)), 0);
-    assert_eq!(sampled(&sampling(false, 1.0), &declines), 2_000);
-    assert_eq!(sampled(&Telemetry::default(), &wants), 0);
+    assert_eq!(sampled(&sampling(false, 1.0), &unsampled_parent), 2_000);
+    assert_eq!(sampled(&Telemetry::default(), &sampled_parent), 0);
 }
 
 #[test]
 fn the_queue_is_bounded_in_items_and_in_bytes() {
-    for (name_bytes, fitting) in [(0, QUEUE_MAX.items), (QUEUE_MAX.bytes / 4, 3)] {
+    for (name_bytes, capacity) in [(0, QUEUE_MAX.items), (QUEUE_MAX.bytes / 4, 3)] {
         let queue = queue();
-        for _ in 0..fitting + 2 {
+        for _ in 0..capacity + 2 {
             queue.push(SpanData {
                 name: "x".repeat(name_bytes),
                 ..SpanData::default()
@@ -168,7 +168,7 @@ fn the_queue_is_bounded_in_items_and_in_bytes() {
         }
         assert_eq!(queue.metrics.queue_full.get(), 2);
         let batches: Vec<u64> = std::iter::from_fn(|| Some(queue.take()?.1)).collect();
-        assert_eq!(batches.iter().sum::<u64>(), fitting as u64);
+        assert_eq!(batches.iter().sum::<u64>(), capacity as u64);
         assert!(batches.len() > 1);
         assert_eq!(queue.metrics.queued_bytes.get(), 0);
     }
@@ -177,7 +177,7 @@ fn the_queue_is_bounded_in_items_and_in_bytes() {
 #[test]
 fn retry_after_has_seconds_or_a_date() {
     let pause = |text: &str| {
-        super::export::parse_retry_after(&text.parse().unwrap()).map(|it| it.as_secs())
+        super::export::parse_retry_after(&text.parse().unwrap()).map(|duration| duration.as_secs())
     };
     let in_a_minute = std::time::SystemTime::now() + std::time::Duration::from_secs(60);
     assert!(matches!(
