@@ -122,14 +122,14 @@ impl AssetRules {
                 if count == ASSET_RULES_MAX {
                     return Err(AssetArchiveError::TooManyRules(file));
                 }
-                let added = match file {
+                let result = match file {
                     _ if text.contains(|c: char| c.is_control() && c != '\t') => {
                         Err("the line has a control character")
                     }
                     HEADERS => rules.add_header_line(text),
                     _ => RedirectRule::parse(text, files).map(|rule| rules.redirects.push(rule)),
                 };
-                added.map_err(|problem| AssetArchiveError::Rule {
+                result.map_err(|problem| AssetArchiveError::Rule {
                     file,
                     line,
                     problem,
@@ -221,10 +221,10 @@ impl RedirectRule {
             return Err("the target has too many placeholders");
         }
         if matches!(status, 200 | 404) {
-            let fixed = decoded(target.split([':', '?', '#']).next().unwrap_or_default());
-            let fixed = fixed.trim_matches('/');
-            let next = files.range(fixed.to_owned()..).next();
-            if !origin.is_empty() || !next.is_some_and(|(path, _)| path.starts_with(fixed)) {
+            let literal_prefix = decoded(target.split([':', '?', '#']).next().unwrap_or_default());
+            let literal_prefix = literal_prefix.trim_matches('/');
+            let next = files.range(literal_prefix.to_owned()..).next();
+            if !origin.is_empty() || !next.is_some_and(|(path, _)| path.starts_with(literal_prefix)) {
                 return Err(
                     "with status 200 or 404 the target must be a static asset; proxying is not supported",
                 );
@@ -280,7 +280,7 @@ impl Pattern {
                 (segments, Some(around))
             }
         };
-        let mut names = segments.split('/').filter_map(|one| one.strip_prefix(':'));
+        let mut names = segments.split('/').filter_map(|segment| segment.strip_prefix(':'));
         if names.any(|name| name.is_empty() || leading_name(name) != name) {
             return Err("a placeholder must be a whole segment, such as /:name");
         }

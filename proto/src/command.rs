@@ -288,8 +288,8 @@ impl MetaCommand {
             _ if self.sets_limits() => Release::NAMESPACE_LIMITS,
             _ if self.pins_version() => Release::WORKFLOWS,
             Self::PublishTogether { versions, .. } => {
-                let of_versions = versions.iter().map(Self::since).max();
-                of_versions
+                let newest_release = versions.iter().map(Self::since).max();
+                newest_release
                     .unwrap_or(Release::FIRST)
                     .max(Release::ATOMIC_DEPLOYS)
             }
@@ -298,13 +298,13 @@ impl MetaCommand {
                 options,
                 triggers,
             } => {
-                let least = match **deploy {
+                let base_release = match **deploy {
                     Self::RollbackFunction { .. } => Release::ATOMIC_DEPLOYS,
                     _ => Release::EVENTS,
                 };
                 let new = triggers.iter().flatten().map(|new| new.source.since());
                 let options = FunctionOptions::read(options.clone()).since();
-                new.fold(least.max(options), Release::max)
+                new.fold(base_release.max(options), Release::max)
             }
             Self::CreateApiKey { key } if key.limits() != KeyLimits::NONE => Release::END_USER_AUTH,
             Self::AddTrigger { trigger } => trigger.source.since(),
@@ -319,11 +319,11 @@ impl MetaCommand {
             Self::RestoreVersion {
                 version, options, ..
             } => {
-                let least = match version.status {
+                let base_release = match version.status {
                     FunctionStatus::Paused => Release::EVENT_COUNTS,
                     _ => Release::BACKUPS,
                 };
-                least.max(FunctionOptions::read(options.clone()).since())
+                base_release.max(FunctionOptions::read(options.clone()).since())
             }
             _ => Release::FIRST,
         }

@@ -9,7 +9,7 @@ use crate::limits::DOMAIN_MAX_CHARS;
 use crate::{ApiError, SecretName};
 
 /// The prefix of these settings' names.
-const SETTING: &str = "domain.";
+const SETTING_PREFIX: &str = "domain.";
 /// The maximum length of a DNS label.
 const LABEL_MAX_CHARS: usize = 63;
 
@@ -31,7 +31,7 @@ impl Domain {
         let last = host.rsplit_once('.').map(|(_, last)| last);
         let is_name = last.is_some_and(|last| !last.bytes().all(|b| b.is_ascii_digit()));
         let valid = is_name && host.len() <= DOMAIN_MAX_CHARS && host.split('.').all(is_label);
-        match SecretName::parse(&format!("{SETTING}{host}")) {
+        match SecretName::parse(&format!("{SETTING_PREFIX}{host}")) {
             Ok(setting) if valid => Ok(Self(setting)),
             _ => Err(ApiError::validation(format!(
                 "{:?} is not a valid domain: use a host name like shop.example, without scheme, port or `*`, \
@@ -43,7 +43,7 @@ impl Domain {
 
     /// The domain that a setting represents, if any.
     pub fn from_setting(name: &SecretName) -> Option<Self> {
-        let is_domain = name.as_str().starts_with(SETTING);
+        let is_domain = name.as_str().starts_with(SETTING_PREFIX);
         is_domain.then(|| Self(name.clone()))
     }
 
@@ -53,7 +53,7 @@ impl Domain {
     }
 
     pub fn as_str(&self) -> &str {
-        self.0.as_str().strip_prefix(SETTING).unwrap_or_default()
+        self.0.as_str().strip_prefix(SETTING_PREFIX).unwrap_or_default()
     }
 }
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// The size of every chunk but the last.
 pub const CHUNK_BYTES: usize = 1 << 20;
 /// The maximum number of entries in one list.
-const LINKS: usize = 174;
+const LINKS_MAX: usize = 174;
 /// The codes for raw bytes and for lists in CIDs.
 const RAW: u64 = 0x55;
 const LIST: u64 = 0x70;
@@ -63,7 +63,7 @@ impl FileId {
         });
         let mut level: Vec<Node> = leaves.collect();
         loop {
-            let lists = level.chunks(LINKS).map(list);
+            let lists = level.chunks(LINKS_MAX).map(list);
             let lists: Vec<([u8; 32], Node)> = lists.collect();
             if let [(digest, _)] = lists[..] {
                 return Self { list: true, digest };
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     /// The ids that `ipfs-unixfs-importer` 17 computes for files whose n-th MiB consists of bytes n.
-    const NAMES: &[(usize, &str)] = &[
+    const IPFS_IDS: &[(usize, &str)] = &[
         (
             0,
             "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku",
@@ -209,7 +209,7 @@ mod tests {
     fn file_ids_match_ipfs() {
         let full = |byte| sha256(&vec![byte; CHUNK_BYTES]);
         let full: Vec<[u8; 32]> = (0..251).map(full).collect();
-        for (bytes, name) in NAMES {
+        for (bytes, name) in IPFS_IDS {
             let mut digests: Vec<_> = (0..bytes / CHUNK_BYTES).map(|at| full[at % 251]).collect();
             let rest = bytes % CHUNK_BYTES;
             if rest > 0 {

@@ -40,7 +40,7 @@ pub const FORWARD_HOPS_MAX: u8 = 1;
 pub const FORWARD_INPUT_MAX: usize = (16 << 20) - (64 << 10);
 
 /// The size of the length prefix in bytes.
-const LENGTH: usize = 4;
+const LENGTH_PREFIX_BYTES: usize = 4;
 
 /// Everything that the other node needs to run the invocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,7 +102,7 @@ impl ForwardedInvoke {
 
     /// Decodes the body of a request. Returns also where the input begins.
     pub fn decode(body: &[u8]) -> Result<(Self, usize), RecordError> {
-        if body.get(LENGTH) != Some(&FORWARD_VERSION_TRACE) {
+        if body.get(LENGTH_PREFIX_BYTES) != Some(&FORWARD_VERSION_TRACE) {
             return Self::decode_invocation(body);
         }
         let (parent, skipped) = decode::<TraceParent>(FORWARD_VERSION_TRACE, body)?;
@@ -117,7 +117,7 @@ impl ForwardedInvoke {
         type WithRequest = (ForwardedInvoke, Lineage, Option<ClientId>, String);
         type WithFence = (ForwardedInvoke, Lineage, Fence);
         let mut http_request = None;
-        let (head, lineage, at) = match body.get(LENGTH) {
+        let (head, lineage, at) = match body.get(LENGTH_PREFIX_BYTES) {
             Some(&FORWARD_VERSION_LINEAGE) => {
                 let ((head, lineage), at) = decode::<WithLineage>(FORWARD_VERSION_LINEAGE, body)?;
                 (head, lineage, at)
@@ -198,7 +198,7 @@ impl ForwardResponse {
 
     /// Decodes the body of a response. Returns also the node's load, and where the output begins.
     pub fn decode(body: &[u8]) -> Result<(Self, Option<CpuLoad>, usize), RecordError> {
-        if body.get(LENGTH) == Some(&RESPONSE_VERSION_LOAD) {
+        if body.get(LENGTH_PREFIX_BYTES) == Some(&RESPONSE_VERSION_LOAD) {
             let ((response, load), at) = decode(RESPONSE_VERSION_LOAD, body)?;
             return Ok((response, Some(load), at));
         }
@@ -243,7 +243,7 @@ impl From<WireError> for ApiError {
 fn encode<T: Serialize>(version: u8, head: &T, rest: &[u8]) -> Result<Vec<u8>, RecordError> {
     let head = record::encode(version, head)?;
     let length = u32::try_from(head.len()).map_err(|e| RecordError::Encode(e.to_string()))?;
-    let mut body = Vec::with_capacity(LENGTH + head.len() + rest.len());
+    let mut body = Vec::with_capacity(LENGTH_PREFIX_BYTES + head.len() + rest.len());
     body.extend_from_slice(&length.to_le_bytes());
     body.extend_from_slice(&head);
     body.extend_from_slice(rest);
@@ -252,7 +252,7 @@ fn encode<T: Serialize>(version: u8, head: &T, rest: &[u8]) -> Result<Vec<u8>, R
 
 fn decode<T: DeserializeOwned>(version: u8, body: &[u8]) -> Result<(T, usize), RecordError> {
     let (length, rest) = body
-        .split_first_chunk::<LENGTH>()
+        .split_first_chunk::<LENGTH_PREFIX_BYTES>()
         .ok_or(RecordError::Empty)?;
     let length = u32::from_le_bytes(*length) as usize;
     let head = rest.get(..length).ok_or_else(|| {
@@ -261,7 +261,7 @@ fn decode<T: DeserializeOwned>(version: u8, body: &[u8]) -> Result<(T, usize), R
             rest.len()
         ))
     })?;
-    Ok((record::decode(version, head)?, LENGTH + length))
+    Ok((record::decode(version, head)?, LENGTH_PREFIX_BYTES + length))
 }
 
 #[cfg(test)]
@@ -352,7 +352,7 @@ mod tests {
         assert!(ForwardedInvoke::decode(&body[..40]).is_err());
         assert!(ForwardedInvoke::decode(&[]).is_err());
         assert!(ForwardedInvoke::decode(&[255; 64]).is_err());
-        body[LENGTH] = 9;
+        body[LENGTH_PREFIX_BYTES] = 9;
         assert!(matches!(
             ForwardedInvoke::decode(&body),
             Err(RecordError::Version { found: 9, known: 1 })

@@ -173,7 +173,7 @@ impl FunctionSpec {
 
     /// Whether both have the same settings, ignoring their origin.
     pub fn has_same_settings(&self, other: &Self) -> bool {
-        let bare = |spec: &Self| {
+        let without_origin = |spec: &Self| {
             let options = KnownOptions {
                 origin: None,
                 ..KnownOptions::clone(&spec.options)
@@ -183,7 +183,7 @@ impl FunctionSpec {
                 ..spec.clone()
             }
         };
-        bare(self) == bare(other)
+        without_origin(self) == without_origin(other)
     }
 
     pub fn memory_limit_bytes(&self) -> usize {

@@ -74,11 +74,11 @@ impl Golden {
         let file = self.path.display();
         // Shown if decoding panics, since the panic does not name the sample.
         println!("{sample} of {file}");
-        let assert_matches = |made: &[u8], done: &str| {
+        let assert_matches = |actual: &[u8], action: &str| {
             assert_eq!(
-                hex(made),
+                hex(actual),
                 hex(&stored),
-                "{sample} of {file} is {done} differently. {ADVICE}"
+                "{sample} of {file} is {action} differently. {ADVICE}"
             );
         };
         assert_matches(written, "written");
@@ -123,14 +123,14 @@ pub(crate) fn has_every_variant<'a, T>(samples: impl IntoIterator<Item = &'a T>)
 where
     T: DeserializeOwned + 'a,
 {
-    let shown: HashSet<Discriminant<T>> = samples.into_iter().map(mem::discriminant).collect();
+    let covered: HashSet<Discriminant<T>> = samples.into_iter().map(mem::discriminant).collect();
     let mut known: &[&str] = &[];
     let _ = T::deserialize(Variants(&mut known));
     assert_eq!(
-        shown.len(),
+        covered.len(),
         known.len(),
         "there are samples of {} variants of {}, which has {known:?}",
-        shown.len(),
+        covered.len(),
         std::any::type_name::<T>()
     );
 }

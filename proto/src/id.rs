@@ -122,18 +122,18 @@ impl RequestId {
         Self { context, ..self }
     }
 
-    /// Derives the id of a request or event that this request causes. `by` is the function that caused it, if any.
-    pub fn cause(&self, by: Option<&FunctionName>) -> Self {
+    /// Derives the id of a request or event that this request causes. `caller` is the function that caused it, if any.
+    pub fn cause(&self, caller: Option<&FunctionName>) -> Self {
         match self.trace() {
-            Some(trace) => Self::derived(trace, self.fingerprint(by)).with_parent(self.parent()),
+            Some(trace) => Self::derived(trace, self.fingerprint(caller)).with_parent(self.parent()),
             None => Self::random(),
         }
     }
 
     fn derived(trace: u64, cause: u32) -> Self {
         let (high, low) = (u128::from(trace >> 12), u128::from(trace & 0xfff));
-        let own = Uuid::new_v4().as_u128() & ((1 << RANDOM_BITS) - 1);
-        let id = high << 80 | low << 64 | u128::from(cause) << RANDOM_BITS | own;
+        let random_bits = Uuid::new_v4().as_u128() & ((1 << RANDOM_BITS) - 1);
+        let id = high << 80 | low << 64 | u128::from(cause) << RANDOM_BITS | random_bits;
         let id = uuid::Builder::from_u128(id)
             .with_variant(uuid::Variant::RFC4122)
             .with_version(uuid::Version::Custom);
@@ -154,9 +154,9 @@ impl RequestId {
     }
 
     /// The 22-bit hash (FNV-1a) by which derived ids refer to this request as their cause. It includes the function
-    /// `by`, since one message can invoke several functions.
-    pub fn fingerprint(&self, by: Option<&FunctionName>) -> u32 {
-        let function = by.map_or("", FunctionName::as_str).bytes();
+    /// `caller`, since one message can invoke several functions.
+    pub fn fingerprint(&self, caller: Option<&FunctionName>) -> u32 {
+        let function = caller.map_or("", FunctionName::as_str).bytes();
         let bytes = self.text.bytes().chain([0]).chain(function);
         let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| {
             (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
@@ -245,37 +245,37 @@ mod tests {
         assert!(Uuid::try_parse(next.as_str()).is_ok() && next.as_str().len() == 36);
         assert_ne!(request.cause(None), request.cause(None));
         // An id from a peer need not be a UUID.
-        let odd = RequestId::from("r");
+        let non_uuid = RequestId::from("r");
         assert_eq!(
-            (odd.trace(), odd.cause(None).cause_fingerprint()),
+            (non_uuid.trace(), non_uuid.cause(None).cause_fingerprint()),
             (None, None)
         );
     }
 
     #[test]
     fn valid_traceparent_sets_the_trace_and_invalid_is_ignored() {
-        let (trace, step) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
+        let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
         let traceparent = |text: &str| TraceParent::parse(text).map(TraceParent::trace);
-        let parent = TraceParent::parse(&format!("00-{trace}-{step}-01"));
-        let named = parent.map(TraceParent::trace);
-        assert_eq!(named, Some(0x448_eb21_1c80_319c));
+        let parent = TraceParent::parse(&format!("00-{trace}-{span}-01"));
+        let expected = parent.map(TraceParent::trace);
+        assert_eq!(expected, Some(0x448_eb21_1c80_319c));
         let event = RequestId::in_trace(parent.unwrap()).cause(None);
-        assert_eq!((event.trace(), event.parent()), (named, parent));
-        assert_eq!(traceparent(&format!("cc-{trace}-{step}-01-later")), named);
-        assert_eq!(trace_named(trace), named);
+        assert_eq!((event.trace(), event.parent()), (expected, parent));
+        assert_eq!(traceparent(&format!("cc-{trace}-{span}-01-later")), expected);
+        assert_eq!(trace_named(trace), expected);
         for bad in [
             String::new(),
-            format!("00-{trace}-{step}"),
-            format!("00-{trace}-{step}-1"),
-            format!("00-{trace}-{step}-0x"),
-            format!("00-{trace}-{step}-01-later"),
-            format!("cc-{trace}-{step}-01later"),
-            format!("ff-{trace}-{step}-01"),
-            format!("00-{}-{step}-01", trace.to_uppercase()),
-            format!("00-{}-{step}-01", "0".repeat(32)),
+            format!("00-{trace}-{span}"),
+            format!("00-{trace}-{span}-1"),
+            format!("00-{trace}-{span}-0x"),
+            format!("00-{trace}-{span}-01-later"),
+            format!("cc-{trace}-{span}-01later"),
+            format!("ff-{trace}-{span}-01"),
+            format!("00-{}-{span}-01", trace.to_uppercase()),
+            format!("00-{}-{span}-01", "0".repeat(32)),
             format!("00-{trace}-{}-01", "0".repeat(16)),
-            format!("00-{trace}{step}-0000-01"),
-            format!("00é{trace}-{step}-01"),
+            format!("00-{trace}{span}-0000-01"),
+            format!("00é{trace}-{span}-01"),
         ] {
             assert_eq!(
                 (traceparent(&bad), trace_named(&bad)),

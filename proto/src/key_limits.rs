@@ -99,10 +99,10 @@ impl KeyLimits {
         };
         let mut limits = Self::new(&[], None);
         for word in words.split('-') {
-            let end = word.strip_prefix(UNTIL).and_then(|at| at.parse().ok());
-            match (Scope::parse(word), end) {
+            let expiry = word.strip_prefix(UNTIL).and_then(|at| at.parse().ok());
+            match (Scope::parse(word), expiry) {
                 (Some(scope), _) => limits.scopes |= scope.bit(),
-                (None, Some(end)) => limits.expires_at = Some(end),
+                (None, Some(expiry)) => limits.expires_at = Some(expiry),
                 (None, None) => return Self::new(&[], None),
             }
         }
@@ -115,7 +115,7 @@ impl KeyLimits {
         if self != Self::NONE {
             let scopes: Vec<_> = self.scopes().into_iter().map(Scope::as_str).collect();
             words.push(scopes.join("-"));
-            words.extend(self.expires_at.map(|end| format!("{UNTIL}{end}")));
+            words.extend(self.expires_at.map(|expiry| format!("{UNTIL}{expiry}")));
         }
         words.join("-")
     }
@@ -126,8 +126,8 @@ impl KeyLimits {
     }
 
     pub fn scopes(self) -> Vec<Scope> {
-        let has = |scope: &Scope| self.scopes & scope.bit() != 0;
-        Scope::ALL.into_iter().filter(has).collect()
+        let is_granted = |scope: &Scope| self.scopes & scope.bit() != 0;
+        Scope::ALL.into_iter().filter(is_granted).collect()
     }
 
     pub fn expires_at(self) -> Option<Timestamp> {
@@ -137,7 +137,7 @@ impl KeyLimits {
 
     /// Whether the key has expired, by this machine's clock.
     pub fn have_expired(self) -> bool {
-        self.expires_at().is_some_and(|end| end <= Timestamp::now())
+        self.expires_at().is_some_and(|expiry| expiry <= Timestamp::now())
     }
 }
 

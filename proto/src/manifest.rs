@@ -92,10 +92,10 @@ impl Manifest {
                 let problem = "is the same in all stages and cannot be overridden";
                 return Err(invalid(&format!("{stage}.name"), problem.into()));
             }
-            let own = Self::from_mapping(&with_overrides(&map, settings))
+            let stage_manifest = Self::from_mapping(&with_overrides(&map, settings))
                 .map_err(|error| error.within(&stage))?;
             if environment == Some(name) {
-                chosen = own;
+                chosen = stage_manifest;
                 chosen.stage = Some(name.clone());
             }
         }
@@ -104,9 +104,9 @@ impl Manifest {
 
     /// The name, settings and triggers as a deploy sends them.
     pub fn metadata(&self) -> DeployMetadata {
-        let sources = |topics: bool| {
+        let sources = |wants_topics: bool| {
             let all = self.triggers.as_ref()?.iter();
-            let of_kind = all.filter(|source| matches!(source, TriggerSource::Topic(_)) == topics);
+            let of_kind = all.filter(|source| matches!(source, TriggerSource::Topic(_)) == wants_topics);
             Some(of_kind.map(|source| source.as_str().to_owned()).collect())
         };
         let spec = &self.spec;
@@ -221,14 +221,14 @@ impl Manifest {
 impl ManifestError {
     /// Prefixes the error's key with its parent key.
     fn within(self, parent: &str) -> Self {
-        let below = |key: String| format!("{parent}.{key}");
+        let with_parent = |key: String| format!("{parent}.{key}");
         match self {
             Self::UnknownKey { key, suggestion } => Self::UnknownKey {
-                key: below(key),
-                suggestion: suggestion.map(below),
+                key: with_parent(key),
+                suggestion: suggestion.map(with_parent),
             },
             Self::Value { key, problem } => Self::Value {
-                key: below(key),
+                key: with_parent(key),
                 problem,
             },
             other => other,
@@ -237,12 +237,12 @@ impl ManifestError {
 }
 
 /// Applies a stage's overrides. Mappings such as `env` are merged key by key.
-fn with_overrides(all: &Mapping, settings: &Mapping) -> Mapping {
-    let mut merged = all.clone();
+fn with_overrides(base: &Mapping, settings: &Mapping) -> Mapping {
+    let mut merged = base.clone();
     for (key, value) in settings {
         match (merged.get_mut(key), value) {
-            (Some(Yaml::Mapping(before)), Yaml::Mapping(own)) => {
-                before.extend(own.iter().map(|(key, value)| (key.clone(), value.clone())));
+            (Some(Yaml::Mapping(existing)), Yaml::Mapping(overrides)) => {
+                existing.extend(overrides.iter().map(|(key, value)| (key.clone(), value.clone())));
             }
             _ => {
                 merged.insert(key.clone(), value.clone());
@@ -264,9 +264,9 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
         }
     };
     let trigger = |(index, entry): (usize, &Yaml)| {
-        let at = format!("triggers[{index}]");
-        let map = mapping(&at, entry)?;
-        let parent = format!("{at}.");
+        let key = format!("triggers[{index}]");
+        let map = mapping(&key, entry)?;
+        let parent = format!("{key}.");
         check_keys(map.keys(), &["topic", "cron", "timezone"], &parent)?;
         match (
             text_of(map, "topic", &parent)?,
@@ -276,7 +276,7 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
             (Some(topic), None, None) => {
                 let checked = TopicPattern::parse(topic);
                 checked.map_err(|problem| {
-                    invalid(&format!("{at}.topic"), format!("is not valid: {problem}"))
+                    invalid(&format!("{key}.topic"), format!("is not valid: {problem}"))
                 })?;
                 Ok(TriggerSource::Topic(topic.to_owned()))
             }
@@ -284,16 +284,16 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
             (None, Some(cron), Some(zone)) => {
                 TriggerSource::schedule_in(zone, cron).map_err(|problem| {
                     invalid(
-                        &format!("{at}.timezone"),
+                        &format!("{key}.timezone"),
                         format!("is redundant: {problem}"),
                     )
                 })
             }
             (Some(_), None, Some(_)) => {
                 let problem = "is only for schedules ('cron'), not for 'topic'";
-                Err(invalid(&format!("{at}.timezone"), problem.into()))
+                Err(invalid(&format!("{key}.timezone"), problem.into()))
             }
-            _ => Err(invalid(&at, "must have either 'topic' or 'cron'".into())),
+            _ => Err(invalid(&key, "must have either 'topic' or 'cron'".into())),
         }
     };
     entries.iter().enumerate().map(trigger).collect()
@@ -402,24 +402,24 @@ impl FromYaml for RateLimit {
 /// download` write.
 fn rate_limit_rule(key: &str, value: &Yaml) -> Result<RateLimitRule, ManifestError> {
     const FIELDS: [&str; 3] = ["requests", "window", "window_seconds"];
-    let (rule, at) = (mapping(key, value)?, |field: &str| format!("{key}.{field}"));
-    check_keys(rule.keys(), &FIELDS, &at(""))?;
+    let (rule, key_of) = (mapping(key, value)?, |field: &str| format!("{key}.{field}"));
+    check_keys(rule.keys(), &FIELDS, &key_of(""))?;
     let (requests, window_seconds) = match FIELDS.map(|field| present(rule, field)) {
         [Some(requests), Some(window), None] => {
             let problem =
                 format!("must be whole seconds from 1s to 24h, such as 30s or 1m (got {window})");
             let seconds = window.text().and_then(rate_limit::parse_window);
-            let seconds = seconds.ok_or_else(|| invalid(&at("window"), problem))?;
+            let seconds = seconds.ok_or_else(|| invalid(&key_of("window"), problem))?;
             (requests, seconds)
         }
         [Some(requests), None, Some(seconds)] => {
-            let seconds = u32::from_yaml(&at("window_seconds"), seconds, rate_limit::WINDOW)?;
+            let seconds = u32::from_yaml(&key_of("window_seconds"), seconds, rate_limit::WINDOW)?;
             (requests, seconds)
         }
         _ => return Err(invalid(key, "must have 'requests' and one 'window'".into())),
     };
     Ok(RateLimitRule {
-        requests: u32::from_yaml(&at("requests"), requests, rate_limit::REQUESTS)?,
+        requests: u32::from_yaml(&key_of("requests"), requests, rate_limit::REQUESTS)?,
         window_seconds,
     })
 }

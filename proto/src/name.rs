@@ -26,8 +26,8 @@ pub struct NameError {
 }
 
 fn quoted(text: &str) -> String {
-    const SHOWN: usize = 80;
-    let mut shown: String = text.chars().take(SHOWN).collect();
+    const CHARS_MAX: usize = 80;
+    let mut shown: String = text.chars().take(CHARS_MAX).collect();
     if shown.len() < text.len() {
         shown.push('…');
     }
@@ -132,10 +132,10 @@ impl FunctionName {
 
 fn check_namespace(text: &str) -> Result<(), String> {
     let bytes = text.as_bytes();
-    let plain = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-    let inner = bytes.iter().all(|b| plain(b) || *b == b'-');
-    let ends = bytes.first().is_some_and(plain) && bytes.last().is_some_and(plain);
-    if (2..=40).contains(&bytes.len()) && inner && ends {
+    let is_alphanumeric = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
+    let has_valid_bytes = bytes.iter().all(|b| is_alphanumeric(b) || *b == b'-');
+    let has_valid_ends = bytes.first().is_some_and(is_alphanumeric) && bytes.last().is_some_and(is_alphanumeric);
+    if (2..=40).contains(&bytes.len()) && has_valid_bytes && has_valid_ends {
         return Ok(());
     }
     Err("it must be 2 to 40 lower-case letters, digits or hyphens, and neither start nor end with a hyphen".into())
@@ -153,10 +153,10 @@ fn check_function(text: &str) -> Result<(), String> {
         ));
     }
     let mut chars = text.chars();
-    let first = chars
+    let has_valid_start = chars
         .next()
         .is_some_and(|c| c.is_ascii_alphanumeric() || c == '_');
-    if !first || !chars.all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_') {
+    if !has_valid_start || !chars.all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_') {
         return Err(
             "it must have only letters, digits, hyphens and underscores, and not start with a hyphen"
                 .into(),
@@ -178,10 +178,10 @@ fn check_secret(text: &str) -> Result<(), String> {
         ));
     }
     let mut chars = text.chars();
-    let first = chars
+    let has_valid_start = chars
         .next()
         .is_some_and(|c| c.is_ascii_alphabetic() || c == '_');
-    if !first || !chars.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-')) {
+    if !has_valid_start || !chars.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-')) {
         return Err("it must start with a letter or underscore and contain only letters, digits, '_', '.' or '-'".into());
     }
     Ok(())

@@ -137,8 +137,8 @@ impl Limit {
             }
             false => (text, 1),
         };
-        let digits = amount.find(|c: char| !c.is_ascii_digit());
-        let (number, unit) = amount.split_at(digits.unwrap_or(amount.len()));
+        let digits_end = amount.find(|c: char| !c.is_ascii_digit());
+        let (number, unit) = amount.split_at(digits_end.unwrap_or(amount.len()));
         let number: u64 = number.parse().ok()?;
         let amount = number.checked_mul(size(self.units(), unit)?)?;
         (1..=AMOUNT_MAX).contains(&amount).then_some(Quota {

@@ -474,7 +474,7 @@ mod tests {
             assert_eq!(SqlRules::known_by(version), rules, "{version}");
         }
         // New rules need a new release number, from which other nodes tell which rules this node knows.
-        let own = SqlRules::known_by(env!("CARGO_PKG_VERSION"));
-        assert_eq!(own, SqlRules::NEWEST);
+        let current = SqlRules::known_by(env!("CARGO_PKG_VERSION"));
+        assert_eq!(current, SqlRules::NEWEST);
     }
 }

@@ -31,21 +31,21 @@ pub fn decode_as<'a>(
     bytes: &'a [u8],
     fallback: &'static Encoding,
 ) -> Result<Cow<'a, str>, DecodeError> {
-    let (encoding, mark) = match (Encoding::for_bom(bytes), bytes) {
+    let (encoding, bom_bytes) = match (Encoding::for_bom(bytes), bytes) {
         (Some(marked), _) => marked,
         // A NUL in the first two bytes only occurs in UTF-16 without a byte-order mark.
         (None, [0, 1..=255, ..]) => (UTF_16BE, 0),
         (None, [1..=255, 0, ..]) => (UTF_16LE, 0),
         (None, _) => (fallback, 0),
     };
-    let rest = bytes.get(mark..).unwrap_or_default();
+    let rest = bytes.get(bom_bytes..).unwrap_or_default();
     if let Some(text) = encoding.decode_without_bom_handling_and_without_replacement(rest) {
         return Ok(text);
     }
     if encoding != UTF_8 {
         return Err(DecodeError::InvalidEncoding(encoding.name()));
     }
-    let at = mark + Encoding::utf8_valid_up_to(rest);
+    let at = bom_bytes + Encoding::utf8_valid_up_to(rest);
     let before = bytes.get(..at).unwrap_or_default();
     let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
     Err(DecodeError::NotUtf8 { line, at })
@@ -53,11 +53,11 @@ pub fn decode_as<'a>(
 
 /// Decodes bytes without copying them if they are UTF-8 without a mark.
 pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, DecodeError> {
-    let changed = match decode_as(&bytes, fallback)? {
+    let converted = match decode_as(&bytes, fallback)? {
         Cow::Borrowed(text) if text.len() == bytes.len() => None,
         text => Some(text.into_owned()),
     };
-    match changed {
+    match converted {
         Some(text) => Ok(text),
         None => String::from_utf8(bytes).map_err(|_| DecodeError::InvalidEncoding(UTF_8.name())),
     }

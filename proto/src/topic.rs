@@ -40,9 +40,9 @@ enum Part {
     Character(char),
     /// `?`
     One,
-    /// `*`, or `**` if `crosses` is set. Only `**` matches `:`.
+    /// `*`, or `**` if `matches_colon` is set. Only `**` matches `:`.
     Run {
-        crosses: bool,
+        matches_colon: bool,
     },
     Set {
         negated: bool,
@@ -54,9 +54,9 @@ impl Part {
     /// Whether it matches this character.
     fn accepts(&self, c: char) -> bool {
         match self {
-            Self::Character(own) => *own == c,
+            Self::Character(literal) => *literal == c,
             Self::One => c != ':',
-            Self::Run { crosses } => *crosses || c != ':',
+            Self::Run { matches_colon } => *matches_colon || c != ':',
             Self::Set { negated, ranges } => {
                 let inside = ranges.iter().any(|(low, high)| (*low..=*high).contains(&c));
                 match negated {
@@ -99,32 +99,32 @@ impl TopicPattern {
         if self.parts.is_empty() {
             return self.text == topic;
         }
-        // `at[n]` is true if the first n parts can match the characters read so far.
-        let mut at = vec![false; self.parts.len() + 1];
-        at[0] = true;
-        self.skip_runs(&mut at);
+        // `reachable[n]` is true if the first n parts can match the characters read so far.
+        let mut reachable = vec![false; self.parts.len() + 1];
+        reachable[0] = true;
+        self.skip_runs(&mut reachable);
         for c in topic.chars().take(TOPIC_MAX_BYTES) {
-            let mut next = vec![false; at.len()];
+            let mut next = vec![false; reachable.len()];
             for (n, part) in self.parts.iter().enumerate() {
-                if at[n] && part.accepts(c) {
-                    let stays = matches!(part, Part::Run { .. });
-                    next[if stays { n } else { n + 1 }] = true;
+                if reachable[n] && part.accepts(c) {
+                    let can_repeat = matches!(part, Part::Run { .. });
+                    next[if can_repeat { n } else { n + 1 }] = true;
                 }
             }
             if !next.contains(&true) {
                 return false;
             }
             self.skip_runs(&mut next);
-            at = next;
+            reachable = next;
         }
-        at[self.parts.len()]
+        reachable[self.parts.len()]
     }
 
     /// Also marks the position after each reachable `*` or `**`, since these may match the empty string.
-    fn skip_runs(&self, at: &mut [bool]) {
+    fn skip_runs(&self, reachable: &mut [bool]) {
         for (n, part) in self.parts.iter().enumerate() {
-            if at[n] && matches!(part, Part::Run { .. }) {
-                at[n + 1] = true;
+            if reachable[n] && matches!(part, Part::Run { .. }) {
+                reachable[n + 1] = true;
             }
         }
     }
@@ -136,7 +136,7 @@ fn parts(text: &str) -> Result<Vec<Part>, String> {
     while let Some(c) = rest.next() {
         parts.push(match c {
             '*' => Part::Run {
-                crosses: rest.next_if_eq(&'*').is_some(),
+                matches_colon: rest.next_if_eq(&'*').is_some(),
             },
             '?' => Part::One,
             '[' => set(&mut rest)?,
@@ -147,11 +147,11 @@ fn parts(text: &str) -> Result<Vec<Part>, String> {
 }
 
 fn set(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Part, String> {
-    let open = || "a '[' in a topic starts a character class, which must end with ']'".to_owned();
+    let unclosed_error = || "a '[' in a topic starts a character class, which must end with ']'".to_owned();
     let negated = rest.next_if_eq(&'!').is_some();
     let mut ranges = Vec::new();
     loop {
-        let low = match rest.next().ok_or_else(open)? {
+        let low = match rest.next().ok_or_else(unclosed_error)? {
             ']' if !ranges.is_empty() => return Ok(Part::Set { negated, ranges }),
             low => low,
         };
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn wildcards_match_as_documented() {
-        for (pattern, yes, no) in [
+        for (pattern, matching, other) in [
             ("calls:invite", "calls:invite", "calls:invites"),
             ("calls:*", "calls:invite", "calls:invite:now"),
             ("calls:**", "calls:invite:now", "call:invite"),
@@ -215,8 +215,8 @@ mod tests {
             ("[]-]", "]", "a"),
             ("*a*b", "xaab", "xba"),
         ] {
-            assert!(matches(pattern, yes), "{pattern} {yes}");
-            assert!(no.is_empty() || !matches(pattern, no), "{pattern} {no}");
+            assert!(matches(pattern, matching), "{pattern} {matching}");
+            assert!(other.is_empty() || !matches(pattern, other), "{pattern} {other}");
         }
         for wrong in ["", "[", "a[bc", "[]", "[!]", "[z-a]", &"*".repeat(257)] {
             assert!(TopicPattern::parse(wrong).is_err(), "{wrong}");
@@ -228,10 +228,10 @@ mod tests {
         let Some((part, after)) = parts.split_first() else {
             return topic.is_empty();
         };
-        let one = topic.first().is_some_and(|c| part.accepts(*c));
+        let accepts_first = topic.first().is_some_and(|c| part.accepts(*c));
         match part {
-            Part::Run { .. } => naive(after, topic) || (one && naive(parts, &topic[1..])),
-            _ => one && naive(after, &topic[1..]),
+            Part::Run { .. } => naive(after, topic) || (accepts_first && naive(parts, &topic[1..])),
+            _ => accepts_first && naive(after, &topic[1..]),
         }
     }
 

@@ -52,13 +52,13 @@ impl TraceParent {
         let mut part = |digits| hexadecimal(parts.next()?, digits);
         let (version, trace_id, parent_id, flags) = (part(2)?, part(32)?, part(16)?, part(2)?);
         // Later versions may add fields, version 00 has none.
-        let ends = version != 0 || parts.next().is_none();
+        let has_valid_end = version != 0 || parts.next().is_none();
         let parent = Self {
             trace_id,
             parent_id: parent_id.try_into().ok()?,
             flags: flags.try_into().ok()?,
         };
-        (version != 0xff && ends && trace_id != 0 && parent_id != 0).then_some(parent)
+        (version != 0xff && has_valid_end && trace_id != 0 && parent_id != 0).then_some(parent)
     }
 
     /// The part of the trace id that request ids contain: see [`crate::RequestId::trace`].
@@ -87,8 +87,8 @@ fn low_60_bits(trace_id: u128) -> u64 {
 /// Parses a lower-case hexadecimal number of exactly `digits` digits.
 fn hexadecimal(text: &str, digits: usize) -> Option<u128> {
     let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    let fits = text.len() == digits && text.bytes().all(is_digit);
-    u128::from_str_radix(text, 16).ok().filter(|_| fits)
+    let is_valid = text.len() == digits && text.bytes().all(is_digit);
+    u128::from_str_radix(text, 16).ok().filter(|_| is_valid)
 }
 
 #[cfg(test)]

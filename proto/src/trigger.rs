@@ -43,8 +43,8 @@ impl TriggerSource {
         };
         let fields: Vec<&str> = cron.split_whitespace().rev().collect();
         let restricts = |field: Option<&&str>| field.is_some_and(|f| !f.starts_with(['*', '?']));
-        let both = fields.len() >= 5 && restricts(fields.first()) && restricts(fields.get(2));
-        both.then_some(
+        let restricts_both_days = fields.len() >= 5 && restricts(fields.first()) && restricts(fields.get(2));
+        restricts_both_days.then_some(
             "the schedule runs only on days that match both the day of the month and the day of the week; \
              in crontab one of them is enough. To get that behaviour, add two triggers",
         )
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn schedules_that_mean_something_else_in_crontab_have_a_note() {
-        for (cron, noted) in [
+        for (cron, has_note) in [
             ("0 0 13 * FRI", true),
             ("0 0 0 13 * 5", true),
             ("CRON_TZ=Europe/Berlin 0 0 1-7 * MON", true),
@@ -101,7 +101,7 @@ mod tests {
             ("@daily", false),
         ] {
             let source = TriggerSource::Schedule(cron.into());
-            assert_eq!(source.note().is_some(), noted, "{cron}");
+            assert_eq!(source.note().is_some(), has_note, "{cron}");
         }
     }
 

@@ -59,8 +59,8 @@ pub fn read_mapping(text: &str) -> Result<Mapping, String> {
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
     };
     let kinds: Value = from_str_with_options(text, options).map_err(|e| user_message(&e))?;
-    let read = with_deserializer_from_str(text, |file| AsWritten(&kinds).deserialize(file));
-    match read.map_err(|e| user_message(&e))? {
+    let parsed = with_deserializer_from_str(text, |deserializer| AsWritten(&kinds).deserialize(deserializer));
+    match parsed.map_err(|e| user_message(&e))? {
         Yaml::Nothing => Ok(Mapping::new()),
         Yaml::Mapping(mapping) => Ok(mapping),
         other => Err(format!(
@@ -82,13 +82,13 @@ struct AsWritten<'a>(&'a Value);
 impl<'de> DeserializeSeed<'de> for AsWritten<'_> {
     type Value = Yaml;
 
-    fn deserialize<D: Deserializer<'de>>(self, file: D) -> Result<Yaml, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Yaml, D::Error> {
         match self.0 {
-            Value::Null => IgnoredAny::deserialize(file).map(|_| Yaml::Nothing),
-            Value::Array(_) => file.deserialize_seq(self),
-            Value::Object(_) => file.deserialize_map(self),
+            Value::Null => IgnoredAny::deserialize(deserializer).map(|_| Yaml::Nothing),
+            Value::Array(_) => deserializer.deserialize_seq(self),
+            Value::Object(_) => deserializer.deserialize_map(self),
             Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-                String::deserialize(file).map(Yaml::Text)
+                String::deserialize(deserializer).map(Yaml::Text)
             }
         }
     }
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn lists_mappings_anchors_and_aliases_are_parsed() {
-        let read = read_mapping(
+        let parsed = read_mapping(
             "base: &base {NO: 01, 1.10: [1.10, ~, {no: off}]}\nsame: *base\nmore:\n  <<: *base\n  NO: 02\n",
         )
         .unwrap();
@@ -213,9 +213,9 @@ mod tests {
                 .into(),
             )
         };
-        assert_eq!(read["base"], mapping("01"));
-        assert_eq!(read["same"], mapping("01"));
-        assert_eq!(read["more"], mapping("02"));
+        assert_eq!(parsed["base"], mapping("01"));
+        assert_eq!(parsed["same"], mapping("01"));
+        assert_eq!(parsed["more"], mapping("02"));
     }
 
     #[test]

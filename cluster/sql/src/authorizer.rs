@@ -125,10 +125,10 @@ pub(super) fn decide(
     }
     check_reserved_names(action)?;
     // `CREATE TABLE temp.t` is reported as CREATE TABLE. ALTER also visits the temporary schema.
-    let temporary = context
+    let is_temporary = context
         .database_name
         .is_some_and(|name| name.eq_ignore_ascii_case("temp"));
-    if temporary && word != FirstWord::Alter && !is_reading(action) {
+    if is_temporary && word != FirstWord::Alter && !is_reading(action) {
         return Err(TEMPORARY.into());
     }
     match *action {
@@ -262,7 +262,7 @@ fn is_reading(action: &AuthAction<'_>) -> bool {
 /// Whether a name has the prefix of the platform's tables.
 fn is_reserved(name: &str) -> bool {
     name.get(..7)
-        .is_some_and(|begin| begin.eq_ignore_ascii_case("_orama_"))
+        .is_some_and(|prefix| prefix.eq_ignore_ascii_case("_orama_"))
 }
 
 /// Rejects any action that names a platform table.
@@ -304,11 +304,11 @@ fn check_reserved_names(action: &AuthAction<'_>) -> Result<(), String> {
         _ => return Ok(()),
     };
     // ANALYZE and REINDEX without a name visit all tables. That is harmless for the one-row state table.
-    let all = matches!(
+    let visits_all_tables = matches!(
         action,
         AuthAction::Analyze { .. } | AuthAction::Reindex { .. }
     );
-    if !all && names.into_iter().any(is_reserved) {
+    if !visits_all_tables && names.into_iter().any(is_reserved) {
         return Err("names that begin with _orama_ are reserved".into());
     }
     Ok(())
@@ -338,7 +338,7 @@ fn check_read(table: &str) -> Result<bool, String> {
 fn is_statistics(table: &str) -> bool {
     table
         .get(..11)
-        .is_some_and(|begin| begin.eq_ignore_ascii_case("sqlite_stat"))
+        .is_some_and(|prefix| prefix.eq_ignore_ascii_case("sqlite_stat"))
 }
 
 fn check_write(table: &str, word: FirstWord) -> Result<bool, String> {

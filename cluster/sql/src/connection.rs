@@ -167,10 +167,10 @@ impl Connection {
                 .map_err(|why| Failure::Statement(SqlError::invalid(why)))?;
             self.forget_views()?;
         }
-        let literal = self.check_expansion(sql)?;
+        let literal_bytes = self.check_expansion(sql)?;
         self.denied.set(None);
         self.shared.prepare(word);
-        self.shared.record_value_size(literal);
+        self.shared.record_value_size(literal_bytes);
         let _tenant = self.shared.mode(self.tenant);
         let statement = self.conn.prepare_cached(sql);
         self.shared.prepared();
@@ -235,8 +235,8 @@ impl Connection {
         }
         let _open = self.shared.mode(Mode::Open);
         let sql = self.text("SELECT EXISTS (SELECT 1 FROM pragma_index_info(?1))");
-        let mut found = self.conn.prepare_cached(&sql)?;
-        found.query_row([name], |row| row.get(0))
+        let mut statement = self.conn.prepare_cached(&sql)?;
+        statement.query_row([name], |row| row.get(0))
     }
     /// Reloads the schema before an ALTER, which visits all views. A connection that has already resolved a view's
     /// columns would otherwise need fewer steps and less memory.
@@ -308,12 +308,12 @@ impl Connection {
         &self,
         sql: &str,
         statement: &rusqlite::Statement<'_>,
-        begun: Instant,
+        started_at: Instant,
     ) {
-        let scanned = statement.reset_status(StatementStatus::FullscanStep);
+        let scanned_rows = statement.reset_status(StatementStatus::FullscanStep);
         if self.records_timings.get() {
-            let scanned = u64::try_from(scanned).unwrap_or(0);
-            let timings = StatementTiming::new(sql, begun.elapsed(), scanned);
+            let scanned_rows = u64::try_from(scanned_rows).unwrap_or(0);
+            let timings = StatementTiming::new(sql, started_at.elapsed(), scanned_rows);
             self.timings.borrow_mut().push(timings);
         }
     }

@@ -140,9 +140,9 @@ impl Dump {
         conn.busy_timeout(std::time::Duration::from_secs(5))?;
         // The whole dump reads one snapshot.
         conn.execute_batch("BEGIN")?;
-        let found = conn.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
-        match found {
-            Ok(found) if found == "ok" => {}
+        let check_result = conn.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
+        match check_result {
+            Ok(check_result) if check_result == "ok" => {}
             Ok(damage) => return Err(DumpError::File(format!("the file is damaged: {damage}"))),
             // A generated column failed for some row. SQLite checks pages before rows, so the pages are intact.
             Err(rusqlite::Error::SqliteFailure(error, _))
@@ -153,7 +153,7 @@ impl Dump {
         Ok(Self { conn, schema })
     }
 
-    /// Passes the statements to `take` in execution order: tables (parents first), indexes, rows, full-text tables,
+    /// Passes the statements to `emit` in execution order: tables (parents first), indexes, rows, full-text tables,
     /// AUTOINCREMENT counters, views, triggers and header fields. Indexes precede rows, because sorting a large table's
     /// keys at once would exceed a transaction's limits.
     ///
@@ -163,48 +163,48 @@ impl Dump {
     /// A row that is too long for a statement is inserted in chunks through a helper table.
     ///
     /// # Errors
-    /// Stops at the first error from the file or from `take`.
+    /// Stops at the first error from the file or from `emit`.
     pub fn each<E: From<DumpError>>(
         &self,
-        mut take: impl FnMut(DumpStatement) -> Result<(), E>,
+        mut emit: impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
         let schema = &self.schema;
         for table in &schema.tables {
-            take(plain(table.sql.clone()))?;
+            emit(plain(table.sql.clone()))?;
         }
         for sql in &schema.indexes {
-            take(plain(sql.clone()))?;
+            emit(plain(sql.clone()))?;
         }
         let mut chunks = ChunkTable::new(&schema.names);
         for table in &schema.tables {
-            self.rows(table, "", &mut chunks, &mut take)?;
+            self.rows(table, "", &mut chunks, &mut emit)?;
         }
         for table in &schema.search_tables {
-            self.search_table(table, &mut chunks, &mut take)?;
+            self.search_table(table, &mut chunks, &mut emit)?;
         }
         for sql in &schema.shadow_indexes {
-            take(plain(sql.clone()))?;
+            emit(plain(sql.clone()))?;
         }
-        chunks.end(&mut take)?;
+        chunks.end(&mut emit)?;
         for table in schema.tables.iter().filter(|table| table.autoincrement) {
             // Clear the counter first, because inserting the rows has set it to the largest rowid.
-            take(DumpStatement {
+            emit(DumpStatement {
                 sql: "DELETE FROM sqlite_sequence WHERE name = ?".to_owned(),
                 args: vec![SqlValue::Text(table.name.clone())],
             })?;
             if let Some(counter) = &table.counter {
-                take(DumpStatement {
+                emit(DumpStatement {
                     sql: "INSERT INTO sqlite_sequence(name, seq) VALUES(?, ?)".to_owned(),
                     args: vec![SqlValue::Text(table.name.clone()), counter.clone()],
                 })?;
             }
         }
         for sql in schema.views.iter().chain(&schema.triggers) {
-            take(plain(sql.clone()))?;
+            emit(plain(sql.clone()))?;
         }
         for (pragma, number) in &schema.numbers {
             if *number != 0 {
-                take(plain(format!("PRAGMA {pragma}={number}")))?;
+                emit(plain(format!("PRAGMA {pragma}={number}")))?;
             }
         }
         Ok(())
@@ -215,16 +215,16 @@ impl Dump {
         table: &Table,
         filter: &str,
         chunks: &mut ChunkTable,
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+        emit: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
-        let file = |e: rusqlite::Error| DumpError::from(e);
+        let dump_error = |e: rusqlite::Error| DumpError::from(e);
         let (select, insert) = row::statements(table);
         let select = format!("{select} {filter}");
-        let mut statement = self.conn.prepare(&select).map_err(file)?;
+        let mut statement = self.conn.prepare(&select).map_err(dump_error)?;
         let columns = statement.column_count();
         let mut rows = statement.raw_query();
-        while let Some(row) = rows.next().map_err(file)? {
-            chunks.insert(&table.name, &insert, row::cells(row, columns)?, take)?;
+        while let Some(row) = rows.next().map_err(dump_error)? {
+            chunks.insert(&table.name, &insert, row::cells(row, columns)?, emit)?;
         }
         Ok(())
     }

@@ -14,13 +14,13 @@ pub(super) fn chain(
     transaction: &SqlTransaction,
     outcome: &SqlOutcome,
 ) -> u128 {
-    let mut all = Vec::with_capacity(96);
-    all.extend_from_slice(&hash.to_le_bytes());
-    all.extend_from_slice(&index.to_le_bytes());
-    all.extend_from_slice(&effects.to_le_bytes());
+    let mut buffer = Vec::with_capacity(96);
+    buffer.extend_from_slice(&hash.to_le_bytes());
+    buffer.extend_from_slice(&index.to_le_bytes());
+    buffer.extend_from_slice(&effects.to_le_bytes());
     let done = match outcome {
         SqlOutcome::Committed(done) => {
-            all.push(b'c');
+            buffer.push(b'c');
             done
         }
         SqlOutcome::RolledBack {
@@ -29,36 +29,36 @@ pub(super) fn chain(
             before,
         } => {
             // The message is not hashed, because its wording may change between versions.
-            all.push(b'r');
-            all.extend_from_slice(&failed.to_le_bytes());
-            all.extend_from_slice(error.code.as_str().as_bytes());
+            buffer.push(b'r');
+            buffer.extend_from_slice(&failed.to_le_bytes());
+            buffer.extend_from_slice(error.code.as_str().as_bytes());
             before
         }
     };
     for (op, done) in transaction.ops.iter().zip(done) {
-        all.extend_from_slice(&xxh3_64(op.sql.as_bytes()).to_le_bytes());
-        op_done(&mut all, done);
+        buffer.extend_from_slice(&xxh3_64(op.sql.as_bytes()).to_le_bytes());
+        op_done(&mut buffer, done);
     }
-    xxh3_128(&all)
+    xxh3_128(&buffer)
 }
 
-fn op_done(all: &mut Vec<u8>, done: &OpDone) {
-    all.push(match done.kind {
+fn op_done(buffer: &mut Vec<u8>, done: &OpDone) {
+    buffer.push(match done.kind {
         OpKind::Exec => b'e',
         OpKind::Query => b'q',
         OpKind::Own => b'o',
     });
-    all.extend_from_slice(&done.rows_affected.to_le_bytes());
-    all.extend_from_slice(&done.last_insert_id.to_le_bytes());
+    buffer.extend_from_slice(&done.rows_affected.to_le_bytes());
+    buffer.extend_from_slice(&done.last_insert_id.to_le_bytes());
     match &done.rows {
-        None => all.push(b'-'),
+        None => buffer.push(b'-'),
         Some(rows) => {
-            all.push(b'+');
-            all.extend_from_slice(&rows.count.to_le_bytes());
+            buffer.push(b'+');
+            buffer.extend_from_slice(&rows.count.to_le_bytes());
             for column in &rows.columns {
-                all.extend_from_slice(&xxh3_64(column.as_bytes()).to_le_bytes());
+                buffer.extend_from_slice(&xxh3_64(column.as_bytes()).to_le_bytes());
             }
-            all.extend_from_slice(&xxh3_128(&rows.json).to_le_bytes());
+            buffer.extend_from_slice(&xxh3_128(&rows.json).to_le_bytes());
         }
     }
 }

@@ -42,9 +42,9 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
         let conn = rusqlite::Connection::open(path)?;
         conn.pragma_update(None, "journal_mode", "DELETE")?;
         // Dropping the tables also drops their indexes and triggers.
-        let ours = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name LIKE '\\_orama\\_%' ESCAPE '\\'";
+        let platform_tables_sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name LIKE '\\_orama\\_%' ESCAPE '\\'";
         let names = conn
-            .prepare(ours)?
+            .prepare(platform_tables_sql)?
             .query_map([], |row| row.get::<_, String>(0))?
             .collect::<Result<Vec<_>, _>>()?;
         let drop = |name: &String| format!("DROP TABLE \"{name}\";");
@@ -52,8 +52,8 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
         // Compact the file, because free pages still contain deleted rows, including the platform's.
         write_compact(path, &compact)
     };
-    let made = strip().map_err(io::Error::other);
-    made.and_then(|()| std::fs::rename(&compact, path))
+    let result = strip().map_err(io::Error::other);
+    result.and_then(|()| std::fs::rename(&compact, path))
         .inspect_err(|_| drop(std::fs::remove_file(&compact)))?;
     Ok(std::fs::metadata(path)?.len())
 }
@@ -76,14 +76,14 @@ mod tests {
     fn empty_file_equals_a_file_created_by_sqlite() {
         super::super::raw::register().unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let (own, made) = (dir.path().join("own.db"), dir.path().join("made.db"));
-        std::fs::write(&own, empty_file()).unwrap();
-        let conn = rusqlite::Connection::open(&made).unwrap();
+        let (empty_path, reference) = (dir.path().join("own.db"), dir.path().join("made.db"));
+        std::fs::write(&empty_path, empty_file()).unwrap();
+        let conn = rusqlite::Connection::open(&reference).unwrap();
         conn.pragma_update(None, "user_version", 0).unwrap();
         drop(conn);
-        let made = std::fs::read(&made).unwrap();
-        assert!(empty_file() == made, "{made:?}");
-        let conn = rusqlite::Connection::open(&own).unwrap();
+        let reference = std::fs::read(&reference).unwrap();
+        assert!(empty_file() == reference, "{reference:?}");
+        let conn = rusqlite::Connection::open(&empty_path).unwrap();
         let check = |conn: &rusqlite::Connection| -> String {
             conn.query_row("PRAGMA integrity_check", [], |row| row.get(0))
                 .unwrap()

@@ -11,54 +11,54 @@ use std::cell::Cell;
 pub(super) const BYTES_PER_STEP: u64 = 64;
 
 thread_local! {
-    static WORK: Cell<u64> = const { Cell::new(0) };
-    static LEFT: Cell<u64> = const { Cell::new(0) };
+    static WORK_BYTES: Cell<u64> = const { Cell::new(0) };
+    static STEPS_LEFT: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Records work on this many bytes, such as a function's input or an allocation that SQLite fills.
 pub(super) fn work(bytes: usize) {
-    WORK.set(WORK.get().saturating_add(bytes as u64));
+    WORK_BYTES.set(WORK_BYTES.get().saturating_add(bytes as u64));
 }
 
 /// Converts the recorded work to steps, and keeps the remainder.
 pub(super) fn take_steps() -> u64 {
-    let bytes = WORK.get();
-    WORK.set(bytes % BYTES_PER_STEP);
+    let bytes = WORK_BYTES.get();
+    WORK_BYTES.set(bytes % BYTES_PER_STEP);
     bytes / BYTES_PER_STEP
 }
 
 /// The recorded work in steps.
 pub(super) fn noted_steps() -> u64 {
-    WORK.get() / BYTES_PER_STEP
+    WORK_BYTES.get() / BYTES_PER_STEP
 }
 
 /// Discards the recorded work before a statement runs. Work during compilation depends on the statement cache.
 pub(super) fn reset() {
-    WORK.set(0);
+    WORK_BYTES.set(0);
 }
 
 /// Starts an entry with this many steps.
 pub(super) fn begin(steps: u64) {
     reset();
-    LEFT.set(steps);
+    STEPS_LEFT.set(steps);
 }
 
 /// Charges these steps and the recorded work. Returns whether the entry is within its budget.
 pub(super) fn charge(steps: u64) -> bool {
-    let left = LEFT.get().checked_sub(steps.saturating_add(take_steps()));
-    LEFT.set(left.unwrap_or(0));
+    let left = STEPS_LEFT.get().checked_sub(steps.saturating_add(take_steps()));
+    STEPS_LEFT.set(left.unwrap_or(0));
     left.is_some()
 }
 
 /// Whether the recorded work exceeds the remaining budget.
 pub(super) fn overdrawn() -> bool {
-    noted_steps() > LEFT.get()
+    noted_steps() > STEPS_LEFT.get()
 }
 
 /// The entry's remaining steps.
 #[cfg(test)]
 pub(super) fn left() -> u64 {
-    LEFT.get()
+    STEPS_LEFT.get()
 }
 
 #[cfg(test)]

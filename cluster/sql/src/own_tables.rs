@@ -332,7 +332,7 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
 
 /// Whether a schema object with a reserved name belongs to the platform.
 pub(super) fn is_platform_object(name: &str, text: Option<&str>) -> bool {
-    let all = SETS.iter().flat_map(|(_, set)| set.tables);
-    let mut all = all.chain([&crate::restore::COUNTERS_ANCHOR]);
-    all.any(|(known, definition)| *known == name && text == Some(definition))
+    let objects = SETS.iter().flat_map(|(_, set)| set.tables);
+    let mut objects = objects.chain([&crate::restore::COUNTERS_ANCHOR]);
+    objects.any(|(known, definition)| *known == name && text == Some(definition))
 }

@@ -114,29 +114,29 @@ impl PlatformRows {
         Ok(Self(Connection::open_with_flags(path, flags)?))
     }
 
-    /// Passes the rows to `take`, in an order in which they can be restored.
+    /// Passes the rows to `emit`, in an order in which they can be restored.
     ///
     /// # Errors
-    /// Stops at the first error from the file or from `take`.
+    /// Stops at the first error from the file or from `emit`.
     pub fn each<E: From<DumpError>>(
         &self,
-        mut take: impl FnMut(PlatformRow) -> Result<(), E>,
+        mut emit: impl FnMut(PlatformRow) -> Result<(), E>,
     ) -> Result<(), E> {
-        let file = |error: rusqlite::Error| DumpError::from(error);
+        let dump_error = |error: rusqlite::Error| DumpError::from(error);
         for backup in &BACKUP_TABLES {
             // A database that never had an event has no such tables.
-            if !self.0.table_exists(None, backup.table).map_err(file)? {
+            if !self.0.table_exists(None, backup.table).map_err(dump_error)? {
                 continue;
             }
-            let mut statement = self.0.prepare(backup.read).map_err(file)?;
+            let mut statement = self.0.prepare(backup.read).map_err(dump_error)?;
             let columns = statement.column_count();
             let mut rows = statement.raw_query();
-            while let Some(row) = rows.next().map_err(file)? {
+            while let Some(row) = rows.next().map_err(dump_error)? {
                 let values = (0..columns).map(|column| row.get_ref(column).map(value));
                 let values: Result<Vec<SqlValue>, rusqlite::Error> = values.collect();
-                take(PlatformRow {
+                emit(PlatformRow {
                     table: backup.table.to_owned(),
-                    values: values.map_err(file)?,
+                    values: values.map_err(dump_error)?,
                 })?;
             }
         }
@@ -224,18 +224,18 @@ mod tests {
             .query_row("SELECT waiting FROM _orama_queue", [], |row| row.get(0))
             .unwrap();
         assert_eq!(waiting, 1);
-        let used = || -> (i64, i64) {
+        let usage = || -> (i64, i64) {
             let sql = "SELECT timers, bytes FROM _orama_dispatch";
             conn.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
                 .unwrap()
         };
-        assert_eq!(used(), (1, 5 * 128 + 20));
+        assert_eq!(usage(), (1, 5 * 128 + 20));
         conn.execute_batch(
             "UPDATE _orama_steps SET output = '12'; UPDATE _orama_runs SET error = NULL;
             DELETE FROM _orama_runs; DELETE FROM _orama_timers; DELETE FROM _orama_invocation_ids",
         )
         .unwrap();
-        assert_eq!(used(), (0, 0));
+        assert_eq!(usage(), (0, 0));
     }
 
     #[test]

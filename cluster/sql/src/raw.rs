@@ -80,9 +80,9 @@ include!("../sqlite_options.rs");
 /// Checks that the linked SQLite is the build from build.rs. Another build might accept or plan statements differently
 /// from the other replicas.
 fn check_linked_sqlite() -> Result<(), EngineFault> {
-    let mismatch = |what: String| {
+    let mismatch = |detail: String| {
         EngineFault::Io(format!(
-            "this binary was linked with a different SQLite than the bundled one: {what}"
+            "this binary was linked with a different SQLite than the bundled one: {detail}"
         ))
     };
     let version = rusqlite::version();
@@ -130,16 +130,16 @@ pub(super) fn set_last_insert_rowid(conn: &Connection, rowid: i64) {
 
 /// Whether foreign keys are violated that would be checked at the end of the transaction.
 pub(super) fn foreign_keys_violated(conn: &Connection) -> bool {
-    let (mut now, mut high) = (0, 0);
+    let (mut violations, mut high_water) = (0, 0);
     // SAFETY: the handle is open for as long as `conn` is borrowed; both integers outlive the call.
     let code = unsafe {
         ffi::sqlite3_db_status(
             conn.handle(),
             ffi::SQLITE_DBSTATUS_DEFERRED_FKS,
-            &raw mut now,
-            &raw mut high,
+            &raw mut violations,
+            &raw mut high_water,
             0,
         )
     };
-    code != ffi::SQLITE_OK || now != 0
+    code != ffi::SQLITE_OK || violations != 0
 }

@@ -69,8 +69,8 @@ impl Reader {
         let results = self.run_queries(queries, Caps { rows, bytes }, deadline, cancelled);
         self.conn.end_read();
         if !self.conn.is_autocommit() {
-            let ended = self.internal("COMMIT");
-            return results.and_then(|results| ended.map(|()| results));
+            let commit_result = self.internal("COMMIT");
+            return results.and_then(|results| commit_result.map(|()| results));
         }
         results
     }
@@ -127,13 +127,13 @@ impl Reader {
         let mut results = Vec::with_capacity(queries.len());
         let rows = caps.rows;
         let mut bytes_left = caps.bytes;
-        let mut ended_by = SqlCode::PayloadTooLarge;
+        let mut last_error_code = SqlCode::PayloadTooLarge;
         for query in queries {
             // Check the deadline between queries, because short queries finish before SQLite checks it.
             let result = if self.conn.is_autocommit() {
                 // SQLite rolled the transaction back when an earlier query ran out of memory.
                 Err(Failure::Statement(SqlError::new(
-                    ended_by,
+                    last_error_code,
                     "not run: an earlier query took more memory than a read may have, which ended the moment that all queries see",
                 )))
             } else if Instant::now() >= deadline || cancelled.load(Ordering::Relaxed) {
@@ -156,7 +156,7 @@ impl Reader {
                     Ok(rows)
                 }
                 Err(Failure::Statement(error)) => {
-                    ended_by = error.code;
+                    last_error_code = error.code;
                     Err(error)
                 }
                 Err(Failure::Fault(fault)) => return Err(fault),
@@ -182,17 +182,17 @@ impl Reader {
             ));
         }
         rows::bind(&self.conn, &mut statement, &query.args)?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let collect = || rows::collect(&mut statement, format, caps);
         let rows = self.conn.run_tenant(collect);
-        let took = begun.elapsed();
+        let elapsed = started_at.elapsed();
         if !query.own {
-            self.conn.add_timing(sql, &statement, begun);
+            self.conn.add_timing(sql, &statement, started_at);
         }
         let rows = rows.map_err(|e| self.conn.failure(e))?;
         self.conn.verify_statement()?;
         if !query.own {
-            self.conn.learn(sql, &statement, took);
+            self.conn.learn(sql, &statement, elapsed);
         }
         Ok(rows)
     }
@@ -229,9 +229,9 @@ pub fn query_file(
     let reader = Reader::open(path).map_err(internal_error)?;
     let (deadline, cancelled) = (Instant::now() + FILE_READ_MAX, Arc::default());
     reader.conn.begin_read(deadline, cancelled);
-    let done = reader.stream(query, take);
+    let result = reader.stream(query, take);
     reader.conn.end_read();
-    done.map_err(|failure| match failure {
+    result.map_err(|failure| match failure {
         Failure::Statement(error) => error,
         Failure::Fault(fault) => internal_error(fault),
     })

@@ -126,13 +126,13 @@ impl From<rusqlite::Error> for RestoreError {
             rusqlite::Error::SqlInputError { msg, .. } => msg.clone(),
             other => other.to_string(),
         };
-        let of_data = [
+        let data_error_codes = [
             ffi::SQLITE_ERROR,
             ffi::SQLITE_CONSTRAINT,
             ffi::SQLITE_MISMATCH,
             ffi::SQLITE_TOOBIG,
         ];
-        match of_data.contains(&(code & 0xff)) || code == ffi::SQLITE_CORRUPT_VTAB {
+        match data_error_codes.contains(&(code & 0xff)) || code == ffi::SQLITE_CORRUPT_VTAB {
             true => SqlError::invalid(format!("cannot restore: {message}")).into(),
             false => crate::databases::sqlite_fault(&error).into(),
         }

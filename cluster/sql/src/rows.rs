@@ -30,11 +30,11 @@ pub(super) fn bind(
     statement: &mut Statement<'_>,
     args: &[SqlValue],
 ) -> Result<(), Failure> {
-    let wanted = statement.parameter_count();
-    if wanted != args.len() {
+    let expected = statement.parameter_count();
+    if expected != args.len() {
         return Err(Failure::Statement(SqlError::invalid(format!(
             "the statement has {}, {} given",
-            pluralize(wanted, "parameter"),
+            pluralize(expected, "parameter"),
             match args.len() {
                 1 => "1 argument was".to_owned(),
                 n => format!("{n} arguments were"),
@@ -114,14 +114,14 @@ pub(super) fn collect(
             bytes = caps.bytes.saturating_sub(names_bytes(&result.columns));
             json::Encoder::new(format, &result.columns)
         });
-        let before = result.json.len();
-        if before > 1 {
+        let row_start = result.json.len();
+        if row_start > 1 {
             result.json.push(b',');
         }
         // Encode outside the memory limit: SQLite copies a text to add a NUL terminator, and rusqlite does not expect
         // that to fail. The result's size limit bounds these copies.
         if !raw::uncounted(|| encoder.row(row, &mut result.json, bytes))? {
-            result.json.truncate(before);
+            result.json.truncate(row_start);
             result.truncated = true;
             break;
         }
@@ -146,35 +146,35 @@ pub(super) fn stream(
     bytes: usize,
     mut take: impl FnMut(&Rows) -> bool,
 ) -> rusqlite::Result<()> {
-    let mut part = Rows::default();
+    let mut batch = Rows::default();
     let mut encoder = None;
     let mut rows = statement.raw_query();
     while let Some(row) = rows.next()? {
         let encoder = encoder.get_or_insert_with(|| {
-            part.columns = unique_column_names(row.as_ref());
-            json::Encoder::new(RowFormat::Objects, &part.columns)
+            batch.columns = unique_column_names(row.as_ref());
+            json::Encoder::new(RowFormat::Objects, &batch.columns)
         });
-        part.json.push(if part.count == 0 { b'[' } else { b',' });
-        raw::uncounted(|| encoder.row(row, &mut part.json, usize::MAX))?;
-        part.count += 1;
-        if part.json.len() >= bytes {
-            part.json.push(b']');
-            if !take(&part) {
+        batch.json.push(if batch.count == 0 { b'[' } else { b',' });
+        raw::uncounted(|| encoder.row(row, &mut batch.json, usize::MAX))?;
+        batch.count += 1;
+        if batch.json.len() >= bytes {
+            batch.json.push(b']');
+            if !take(&batch) {
                 return Ok(());
             }
-            part.count = 0;
-            part.json.clear();
+            batch.count = 0;
+            batch.json.clear();
         }
     }
     drop(rows);
     if encoder.is_none() {
-        part.columns = unique_column_names(statement);
+        batch.columns = unique_column_names(statement);
     }
-    if part.count == 0 {
-        part.json.push(b'[');
+    if batch.count == 0 {
+        batch.json.push(b'[');
     }
-    part.json.push(b']');
-    take(&part);
+    batch.json.push(b']');
+    take(&batch);
     Ok(())
 }
 
@@ -200,10 +200,10 @@ fn unique_column_names(statement: &Statement<'_>) -> Vec<String> {
         return names;
     }
     // Original names take precedence over generated names.
-    let mut taken: HashMap<String, usize> = HashMap::with_capacity(names.len());
+    let mut last_suffixes: HashMap<String, usize> = HashMap::with_capacity(names.len());
     let mut duplicates = Vec::new();
     for (at, name) in names.iter().enumerate() {
-        if taken.insert(name.clone(), 0).is_some() {
+        if last_suffixes.insert(name.clone(), 0).is_some() {
             duplicates.push(at);
         }
     }
@@ -211,16 +211,16 @@ fn unique_column_names(statement: &Statement<'_>) -> Vec<String> {
         let Some(name) = names.get_mut(at) else {
             continue;
         };
-        let mut number = taken.get(name).copied().unwrap_or(0);
+        let mut number = last_suffixes.get(name).copied().unwrap_or(0);
         let numbered = loop {
             number += 1;
             let numbered = format!("{name}:{number}");
-            if !taken.contains_key(&numbered) {
+            if !last_suffixes.contains_key(&numbered) {
                 break numbered;
             }
         };
-        taken.insert(name.clone(), number);
-        taken.insert(numbered.clone(), 0);
+        last_suffixes.insert(name.clone(), number);
+        last_suffixes.insert(numbered.clone(), 0);
         *name = numbered;
     }
     names

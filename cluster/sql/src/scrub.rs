@@ -33,53 +33,53 @@ pub(super) fn write_scrubbed(
     to: &Path,
 ) -> rusqlite::Result<Option<SqlError>> {
     write_compact(from, draft)?;
-    let failed = delete_traces(draft)?;
+    let merge_error = delete_traces(draft)?;
     write_compact(draft, to)?;
     // Delete the draft now to save space, because installing the result writes another copy to the write-ahead log.
     let _ = std::fs::remove_file(draft);
-    Ok(failed)
+    Ok(merge_error)
 }
 
 fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
-    let sql = Sqlite::open_with_flags_and_vfs(file, OpenFlags::SQLITE_OPEN_READ_WRITE, raw::VFS)?;
-    sql.pragma_update(None, "synchronous", "OFF")?;
+    let conn = Sqlite::open_with_flags_and_vfs(file, OpenFlags::SQLITE_OPEN_READ_WRITE, raw::VFS)?;
+    conn.pragma_update(None, "synchronous", "OFF")?;
     // A tenant's table may reference a shadow table, and its actions and triggers must not run here.
-    sql.pragma_update(None, "foreign_keys", "OFF")?;
+    conn.pragma_update(None, "foreign_keys", "OFF")?;
     // Invalidates the past copies of restores that are in progress.
-    sql.execute("UPDATE _orama_state SET version = version + 1", [])?;
-    let tables: Vec<String> = sql
+    conn.execute("UPDATE _orama_state SET version = version + 1", [])?;
+    let tables: Vec<String> = conn
         .prepare(TABLES)?
         .query_map([], |row| row.get(0))?
         .collect::<Result<_, _>>()?;
-    let mut failed = None;
+    let mut merge_error = None;
     for table in tables {
         let name = quote_identifier(&table);
         let statement = match table.as_str() {
             "sqlite_stat4" => "DELETE FROM sqlite_stat4".to_owned(),
             _ => format!("INSERT INTO {name}({name}) VALUES ('optimize')"),
         };
-        match sql.execute(&statement, []) {
+        match conn.execute(&statement, []) {
             Ok(_) => {}
             Err(error) if is_caused_by_data(&error) => {
                 let text =
                     format!("the full-text index {table} may still have deleted terms: {error}");
-                failed = Some(SqlError::new(SqlCode::InvalidArgument, text));
+                merge_error = Some(SqlError::new(SqlCode::InvalidArgument, text));
             }
             Err(error) => return Err(error),
         }
     }
-    Ok(failed)
+    Ok(merge_error)
 }
 
 /// Whether an error was caused by the tenant's data rather than this machine. Such errors must not stop the group.
 fn is_caused_by_data(error: &rusqlite::Error) -> bool {
     error.sqlite_error().is_none_or(|error| {
-        let of_statement = [
+        let data_error_codes = [
             ffi::SQLITE_ERROR,
             ffi::SQLITE_CONSTRAINT,
             ffi::SQLITE_TOOBIG,
         ];
         error.extended_code == ffi::SQLITE_CORRUPT_VTAB
-            || of_statement.contains(&(error.extended_code & 0xff))
+            || data_error_codes.contains(&(error.extended_code & 0xff))
     })
 }

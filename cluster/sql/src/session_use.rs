@@ -32,28 +32,28 @@ impl SessionUse {
                 depth == 0 && (token.among(&WRITES) || token.among(&[b"select", b"values"]))
             });
         }
-        let mut found = Self {
+        let mut usage = Self {
             sets_rowid: is_verb(&verb, &WRITES[..2]),
             sets_changes: is_verb(&verb, &WRITES),
             ..Self::default()
         };
         // Skip tokenizing for schema definitions, and for the many statements that contain no `()`.
-        let mut ends = memchr::memchr_iter(b')', sql.as_bytes());
+        let mut closing_parens = memchr::memchr_iter(b')', sql.as_bytes());
         if is_verb(&verb, &[b"create", b"alter"])
-            || !ends.any(|at| sql[..at].trim_ascii_end().ends_with('('))
+            || !closing_parens.any(|at| sql[..at].trim_ascii_end().ends_with('('))
         {
-            return found;
+            return usage;
         }
-        let mut last = [Token::Other(b' '), Token::Other(b' ')];
+        let mut last_two = [Token::Other(b' '), Token::Other(b' ')];
         for token in Tokens(sql.as_bytes()) {
-            if let ([name, Token::Other(b'(')], Token::Other(b')')) = (&last, &token) {
-                found.reads_rowid |= name.name() == Some(b"last_insert_rowid");
-                found.reads_changes |= name.name() == Some(b"changes");
-                found.reads_total_changes |= name.name() == Some(b"total_changes");
+            if let ([name, Token::Other(b'(')], Token::Other(b')')) = (&last_two, &token) {
+                usage.reads_rowid |= name.name() == Some(b"last_insert_rowid");
+                usage.reads_changes |= name.name() == Some(b"changes");
+                usage.reads_total_changes |= name.name() == Some(b"total_changes");
             }
-            last[0] = std::mem::replace(&mut last[1], token);
+            last_two[0] = std::mem::replace(&mut last_two[1], token);
         }
-        found
+        usage
     }
 }
 
@@ -82,13 +82,13 @@ mod tests {
                 "",
             ),
         ] {
-            let it = SessionUse::from_sql(sql);
+            let usage = SessionUse::from_sql(sql);
             let flags = [
-                it.reads_rowid,
-                it.reads_changes,
-                it.reads_total_changes,
-                it.sets_rowid,
-                it.sets_changes,
+                usage.reads_rowid,
+                usage.reads_changes,
+                usage.reads_total_changes,
+                usage.sets_rowid,
+                usage.sets_changes,
             ];
             let letters = "rctRC".chars().zip(flags).filter(|(_, is_set)| *is_set);
             assert_eq!(

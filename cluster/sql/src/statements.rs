@@ -52,9 +52,9 @@ impl Statements {
         for timing in timings {
             let micros = u64::try_from(timing.took.as_micros()).unwrap_or(u64::MAX);
             if self.0.len() >= STATEMENTS_MAX && !self.0.contains_key(&timing.text) {
-                let least = self.0.iter().min_by_key(|(_, stats)| stats.micros);
-                let least = least.map(|(text, _)| text.clone());
-                least.and_then(|text| self.0.remove(&text));
+                let cheapest = self.0.iter().min_by_key(|(_, stats)| stats.micros);
+                let cheapest = cheapest.map(|(text, _)| text.clone());
+                cheapest.and_then(|text| self.0.remove(&text));
             }
             let stats = self.0.entry(timing.text);
             let stats = stats.or_insert_with_key(|sql| StatementStats {
@@ -73,11 +73,11 @@ impl Statements {
 
     pub(super) fn all(&self) -> Vec<StatementStats> {
         // Quoted strings are redacted here, because doing it for every execution would be slow.
-        let shown = |stats: &StatementStats| StatementStats {
+        let redact = |stats: &StatementStats| StatementStats {
             sql: without_quoted_strings(&stats.sql),
             ..stats.clone()
         };
-        self.0.values().map(shown).collect()
+        self.0.values().map(redact).collect()
     }
 }
 

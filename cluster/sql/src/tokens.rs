@@ -63,8 +63,8 @@ impl<'a> Tokens<'a> {
         self.0 = rest;
         taken
     }
-    fn take_while(&mut self, is: impl Fn(u8) -> bool) -> &'a [u8] {
-        let length = self.0.iter().position(|byte| !is(*byte));
+    fn take_while(&mut self, predicate: impl Fn(u8) -> bool) -> &'a [u8] {
+        let length = self.0.iter().position(|byte| !predicate(*byte));
         self.take(length.unwrap_or(self.0.len()))
     }
     /// A quoted name or string. A doubled quote is an escape.
@@ -84,14 +84,14 @@ impl<'a> Tokens<'a> {
     /// Skips a parameter: `:name`, or `:a::b(…)` with any content in the parentheses.
     fn variable(&mut self) {
         self.take(1);
-        let mut named = false;
+        let mut has_name = false;
         loop {
             match self.0 {
                 [byte, ..] if in_name(*byte) => {
-                    named = true;
+                    has_name = true;
                     self.take(1);
                 }
-                [b'(', ..] if named => {
+                [b'(', ..] if has_name => {
                     self.take(1);
                     self.take_while(|byte| !is_space(byte) && byte != b')');
                     self.take(usize::from(self.0.first() == Some(&b')')));

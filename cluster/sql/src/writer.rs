@@ -116,21 +116,21 @@ impl Writer {
         if self.needs_recovery {
             self.recover()?;
         }
-        let mut done = Vec::with_capacity(items.len());
+        let mut results = Vec::with_capacity(items.len());
         let replayed = items
             .iter()
             .take_while(|item| item.index <= self.mark.applied)
             .count();
-        let (replayed, fresh) = items.split_at(replayed);
-        done.extend(replayed.iter().map(|item| Applied {
+        let (replayed, new_items) = items.split_at(replayed);
+        results.extend(replayed.iter().map(|item| Applied {
             index: item.index,
             outcome: None,
             hash: self.mark.hash,
             took: Duration::ZERO,
         }));
-        let result = self.run(fresh, &mut done);
+        let result = self.run(new_items, &mut results);
         match result {
-            Ok(()) => Ok(done),
+            Ok(()) => Ok(results),
             Err(fault) => {
                 self.needs_recovery = true;
                 // If this fails, the next `apply` retries it.
@@ -152,34 +152,34 @@ impl Writer {
         Ok(())
     }
 
-    fn run(&mut self, mut items: &[Item<'_>], done: &mut Vec<Applied>) -> Result<(), EngineFault> {
+    fn run(&mut self, mut items: &[Item<'_>], results: &mut Vec<Applied>) -> Result<(), EngineFault> {
         // A compaction, a restore or a scrub shares its transaction with no other entry.
-        let rewrites = |item: &Item<'_>| {
+        let rewrites_file = |item: &Item<'_>| {
             compacts(item.transaction) || restores(item.transaction) || scrubs(item.transaction)
         };
-        while let Some(at) = items.iter().position(rewrites) {
+        while let Some(at) = items.iter().position(rewrites_file) {
             let (before, rest) = items.split_at(at);
-            self.run_batches(before, done)?;
+            self.run_batches(before, results)?;
             let Some((item, after)) = rest.split_first() else {
                 return Ok(());
             };
-            done.push(match restores(item.transaction) {
+            results.push(match restores(item.transaction) {
                 true => self.restore(item)?,
                 false if scrubs(item.transaction) => self.scrub(item)?,
                 false => self.compact(item)?,
             });
             items = after;
         }
-        self.run_batches(items, done)
+        self.run_batches(items, results)
     }
 
     fn run_batches(
         &mut self,
         mut items: &[Item<'_>],
-        done: &mut Vec<Applied>,
+        results: &mut Vec<Applied>,
     ) -> Result<(), EngineFault> {
         while !items.is_empty() {
-            let (at, wasted) = match self.batch(items, done)? {
+            let (at, wasted) = match self.batch(items, results)? {
                 Batch::Committed(count) => {
                     items = items.split_at(count).1;
                     continue;
@@ -187,23 +187,23 @@ impl Writer {
                 Batch::Aborted(at, wasted) => (at, wasted),
             };
             let (before, rest) = items.split_at(at);
-            let Some((ended, after)) = rest.split_first() else {
+            let Some((aborted, after)) = rest.split_first() else {
                 return Ok(());
             };
-            self.run_batches(before, done)?;
-            self.run_alone(ended, wasted, done)?;
+            self.run_batches(before, results)?;
+            self.run_alone(aborted, wasted, results)?;
             items = after;
         }
         Ok(())
     }
 
     /// Applies the first entries in one transaction.
-    fn batch(&mut self, items: &[Item<'_>], done: &mut Vec<Applied>) -> Result<Batch, EngineFault> {
-        let before = done.len();
+    fn batch(&mut self, items: &[Item<'_>], results: &mut Vec<Applied>) -> Result<Batch, EngineFault> {
+        let first_result = results.len();
         let mut mark = self.mark;
         self.internal("BEGIN IMMEDIATE", &[])?;
-        let begun = Instant::now();
-        let mut last = begun;
+        let started_at = Instant::now();
+        let mut entry_started_at = started_at;
         for (at, item) in items.iter().enumerate() {
             match entry::run(&self.conn, item)? {
                 EntryResult::Completed {
@@ -212,16 +212,16 @@ impl Writer {
                 } if at > 0 => {
                     self.internal("ROLLBACK", &[])?;
                     self.conn.rolled_back();
-                    done.truncate(before);
-                    return Ok(Batch::Aborted(at, begun.elapsed()));
+                    results.truncate(first_result);
+                    return Ok(Batch::Aborted(at, started_at.elapsed()));
                 }
                 EntryResult::Completed {
                     outcome, effects, ..
                 } => {
                     let now = Instant::now();
-                    let took = now - last;
-                    last = now;
-                    done.push(advance_mark(&mut mark, item, effects, outcome, took));
+                    let took = now - entry_started_at;
+                    entry_started_at = now;
+                    results.push(advance_mark(&mut mark, item, effects, outcome, took));
                     // End the batch, because FTS5 tables keep connection state until the transaction ends.
                     if self.conn.used_search() {
                         break;
@@ -229,13 +229,13 @@ impl Writer {
                 }
                 EntryResult::Aborted(_) => {
                     self.conn.rolled_back();
-                    done.truncate(before);
-                    return Ok(Batch::Aborted(at, begun.elapsed()));
+                    results.truncate(first_result);
+                    return Ok(Batch::Aborted(at, started_at.elapsed()));
                 }
             }
         }
         self.commit(mark)?;
-        Ok(Batch::Committed(done.len() - before))
+        Ok(Batch::Committed(results.len() - first_result))
     }
 
     /// Applies an entry in its own transaction. If SQLite aborts that, a second transaction records the entry.
@@ -243,11 +243,11 @@ impl Writer {
         &mut self,
         item: &Item<'_>,
         wasted: Duration,
-        done: &mut Vec<Applied>,
+        results: &mut Vec<Applied>,
     ) -> Result<(), EngineFault> {
         let mut mark = self.mark;
         self.internal("BEGIN IMMEDIATE", &[])?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let (outcome, effects) = match entry::run(&self.conn, item)? {
             EntryResult::Completed {
                 outcome, effects, ..
@@ -259,34 +259,34 @@ impl Writer {
                 (outcome, 0)
             }
         };
-        let took = wasted + begun.elapsed();
+        let took = wasted + started_at.elapsed();
         let applied = advance_mark(&mut mark, item, effects, outcome, took);
         self.commit(mark)?;
-        done.push(applied);
+        results.push(applied);
         Ok(())
     }
 
     /// Rewrites the database without its free pages.
     fn compact(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
-        let begun = Instant::now();
-        let done = OpDone {
+        let started_at = Instant::now();
+        let op_done = OpDone {
             kind: OpKind::Own,
             rows_affected: 0,
             last_insert_id: 0,
             rows: None,
         };
-        let (mut mark, outcome) = (self.mark, SqlOutcome::Committed(vec![done]));
+        let (mut mark, outcome) = (self.mark, SqlOutcome::Committed(vec![op_done]));
         let mut applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
         // If a crash leaves this file behind, the next startup deletes it as unreferenced.
         let copy = self.path.with_extension("compact");
         let replaced = self.replace_by_compact(&copy, mark);
-        for left in [&copy, &self.path.with_extension("compact-journal")] {
-            let _ = std::fs::remove_file(left);
+        for leftover in [&copy, &self.path.with_extension("compact-journal")] {
+            let _ = std::fs::remove_file(leftover);
         }
         replaced?;
         self.mark = mark;
         self.conn.rolled_back();
-        applied.took = begun.elapsed();
+        applied.took = started_at.elapsed();
         Ok(applied)
     }
 
@@ -353,8 +353,8 @@ fn advance_mark(
 }
 
 fn without_rows(mut outcome: SqlOutcome) -> SqlOutcome {
-    let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = &mut outcome;
-    for op in done {
+    let (SqlOutcome::Committed(results) | SqlOutcome::RolledBack { before: results, .. }) = &mut outcome;
+    for op in results {
         op.rows = None;
     }
     outcome
@@ -381,19 +381,19 @@ fn read_mark(conn: &Connection) -> Result<Mark, EngineFault> {
 /// Checks the integrity of the whole file.
 fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
     // Skip CHECK constraints: one that passed when the row was written may fail now, which is not corruption.
-    let checks = |on: bool| {
+    let enforce_checks = |on: bool| {
         conn.sql()
             .pragma_update(None, "ignore_check_constraints", !on)
             .map_err(|e| fault(conn.failure(e)))
     };
-    checks(false)?;
-    let found = conn
+    enforce_checks(false)?;
+    let check_result = conn
         .sql()
         .query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
         .map_err(|e| conn.failure(e));
-    checks(true)?;
-    match found {
-        Ok(found) if found == "ok" => Ok(()),
+    enforce_checks(true)?;
+    match check_result {
+        Ok(check_result) if check_result == "ok" => Ok(()),
         Ok(damage) => Err(EngineFault::Damaged(damage)),
         // A generated column failed for some row. SQLite checks pages before rows, so the pages are intact.
         Err(Failure::Statement(_)) => Ok(()),

@@ -12,7 +12,7 @@ pub use warnings::{LastBackup, cluster_warnings};
 /// A node rejects writes when its disk has less free space than this.
 pub const DISK_RESERVED_BYTES: u64 = 32 << 20;
 /// The number of digits of a node id that are shown. `--json` prints the full id.
-const ID_SHOWN: usize = 8;
+const SHORT_ID_CHARS: usize = 8;
 
 /// Whether a member did not respond.
 pub fn is_unreachable(status: &ClusterStatus, node: &ClusterNode) -> bool {
@@ -29,7 +29,7 @@ pub fn node_name(status: &ClusterStatus, id: &str) -> String {
 
 /// The start of an id, for display.
 pub fn short_id(id: &str) -> String {
-    id.chars().take(ID_SHOWN).collect()
+    id.chars().take(SHORT_ID_CHARS).collect()
 }
 
 /// The kind of a problem or note, which selects its advice. The strings are node names.
@@ -65,16 +65,16 @@ pub struct Verdict {
 impl Verdict {
     pub fn new(status: &ClusterStatus) -> Self {
         let nodes = &status.nodes;
-        let silent: Vec<&ClusterNode> =
+        let unreachable: Vec<&ClusterNode> =
             nodes.iter().filter(|n| is_unreachable(status, n)).collect();
-        let responding = nodes.len() - silent.len();
+        let responding = nodes.len() - unreachable.len();
         let mut problems = Vec::new();
         problems.extend(leaderless(status).map(|text| (text, Cause::NoLeader)));
-        if let Some(first) = silent.first() {
+        if let Some(first) = unreachable.first() {
             let text = format!(
                 "{responding} of {} nodes respond: {} cannot be reached",
                 nodes.len(),
-                list(silent.iter().map(|n| n.name.as_str()))
+                list(unreachable.iter().map(|n| n.name.as_str()))
             );
             problems.push((text, Cause::Unreachable(first.name.clone())));
         }
@@ -83,8 +83,8 @@ impl Verdict {
         let full = nodes.iter().filter(|n| !has_disk_space(n));
         let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
-        let other = nodes.iter().filter(|n| n.metadata_differ);
-        problems.extend(other.map(|n| {
+        let diverged = nodes.iter().filter(|n| n.metadata_differ);
+        problems.extend(diverged.map(|n| {
             let text = format!(
                 "the metadata of {} differs from that of the responding node: restart \
             one of them with an empty data directory",
@@ -102,9 +102,9 @@ impl Verdict {
         }));
         let leaving = nodes.iter().filter(|n| n.state == "leaving");
         notes.extend(leaving.map(|n| (leave_progress(status, n), Cause::Leaving)));
-        if silent.is_empty() && nodes.len() > 1 {
-            let needed = nodes.iter().filter_map(|n| indispensable(status, n));
-            notes.extend(needed.map(|text| (text, Cause::Indispensable)));
+        if unreachable.is_empty() && nodes.len() > 1 {
+            let single_points_of_failure = nodes.iter().filter_map(|n| indispensable(status, n));
+            notes.extend(single_points_of_failure.map(|text| (text, Cause::Indispensable)));
         }
         let mut versions: Vec<&str> = nodes.iter().map(|n| n.version.as_str()).collect();
         versions.sort_unstable();
@@ -176,13 +176,13 @@ fn network(status: &ClusterStatus) -> impl Iterator<Item = String> {
 
 fn mixed_timing(status: &ClusterStatus) -> Option<String> {
     let heartbeats = status.network.raft_heartbeats_ms.iter();
-    let (least, most) = (
+    let (shortest, longest) = (
         heartbeats.clone().min_by_key(|it| it.1)?,
         heartbeats.max_by_key(|it| it.1)?,
     );
     Some(format!(
         "--raft-heartbeat is {} ms on {}, but {} ms on {}",
-        least.1, least.0, most.1, most.0
+        shortest.1, shortest.0, longest.1, longest.0
     ))
 }
 
@@ -215,32 +215,32 @@ fn has_leader(status: &ClusterStatus, group: &ClusterGroup) -> bool {
         let node = status.nodes.iter().find(|n| n.id == *id);
         node.is_none_or(|n| !is_unreachable(status, n))
     };
-    let following = group.voters.iter().filter(|id| responds(id)).count();
-    let has_quorum = 2 * following > group.voters.len() || group.voters.is_empty();
+    let responding = group.voters.iter().filter(|id| responds(id)).count();
+    let has_quorum = 2 * responding > group.voters.len() || group.voters.is_empty();
     group.leader.as_ref().is_some_and(responds) && has_quorum
 }
 
 /// Reports groups without a leader, which accept no writes. `meta` is the most serious case.
 fn leaderless(status: &ClusterStatus) -> Option<String> {
-    let without: Vec<&str> = status
+    let group_names: Vec<&str> = status
         .groups
         .iter()
         .filter(|g| !has_leader(status, g))
         .map(|g| g.name.as_str())
         .collect();
-    if without.contains(&"meta") {
-        let more = match without.len() - 1 {
+    if group_names.contains(&"meta") {
+        let suffix = match group_names.len() - 1 {
             0 => String::new(),
             n => format!("; {n} data groups also have no leader"),
         };
         return Some(format!(
-            "the metadata has no leader, so nothing can be deployed or changed{more}"
+            "the metadata has no leader, so nothing can be deployed or changed{suffix}"
         ));
     }
-    match without.len() {
+    match group_names.len() {
         0 => None,
-        1 => Some(format!("group {} has no leader", without[0])),
-        n => Some(format!("{n} groups have no leader: {}", list(without))),
+        1 => Some(format!("group {} has no leader", group_names[0])),
+        n => Some(format!("{n} groups have no leader: {}", list(group_names))),
     }
 }
 
@@ -252,10 +252,10 @@ fn has_disk_space(node: &ClusterNode) -> bool {
 
 /// Reports clock skew large enough that nodes reject each other's tokens.
 fn clock_skew(status: &ClusterStatus) -> Option<String> {
-    let ahead = || status.nodes.iter().filter_map(|n| n.clock_ahead_ms);
-    let apart = ahead().max()? - ahead().min()?;
-    let seconds = apart / 1_000;
-    (apart.unsigned_abs() > CLOCK_SKEW_MAX_MS).then(|| {
+    let offsets = || status.nodes.iter().filter_map(|n| n.clock_ahead_ms);
+    let skew_ms = offsets().max()? - offsets().min()?;
+    let seconds = skew_ms / 1_000;
+    (skew_ms.unsigned_abs() > CLOCK_SKEW_MAX_MS).then(|| {
         format!("node clocks differ by {seconds} s, so tokens may be rejected: synchronise them with NTP")
     })
 }
@@ -265,7 +265,7 @@ pub fn groups_losing_quorum_without<'a>(
     status: &'a ClusterStatus,
     node: &ClusterNode,
 ) -> Vec<&'a str> {
-    let works = |id: &&String| {
+    let can_write = |id: &&String| {
         let found = status
             .nodes
             .iter()
@@ -274,7 +274,7 @@ pub fn groups_losing_quorum_without<'a>(
     };
     let groups = status.groups.iter().filter(|g| !g.voters.is_empty());
     groups
-        .filter(|g| 2 * g.voters.iter().filter(works).count() <= g.voters.len())
+        .filter(|g| 2 * g.voters.iter().filter(can_write).count() <= g.voters.len())
         .map(|g| g.name.as_str())
         .collect()
 }
@@ -319,15 +319,15 @@ fn at_risk(status: &ClusterStatus) -> Option<String> {
 
 /// Formats a list as `a, b and c`, and truncates it if it is long.
 fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
-    const SHOWN: usize = 5;
+    const ITEMS_MAX: usize = 5;
     let items: Vec<&str> = items.into_iter().collect();
     match items.split_last() {
         None => String::new(),
         Some((one, [])) => (*one).to_owned(),
-        Some(_) if items.len() > SHOWN => format!(
+        Some(_) if items.len() > ITEMS_MAX => format!(
             "{} and {} more",
-            items[..SHOWN].join(", "),
-            items.len() - SHOWN
+            items[..ITEMS_MAX].join(", "),
+            items.len() - ITEMS_MAX
         ),
         Some((last, rest)) => format!("{} and {last}", rest.join(", ")),
     }
@@ -335,24 +335,24 @@ fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 
 /// The groups that a leaving node still belongs to.
 pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
-    let held: Vec<&str> = status
+    let group_names: Vec<&str> = status
         .groups
         .iter()
         .filter(|g| g.voters.contains(&node.id) || g.learners.contains(&node.id))
         .map(|g| g.name.as_str())
         .collect();
-    let led = status
+    let leader_count = status
         .groups
         .iter()
         .filter(|g| g.leader.as_deref().map(|id| node_name(status, id)) == Some(node.name.clone()))
         .count();
-    match held.len() {
+    match group_names.len() {
         0 => format!("{} no longer holds any group", node.name),
         n => format!(
-            "{} is {}: it still holds {n} group(s) ({}) and leads {led}",
+            "{} is {}: it still holds {n} group(s) ({}) and leads {leader_count}",
             node.name,
             node.state,
-            list(held)
+            list(group_names)
         ),
     }
 }

@@ -67,7 +67,7 @@ fn healthy_cluster_has_no_problems() {
 }
 
 #[test]
-fn a_lost_leader_is_worse_than_a_lost_node() {
+fn missing_leader_is_reported_before_an_unreachable_node() {
     let mut status = three_nodes();
     status.groups[2].leader = status.groups[1].leader.clone();
     status.nodes[2].state = "unreachable".into();

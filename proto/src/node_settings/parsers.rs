@@ -94,8 +94,8 @@ pub(super) fn domain(text: Option<&str>) -> Result<String, String> {
 /// The name in lower case, if it is valid.
 pub fn domain_name(text: &str) -> Option<String> {
     let domain = text.trim().trim_matches('.').to_ascii_lowercase();
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'.';
-    ((1..=253).contains(&domain.len()) && domain.bytes().all(plain)).then_some(domain)
+    let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'.';
+    ((1..=253).contains(&domain.len()) && domain.bytes().all(is_allowed)).then_some(domain)
 }
 
 pub(super) fn node_name(text: Option<&str>) -> Result<String, String> {

@@ -17,18 +17,18 @@ pub(crate) fn check_alter_functions(called: &[String]) -> Result<(), String> {
 }
 
 pub(super) fn check_function(name: &str, mode: Mode, word: FirstWord) -> Result<bool, String> {
-    let among = |names: &[&str]| {
+    let is_one_of = |names: &[&str]| {
         names
             .binary_search(&name.to_ascii_lowercase().as_str())
             .is_ok()
     };
-    if among(&FUNCTIONS)
-        || (mode == Mode::Read && among(&READ_FUNCTIONS))
-        || (word == FirstWord::Alter && among(&ALTER_FUNCTIONS))
+    if is_one_of(&FUNCTIONS)
+        || (mode == Mode::Read && is_one_of(&READ_FUNCTIONS))
+        || (word == FirstWord::Alter && is_one_of(&ALTER_FUNCTIONS))
     {
         return Ok(false);
     }
-    if among(&READ_FUNCTIONS) {
+    if is_one_of(&READ_FUNCTIONS) {
         return Err(not_in_writes(name));
     }
     if name.eq_ignore_ascii_case("sqlite_add_constraint") {

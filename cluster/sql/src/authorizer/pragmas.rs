@@ -43,30 +43,30 @@ pub fn pragma_rejection(sql: &str) -> Option<String> {
 }
 
 pub(super) fn check_pragma(name: &str, value: Option<&str>, mode: Mode) -> Result<bool, String> {
-    let among = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-    if among(&COLUMN_PRAGMAS) && mode == Mode::Write {
+    let is_one_of = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
+    if is_one_of(&COLUMN_PRAGMAS) && mode == Mode::Write {
         return Err(format!(
             "PRAGMA {name} is not allowed in a write: its answer can differ between nodes, ask it with a query"
         ));
     }
-    if among(&SCHEMA_PRAGMAS)
-        || among(&COLUMN_PRAGMAS)
-        || (among(&NUMBER_PRAGMAS) && (value.is_none() || mode == Mode::Write))
-        || (among(&READ_PRAGMAS) && value.is_none() && mode == Mode::Read)
+    if is_one_of(&SCHEMA_PRAGMAS)
+        || is_one_of(&COLUMN_PRAGMAS)
+        || (is_one_of(&NUMBER_PRAGMAS) && (value.is_none() || mode == Mode::Write))
+        || (is_one_of(&READ_PRAGMAS) && value.is_none() && mode == Mode::Read)
     {
         return Ok(false);
     }
     // These PRAGMAs are valid in a write, so a read gets the error that suggests one.
-    let keys = among(&["foreign_keys", "defer_foreign_keys"]) && value.is_some();
-    if mode == Mode::Read && (among(&NUMBER_PRAGMAS) || keys) {
+    let sets_foreign_keys = is_one_of(&["foreign_keys", "defer_foreign_keys"]) && value.is_some();
+    if mode == Mode::Read && (is_one_of(&NUMBER_PRAGMAS) || sets_foreign_keys) {
         return Err(CHANGES.into());
     }
-    if mode == Mode::Write && among(&["defer_foreign_keys"]) && value.is_some_and(is_on) {
+    if mode == Mode::Write && is_one_of(&["defer_foreign_keys"]) && value.is_some_and(is_on) {
         // Report a schema change, because deferring changes how statements compile. `Connection::settle_foreign_keys`
         // resets it after the entry. OFF is not allowed, because it would discard pending violations.
         return Ok(true);
     }
-    if mode == Mode::Write && among(&["foreign_keys"]) && value.is_some() {
+    if mode == Mode::Write && is_one_of(&["foreign_keys"]) && value.is_some() {
         return Err(
             "PRAGMA foreign_keys = OFF must be the first of a transaction's ops: it holds for those after it, and no longer".into(),
         );

@@ -18,46 +18,46 @@ const SCHEMA: &str = "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a, b
     CREATE VIEW versions AS SELECT sqlite_version();
     ANALYZE;";
 
-const YES: &str = "";
+const ALLOWED: &str = "";
 const RESERVED: &str = "_orama_ are reserved";
-const WRITES: &str = "changes the database";
+const CHANGES_DATABASE: &str = "changes the database";
 
 /// A statement, its expected error in a write, and its expected error in a read.
 #[rustfmt::skip]
-const TABLE: &[(&str, &str, &str)] = &[
-    ("SELECT * FROM t", YES, YES),
-    ("INSERT INTO t (a) VALUES (1) RETURNING id", YES, WRITES),
-    ("UPDATE t SET a = 1", YES, WRITES),
-    ("DELETE FROM t", YES, WRITES),
-    ("WITH x AS (SELECT 1 AS n) SELECT n FROM x", YES, YES),
-    ("WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 3) SELECT x FROM c", YES, YES),
-    ("CREATE TABLE u (a)", YES, WRITES),
-    ("CREATE TABLE u AS SELECT * FROM t", YES, WRITES),
-    ("CREATE INDEX j ON t (b)", YES, WRITES),
-    ("CREATE TRIGGER tr AFTER INSERT ON t BEGIN DELETE FROM t; SELECT 1; END", YES, WRITES),
-    ("CREATE VIEW w AS SELECT 1", YES, WRITES),
-    ("ALTER TABLE t RENAME TO s", YES, WRITES),
-    ("ALTER TABLE t RENAME COLUMN b TO c", YES, WRITES),
-    ("ALTER TABLE t ADD COLUMN c DEFAULT 1", YES, WRITES),
-    ("ALTER TABLE t DROP COLUMN b", YES, WRITES),
-    ("ALTER TABLE t ADD COLUMN log TEXT CHECK (length(log) < 9)", YES, WRITES),
-    ("ALTER TABLE t ADD COLUMN log_id INTEGER REFERENCES log (id)", YES, WRITES),
-    ("ALTER TABLE t ADD COLUMN c CHECK (total_changes() > 9)", "can differ between nodes", WRITES),
-    ("ALTER TABLE t ADD COLUMN c AS (\"LN\" /* ) */ (a))", "can differ between nodes", WRITES),
-    ("ALTER TABLE t ADD CHECK (random() % 2 = 0)", "cannot be added", WRITES),
-    ("ALTER TABLE t ALTER COLUMN b SET NOT NULL", "cannot be added", WRITES),
-    ("DROP TABLE t", YES, WRITES),
-    ("DROP INDEX i", YES, WRITES),
-    ("ANALYZE", YES, WRITES),
-    ("ANALYZE t", YES, WRITES),
-    ("REINDEX", YES, WRITES),
-    ("REINDEX t", YES, WRITES),
-    ("/* a */ -- b\n ; EXPLAIN SELECT 1", "EXPLAIN", YES),
-    (" \x0bEXPLAIN SELECT 1", "EXPLAIN", YES),
-    ("EXPLAIN QUERY PLAN SELECT * FROM t", "EXPLAIN", YES),
-    ("EXPLAIN QUERY PLAN UPDATE t SET a = 1 WHERE b = 2", "EXPLAIN", YES),
-    ("EXPLAIN DELETE FROM t", "EXPLAIN", YES),
-    ("EXPLAIN DROP TABLE t", "EXPLAIN", WRITES),
+const CASES: &[(&str, &str, &str)] = &[
+    ("SELECT * FROM t", ALLOWED, ALLOWED),
+    ("INSERT INTO t (a) VALUES (1) RETURNING id", ALLOWED, CHANGES_DATABASE),
+    ("UPDATE t SET a = 1", ALLOWED, CHANGES_DATABASE),
+    ("DELETE FROM t", ALLOWED, CHANGES_DATABASE),
+    ("WITH x AS (SELECT 1 AS n) SELECT n FROM x", ALLOWED, ALLOWED),
+    ("WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 3) SELECT x FROM c", ALLOWED, ALLOWED),
+    ("CREATE TABLE u (a)", ALLOWED, CHANGES_DATABASE),
+    ("CREATE TABLE u AS SELECT * FROM t", ALLOWED, CHANGES_DATABASE),
+    ("CREATE INDEX j ON t (b)", ALLOWED, CHANGES_DATABASE),
+    ("CREATE TRIGGER tr AFTER INSERT ON t BEGIN DELETE FROM t; SELECT 1; END", ALLOWED, CHANGES_DATABASE),
+    ("CREATE VIEW w AS SELECT 1", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t RENAME TO s", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t RENAME COLUMN b TO c", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t ADD COLUMN c DEFAULT 1", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t DROP COLUMN b", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t ADD COLUMN log TEXT CHECK (length(log) < 9)", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t ADD COLUMN log_id INTEGER REFERENCES log (id)", ALLOWED, CHANGES_DATABASE),
+    ("ALTER TABLE t ADD COLUMN c CHECK (total_changes() > 9)", "can differ between nodes", CHANGES_DATABASE),
+    ("ALTER TABLE t ADD COLUMN c AS (\"LN\" /* ) */ (a))", "can differ between nodes", CHANGES_DATABASE),
+    ("ALTER TABLE t ADD CHECK (random() % 2 = 0)", "cannot be added", CHANGES_DATABASE),
+    ("ALTER TABLE t ALTER COLUMN b SET NOT NULL", "cannot be added", CHANGES_DATABASE),
+    ("DROP TABLE t", ALLOWED, CHANGES_DATABASE),
+    ("DROP INDEX i", ALLOWED, CHANGES_DATABASE),
+    ("ANALYZE", ALLOWED, CHANGES_DATABASE),
+    ("ANALYZE t", ALLOWED, CHANGES_DATABASE),
+    ("REINDEX", ALLOWED, CHANGES_DATABASE),
+    ("REINDEX t", ALLOWED, CHANGES_DATABASE),
+    ("/* a */ -- b\n ; EXPLAIN SELECT 1", "EXPLAIN", ALLOWED),
+    (" \x0bEXPLAIN SELECT 1", "EXPLAIN", ALLOWED),
+    ("EXPLAIN QUERY PLAN SELECT * FROM t", "EXPLAIN", ALLOWED),
+    ("EXPLAIN QUERY PLAN UPDATE t SET a = 1 WHERE b = 2", "EXPLAIN", ALLOWED),
+    ("EXPLAIN DELETE FROM t", "EXPLAIN", ALLOWED),
+    ("EXPLAIN DROP TABLE t", "EXPLAIN", CHANGES_DATABASE),
     ("EXPLAIN UPDATE _orama_state SET applied = 0", "EXPLAIN", RESERVED),
 
     // Statements that affect other files, the connection or the transaction.
@@ -81,18 +81,18 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("CREATE TABLE temp.u (a)", "temporary", "temporary"),
     ("CREATE TABLE TEMP.u AS SELECT 1", "temporary", "temporary"),
     ("CREATE VIEW temp.u AS SELECT 1", "temporary", "temporary"),
-    ("CREATE TRIGGER temp.tr AFTER INSERT ON t BEGIN SELECT 1; END", "temporary", WRITES),
-    ("CREATE VIRTUAL TABLE u USING fts5(a)", YES, WRITES),
+    ("CREATE TRIGGER temp.tr AFTER INSERT ON t BEGIN SELECT 1; END", "temporary", CHANGES_DATABASE),
+    ("CREATE VIRTUAL TABLE u USING fts5(a)", ALLOWED, CHANGES_DATABASE),
     ("CREATE VIRTUAL TABLE temp.u USING fts5(a)", "temporary", "temporary"),
-    ("CREATE VIRTUAL TABLE _orama_u USING fts5(a)", RESERVED, WRITES),
-    ("CREATE VIRTUAL TABLE u USING fts4(a)", "virtual", WRITES),
-    ("CREATE VIRTUAL TABLE u USING rtree(a, b, c)", "virtual", WRITES),
+    ("CREATE VIRTUAL TABLE _orama_u USING fts5(a)", RESERVED, CHANGES_DATABASE),
+    ("CREATE VIRTUAL TABLE u USING fts4(a)", "virtual", CHANGES_DATABASE),
+    ("CREATE VIRTUAL TABLE u USING rtree(a, b, c)", "virtual", CHANGES_DATABASE),
     ("SELECT load_extension('x')", "load_extension", "load_extension"),
     ("SELECT fts3_tokenizer('simple')", "fts3_tokenizer", "fts3_tokenizer"),
     ("SELECT * FROM dbstat", "dbstat", "dbstat"),
     ("SELECT count(*) FROM dbstat", "dbstat", "dbstat"),
     ("SELECT * FROM sqlite_dbpage", "sqlite_dbpage", "sqlite_dbpage"),
-    ("SELECT * FROM sqlite_temp_master", YES, YES),
+    ("SELECT * FROM sqlite_temp_master", ALLOWED, ALLOWED),
 
     // The platform's tables.
     ("SELECT * FROM _orama_state", RESERVED, RESERVED),
@@ -103,49 +103,49 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("UPDATE _orama_state SET applied = 0", RESERVED, RESERVED),
     ("DELETE FROM _orama_state", RESERVED, RESERVED),
     ("INSERT INTO _orama_state VALUES (2, 0, x'', 1)", RESERVED, RESERVED),
-    ("DROP TABLE _orama_state", RESERVED, WRITES),
+    ("DROP TABLE _orama_state", RESERVED, CHANGES_DATABASE),
     ("ALTER TABLE _orama_state RENAME TO s", RESERVED, RESERVED),
     ("ALTER TABLE _orama_state ADD COLUMN c", RESERVED, RESERVED),
-    ("CREATE INDEX j ON _orama_state (hash)", RESERVED, WRITES),
+    ("CREATE INDEX j ON _orama_state (hash)", RESERVED, CHANGES_DATABASE),
     ("CREATE TRIGGER tr AFTER UPDATE ON _orama_state BEGIN SELECT 1; END", RESERVED, RESERVED),
-    ("CREATE TABLE _orama_x (a)", RESERVED, WRITES),
-    ("CREATE INDEX _orama_i ON t (a)", RESERVED, WRITES),
-    ("CREATE VIEW _orama_v AS SELECT 1", RESERVED, WRITES),
+    ("CREATE TABLE _orama_x (a)", RESERVED, CHANGES_DATABASE),
+    ("CREATE INDEX _orama_i ON t (a)", RESERVED, CHANGES_DATABASE),
+    ("CREATE VIEW _orama_v AS SELECT 1", RESERVED, CHANGES_DATABASE),
     // A read gets no rows.
-    ("PRAGMA table_info(_orama_state)", RESERVED, YES),
-    ("PRAGMA index_list(_orama_state)", RESERVED, YES),
+    ("PRAGMA table_info(_orama_state)", RESERVED, ALLOWED),
+    ("PRAGMA index_list(_orama_state)", RESERVED, ALLOWED),
     ("PRAGMA quick_check(_orama_state)", RESERVED, RESERVED),
 
     // SQLite's own tables.
-    ("SELECT name FROM sqlite_schema", YES, YES),
-    ("SELECT * FROM sqlite_sequence", YES, YES),
-    ("UPDATE sqlite_sequence SET seq = 7", YES, WRITES),
+    ("SELECT name FROM sqlite_schema", ALLOWED, ALLOWED),
+    ("SELECT * FROM sqlite_sequence", ALLOWED, ALLOWED),
+    ("UPDATE sqlite_sequence SET seq = 7", ALLOWED, CHANGES_DATABASE),
     ("DELETE FROM sqlite_schema", "may not be modified", "sqlite"),
     ("UPDATE sqlite_master SET sql = ''", "may not be modified", "sqlite"),
-    ("SELECT * FROM sqlite_stat1", YES, YES),
-    ("UPDATE sqlite_stat1 SET stat = '1 1'", "use ANALYZE", WRITES),
-    ("INSERT INTO sqlite_stat1 VALUES ('t', 'i', '1 1')", "use ANALYZE", WRITES),
-    ("DELETE FROM sqlite_stat1", "use ANALYZE", WRITES),
-    ("DROP TABLE sqlite_stat1", "use ANALYZE", WRITES),
+    ("SELECT * FROM sqlite_stat1", ALLOWED, ALLOWED),
+    ("UPDATE sqlite_stat1 SET stat = '1 1'", "use ANALYZE", CHANGES_DATABASE),
+    ("INSERT INTO sqlite_stat1 VALUES ('t', 'i', '1 1')", "use ANALYZE", CHANGES_DATABASE),
+    ("DELETE FROM sqlite_stat1", "use ANALYZE", CHANGES_DATABASE),
+    ("DROP TABLE sqlite_stat1", "use ANALYZE", CHANGES_DATABASE),
 
     // PRAGMA.
-    ("PRAGMA table_info(t)", "ask it with a query", YES),
+    ("PRAGMA table_info(t)", "ask it with a query", ALLOWED),
     // Authorized only when it runs; see below.
-    ("SELECT * FROM pragma_table_info('t')", YES, YES),
-    ("PRAGMA table_list", "ask it with a query", YES),
-    ("PRAGMA index_list(t)", YES, YES),
-    ("PRAGMA foreign_key_check", YES, YES),
-    ("PRAGMA user_version", YES, YES),
-    ("PRAGMA user_version = 3", YES, WRITES),
-    ("PRAGMA page_count", "not allowed here", YES),
-    ("PRAGMA foreign_keys", "not allowed here", YES),
-    ("PRAGMA foreign_keys = OFF", "first of a transaction's ops", WRITES),
-    ("PRAGMA foreign_keys = ON", "first of a transaction's ops", WRITES),
-    ("PRAGMA defer_foreign_keys = ON", YES, WRITES),
-    ("PRAGMA defer_foreign_keys(1)", YES, WRITES),
-    ("PRAGMA defer_foreign_keys = OFF", "not allowed here", WRITES),
+    ("SELECT * FROM pragma_table_info('t')", ALLOWED, ALLOWED),
+    ("PRAGMA table_list", "ask it with a query", ALLOWED),
+    ("PRAGMA index_list(t)", ALLOWED, ALLOWED),
+    ("PRAGMA foreign_key_check", ALLOWED, ALLOWED),
+    ("PRAGMA user_version", ALLOWED, ALLOWED),
+    ("PRAGMA user_version = 3", ALLOWED, CHANGES_DATABASE),
+    ("PRAGMA page_count", "not allowed here", ALLOWED),
+    ("PRAGMA foreign_keys", "not allowed here", ALLOWED),
+    ("PRAGMA foreign_keys = OFF", "first of a transaction's ops", CHANGES_DATABASE),
+    ("PRAGMA foreign_keys = ON", "first of a transaction's ops", CHANGES_DATABASE),
+    ("PRAGMA defer_foreign_keys = ON", ALLOWED, CHANGES_DATABASE),
+    ("PRAGMA defer_foreign_keys(1)", ALLOWED, CHANGES_DATABASE),
+    ("PRAGMA defer_foreign_keys = OFF", "not allowed here", CHANGES_DATABASE),
     ("PRAGMA defer_foreign_keys", "not allowed here", "not allowed here"),
-    ("PRAGMA application_id = -7", YES, WRITES),
+    ("PRAGMA application_id = -7", ALLOWED, CHANGES_DATABASE),
     ("PRAGMA writable_schema = ON", "not allowed here", "not allowed here"),
     ("PRAGMA recursive_triggers = ON", "not allowed here", "not allowed here"),
     ("PRAGMA query_only = OFF", "not allowed here", "not allowed here"),
@@ -157,15 +157,15 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("PRAGMA temp_store_directory = '/x'", "not allowed here", "not allowed here"),
 
     // Functions whose results may differ between nodes.
-    ("SELECT floor(1.5), ceil(a), trunc(-1.5), sqrt(2), mod(7, 3), pi() FROM t", YES, YES),
-    ("SELECT pow(2, 0.5), ln(2)", "can differ between nodes", YES),
-    ("SELECT sqlite_version()", "can differ between nodes", YES),
-    ("SELECT * FROM versions", "can differ between nodes", YES),
-    ("SELECT sqlite_source_id()", "can differ between nodes", YES),
-    ("SELECT total_changes()", "can differ between nodes", YES),
-    ("SELECT changes(), last_insert_rowid(), random(), datetime('now')", YES, YES),
-    ("SELECT json_extract('{\"a\":1}', '$.a'), '{}' ->> '$.a', value FROM json_each('[1]')", YES, YES),
-    ("SELECT a LIKE 'x', a GLOB 'y', a || 'z', sum(a) OVER (ORDER BY id) FROM t", YES, YES),
+    ("SELECT floor(1.5), ceil(a), trunc(-1.5), sqrt(2), mod(7, 3), pi() FROM t", ALLOWED, ALLOWED),
+    ("SELECT pow(2, 0.5), ln(2)", "can differ between nodes", ALLOWED),
+    ("SELECT sqlite_version()", "can differ between nodes", ALLOWED),
+    ("SELECT * FROM versions", "can differ between nodes", ALLOWED),
+    ("SELECT sqlite_source_id()", "can differ between nodes", ALLOWED),
+    ("SELECT total_changes()", "can differ between nodes", ALLOWED),
+    ("SELECT changes(), last_insert_rowid(), random(), datetime('now')", ALLOWED, ALLOWED),
+    ("SELECT json_extract('{\"a\":1}', '$.a'), '{}' ->> '$.a', value FROM json_each('[1]')", ALLOWED, ALLOWED),
+    ("SELECT a LIKE 'x', a GLOB 'y', a || 'z', sum(a) OVER (ORDER BY id) FROM t", ALLOWED, ALLOWED),
     ("SELECT sqlite_rename_table(1, 2, 3, 4, 5, 6, 7)", "not allowed", "not allowed"),
 ];
 
@@ -193,14 +193,14 @@ fn statements_are_allowed_or_rejected_as_listed() {
         pages: 1000,
         steps: 1_000_000,
     };
-    let mut wrong = Vec::new();
-    let mut check = |who: &str, sql: &str, result: &str, expected: &str| {
+    let mut mismatches = Vec::new();
+    let mut check = |mode: &str, sql: &str, result: &str, expected: &str| {
         if result.contains(expected) && (expected.is_empty() == result.is_empty()) {
             return;
         }
-        wrong.push(format!("{who}: {sql}: `{result}`, expected `{expected}`"));
+        mismatches.push(format!("{mode}: {sql}: `{result}`, expected `{expected}`"));
     };
-    for (sql, write, read) in TABLE {
+    for (sql, write, read) in CASES {
         writer.begin_entry(&stamp, &limits).unwrap();
         check("write", sql, &verdict(writer.prepare(sql)), write);
         writer.end_entry();
@@ -209,12 +209,12 @@ fn statements_are_allowed_or_rejected_as_listed() {
         check("read", sql, &verdict(reader.prepare(sql)), read);
         reader.end_read();
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
 fn pragma_rejection_matches_the_authorizer() {
-    let pragmas = TABLE
+    let pragmas = CASES
         .iter()
         .filter(|(sql, write, _)| sql.starts_with("PRAGMA") && *write != RESERVED);
     for (sql, write, _) in pragmas {
@@ -252,8 +252,8 @@ fn column_pragmas_are_rejected_in_writes() {
         writer.begin_entry(&stamp, &limits).unwrap();
         let sql = format!("SELECT name FROM pragma_{table}('t')");
         let mut statement = writer.prepare(&sql).unwrap();
-        let ran = writer.run_tenant(|| statement.raw_query().next().map(drop));
-        let result = verdict(ran.map_err(|error| writer.failure(error)));
+        let outcome = writer.run_tenant(|| statement.raw_query().next().map(drop));
+        let result = verdict(outcome.map_err(|error| writer.failure(error)));
         assert!(result.contains("ask it with a query"), "{result}");
         drop(statement);
         writer.end_entry();
@@ -263,7 +263,7 @@ fn column_pragmas_are_rejected_in_writes() {
 /// A function that a new SQLite adds must be reviewed and listed.
 #[test]
 fn every_sqlite_function_is_classified() {
-    const REFUSED: &[&str] = &[
+    const REJECTED: &[&str] = &[
         "bm25",
         "fts3_tokenizer",
         "fts5",
@@ -299,15 +299,15 @@ fn every_sqlite_function_is_classified() {
         .filter(|name| !crate::functions::vector::is_vector_function(name))
         .filter(|name| {
             let name = name.as_str();
-            ![&FUNCTIONS[..], &READ_FUNCTIONS, &ALTER_FUNCTIONS, REFUSED]
+            ![&FUNCTIONS[..], &READ_FUNCTIONS, &ALTER_FUNCTIONS, REJECTED]
                 .iter()
                 .any(|list| list.contains(&name))
         })
         .collect();
     assert!(unknown.is_empty(), "{unknown:?}");
-    let gone: Vec<&&str> = FUNCTIONS
+    let missing: Vec<&&str> = FUNCTIONS
         .iter()
         .filter(|name| !names.iter().any(|known| known == **name))
         .collect();
-    assert!(gone.is_empty(), "{gone:?}");
+    assert!(missing.is_empty(), "{missing:?}");
 }

@@ -50,7 +50,7 @@ pub(super) struct Shared {
     selects_left: AtomicU32,
     /// Pages of the database when an ALTER began.
     altered_pages: AtomicU64,
-    held: AtomicU64,
+    longest_value_bytes: AtomicU64,
     schema_changed: AtomicBool,
     counting: AtomicBool,
     steps: AtomicU64,
@@ -69,7 +69,7 @@ impl Shared {
             references_left: AtomicU32::new(u32::MAX),
             selects_left: AtomicU32::new(u32::MAX),
             altered_pages: AtomicU64::new(0),
-            held: AtomicU64::new(0),
+            longest_value_bytes: AtomicU64::new(0),
             schema_changed: AtomicBool::new(false),
             counting: AtomicBool::new(false),
             steps: AtomicU64::new(0),
@@ -99,7 +99,7 @@ impl Shared {
     pub(super) fn mode(&self, mode: Mode) -> impl Drop + use<'_> {
         ModeGuard {
             mode: &self.mode,
-            before: self.mode.swap(mode as u8, Relaxed),
+            previous: self.mode.swap(mode as u8, Relaxed),
         }
     }
     /// Counts steps until the guard is dropped.
@@ -117,7 +117,7 @@ impl Shared {
         self.word.store(word as u8, Relaxed);
         self.references_left.store(REFERENCES_MAX, Relaxed);
         self.selects_left.store(SELECTS_MAX, Relaxed);
-        self.held.store(0, Relaxed);
+        self.longest_value_bytes.store(0, Relaxed);
         *self.denied.lock() = None;
         *self.created_table.lock() = None;
     }
@@ -128,7 +128,7 @@ impl Shared {
     }
     /// Records the size of an argument or literal. The largest sets the cost of a step ([`HELD_BYTES_PER_STEP`]).
     pub(super) fn record_value_size(&self, bytes: usize) {
-        self.held.fetch_max(bytes as u64, Relaxed);
+        self.longest_value_bytes.fetch_max(bytes as u64, Relaxed);
     }
     /// Lifts the reference limits after preparing, so that they do not apply to SQL that SQLite compiles internally.
     pub(super) fn prepared(&self) {
@@ -142,27 +142,27 @@ impl Shared {
     /// Counts a reference, and returns an error message if it exceeds a limit. SQLite resolves view columns and loads
     /// statistics without the authorizer, so the count does not depend on cached state.
     fn count_reference(&self, action: &AuthAction<'_>) -> Option<String> {
-        let more = |left: &AtomicU32| match left.load(Relaxed) {
+        let try_decrement = |left: &AtomicU32| match left.load(Relaxed) {
             u32::MAX => true,
             0 => false,
-            some => {
-                left.store(some - 1, Relaxed);
+            remaining => {
+                left.store(remaining - 1, Relaxed);
                 true
             }
         };
-        if matches!(action, AuthAction::Select) && !more(&self.selects_left) {
+        if matches!(action, AuthAction::Select) && !try_decrement(&self.selects_left) {
             return Some(format!(
                 "the statement has more than {SELECTS_MAX} SELECTs, counting those inside views and triggers"
             ));
         }
-        let counts = matches!(
+        let is_reference = matches!(
             action,
             AuthAction::Read { .. }
                 | AuthAction::Select
                 | AuthAction::Function { .. }
                 | AuthAction::Recursive
         );
-        (counts && !more(&self.references_left)).then(|| {
+        (is_reference && !try_decrement(&self.references_left)).then(|| {
             format!(
                 "the statement refers to more than {REFERENCES_MAX} columns, tables and functions, counting those inside views"
             )
@@ -209,7 +209,7 @@ impl Shared {
             return Authorization::Ignore;
         }
         let word = FirstWord::from(self.word.load(Relaxed));
-        let decided = match self.count_reference(&context.action) {
+        let decision = match self.count_reference(&context.action) {
             Some(why) => Err(why),
             None => authorizer::decide(context, mode, word, self.search.state()),
         };
@@ -231,7 +231,7 @@ impl Shared {
             }
             _ => {}
         }
-        match decided {
+        match decision {
             Ok(changes_schema) => {
                 if changes_schema {
                     self.schema_changed.store(true, Relaxed);
@@ -268,8 +268,8 @@ impl Shared {
         if !self.counting.load(Relaxed) {
             return false;
         }
-        let price = 1 + self.held.load(Relaxed) / HELD_BYTES_PER_STEP;
-        !meter::charge(TICK * price) && self.interrupt(Ended::Steps)
+        let step_cost = 1 + self.longest_value_bytes.load(Relaxed) / HELD_BYTES_PER_STEP;
+        !meter::charge(TICK * step_cost) && self.interrupt(Ended::Steps)
     }
     fn interrupt(&self, why: Ended) -> bool {
         self.ended.store(why as u8, Relaxed);
@@ -279,12 +279,12 @@ impl Shared {
 
 struct ModeGuard<'a> {
     mode: &'a AtomicU8,
-    before: u8,
+    previous: u8,
 }
 
 impl Drop for ModeGuard<'_> {
     fn drop(&mut self) {
-        self.mode.store(self.before, Relaxed);
+        self.mode.store(self.previous, Relaxed);
     }
 }
 

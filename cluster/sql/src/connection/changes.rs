@@ -21,7 +21,7 @@ pub(super) struct Changes {
 }
 
 /// How much of the buffer is kept between two entries.
-const BUFFER_KEPT: usize = 64 << 10;
+const BUFFER_RETAINED_BYTES: usize = 64 << 10;
 
 impl Changes {
     pub(super) fn begin(&mut self, rules: SqlRules) {
@@ -30,7 +30,7 @@ impl Changes {
         self.largest_rowid = false;
         self.lost = false;
         self.buffer.clear();
-        self.buffer.shrink_to(BUFFER_KEPT);
+        self.buffer.shrink_to(BUFFER_RETAINED_BYTES);
     }
     pub(super) fn take(&mut self) -> u128 {
         std::mem::take(&mut self.sum)

@@ -65,13 +65,13 @@ impl Connection {
     /// size of its longest literal, or 0 for a short statement.
     pub(super) fn check_expansion(&self, sql: &str) -> Result<usize, Failure> {
         self.refresh_expansion_cache()?;
-        let known = self.expansion_cache.borrow().accepted.get(sql).copied();
-        if let Some(added) = known {
-            self.charge_steps(added.saturating_mul(STEPS_PER_BYTE))?;
+        let cached = self.expansion_cache.borrow().accepted.get(sql).copied();
+        if let Some(added_bytes) = cached {
+            self.charge_steps(added_bytes.saturating_mul(STEPS_PER_BYTE))?;
             return Ok(0);
         }
         let views = self.views()?;
-        let (mut literal, mut added) = (0, 0);
+        let (mut literal_bytes, mut added_bytes) = (0, 0);
         if sql.len() > SHORT || !views.is_empty() || may_have_subqueries(sql) {
             let scanned = ScannedText::new(sql.as_bytes());
             let expanded = views.expanded_text(sql, &scanned);
@@ -80,9 +80,9 @@ impl Connection {
                     "sql: it has more than {EXPANDED_MAX} bytes when the views and WITHs that it names are written out"
                 )));
             }
-            added = expanded.saturating_sub(sql.len() as u64);
+            added_bytes = expanded.saturating_sub(sql.len() as u64);
             if sql.len() > REMEMBERED_BYTES {
-                literal = scanned.longest;
+                literal_bytes = scanned.longest;
             }
         }
         if sql.len() <= REMEMBERED_BYTES {
@@ -90,10 +90,10 @@ impl Connection {
             if expansion_cache.accepted.len() >= REMEMBERED_MAX {
                 expansion_cache.accepted.clear();
             }
-            expansion_cache.accepted.insert(sql.into(), added);
+            expansion_cache.accepted.insert(sql.into(), added_bytes);
         }
-        self.charge_steps(added.saturating_mul(STEPS_PER_BYTE))?;
-        Ok(literal)
+        self.charge_steps(added_bytes.saturating_mul(STEPS_PER_BYTE))?;
+        Ok(literal_bytes)
     }
     /// Charges steps to the current entry. A read is limited by time instead.
     pub(super) fn charge_steps(&self, steps: u64) -> Result<(), Failure> {
@@ -208,17 +208,17 @@ const VIEWS: &str = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'view
 
 /// Whether a text may have parts that are copied: WITH, or a SELECT in another.
 fn may_have_subqueries(sql: &str) -> bool {
-    let times = |word: &[u8]| {
+    let occurrences = |word: &[u8]| {
         let windows = sql.as_bytes().windows(word.len());
-        windows.filter(|at| at.eq_ignore_ascii_case(word)).count()
+        windows.filter(|window| window.eq_ignore_ascii_case(word)).count()
     };
-    times(b"select") > 1 || times(b"with") > 0
+    occurrences(b"select") > 1 || occurrences(b"with") > 0
 }
 
 /// The names of called functions: every name before a parenthesis, except the table of a foreign key.
 pub(super) fn called_functions(sql: &str) -> Vec<String> {
     let tokens: Vec<Token<'_>> = Tokens(sql.as_bytes()).collect();
-    let called = tokens.windows(3).filter_map(|three| match three {
+    let called = tokens.windows(3).filter_map(|window| match window {
         [before, name, Token::Other(b'(')] if !before.is(b"references") => name.name(),
         _ => None,
     });

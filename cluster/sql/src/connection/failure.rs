@@ -45,10 +45,10 @@ impl Connection {
         let denied = self.denied.take();
         // SQLITE_NOMEM can mean that the host is out of memory, that our allocator denied a request, or that a request
         // exceeded SQLite's own limit.
-        let no_memory = code & 0xff == ffi::SQLITE_NOMEM
+        let hit_memory_limit = code & 0xff == ffi::SQLITE_NOMEM
             && (denied.is_some() || !raw::take_failed_allocation());
         if let Some(fault) = fault(code, &message, disk_full, self.tenant)
-            && !no_memory
+            && !hit_memory_limit
         {
             return Failure::Fault(fault);
         }

@@ -46,9 +46,9 @@ pub(super) struct Verdicts(HashMap<Box<str>, Verdict>);
 
 impl Connection {
     /// Updates the verdict of a query that has just succeeded on a reader thread.
-    pub(crate) fn learn(&self, sql: &str, statement: &Statement<'_>, took: Duration) {
+    pub(crate) fn learn(&self, sql: &str, statement: &Statement<'_>, elapsed: Duration) {
         // SQLite compiles a statement for every run if its plan depends on an argument, as for a partial index.
-        let is_fast = statement.reset_status(StatementStatus::RePrepare) == 0 && took < FAST;
+        let is_fast = statement.reset_status(StatementStatus::RePrepare) == 0 && elapsed < FAST;
         let verdict = match (self.verdict(sql), is_fast) {
             (Some(Verdict::Slow), true) => Verdict::Fast,
             (Some(Verdict::Fast), false) => Verdict::Slow,
@@ -86,8 +86,8 @@ impl Connection {
             }
             Ok(false)
         };
-        let begins = |word: &str| first_word(sql).eq_ignore_ascii_case(word);
-        (begins("select") || begins("with")) && examine().unwrap_or(false)
+        let starts_with = |word: &str| first_word(sql).eq_ignore_ascii_case(word);
+        (starts_with("select") || starts_with("with")) && examine().unwrap_or(false)
     }
 
     /// Whether a query qualifies for an inline read. Does not call SQLite.
@@ -120,14 +120,14 @@ impl Connection {
         let run = || {
             let mut statement = self.conn.prepare_cached(sql).ok()?;
             rows::bind(self, &mut statement, args).ok()?;
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let no_large_values = raw::Allowance {
                 bytes: 0,
                 read: true,
             };
             let collect = || rows::collect(&mut statement, format, caps);
             let (rows, denied) = raw::watch(no_large_values, collect);
-            self.add_timing(sql, &statement, begun);
+            self.add_timing(sql, &statement, started_at);
             rows.ok().filter(|rows| denied.is_none() && !rows.truncated)
         };
         let rows = run();

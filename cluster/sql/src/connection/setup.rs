@@ -21,7 +21,7 @@ use super::{
 };
 
 /// Prepared statements a connection keeps, tenants' and ours together.
-const STATEMENTS_KEPT: usize = 64;
+const STATEMENT_CACHE_CAPACITY: usize = 64;
 /// How long to wait for a lock of another connection (of a checkpoint, or of a recovery).
 const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// KiB of pages a connection caches.
@@ -168,7 +168,7 @@ fn open(
 
 fn settings(sqlite: &Sqlite) -> rusqlite::Result<()> {
     sqlite.busy_timeout(BUSY_TIMEOUT)?;
-    sqlite.set_prepared_statement_cache_capacity(STATEMENTS_KEPT);
+    sqlite.set_prepared_statement_cache_capacity(STATEMENT_CACHE_CAPACITY);
     for (config, on) in [
         (DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true),
         (DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false),

@@ -15,8 +15,8 @@ impl Connection {
             return Err(Failure::Statement(self.out_of_memory(denied)));
         }
         if changes.lost {
-            let what = "a changed row could not be read";
-            return Err(Failure::Fault(EngineFault::Io(what.into())));
+            let message = "a changed row could not be read";
+            return Err(Failure::Fault(EngineFault::Io(message.into())));
         }
         if changes.largest_rowid {
             return Err(Failure::Statement(failure::largest_rowid()));
@@ -104,15 +104,15 @@ impl Connection {
     fn reserved_names_are_ours(&self) -> Result<bool, Failure> {
         let sql = "SELECT name, sql FROM main.sqlite_schema
                 WHERE name LIKE '\\_orama\\_%' ESCAPE '\\' AND name <> '_orama_state'";
-        let ours = |row: &rusqlite::Row<'_>| {
+        let is_ours = |row: &rusqlite::Row<'_>| {
             let (name, text): (String, Option<String>) = (row.get(0)?, row.get(1)?);
             Ok(own_tables::is_platform_object(&name, text.as_deref()))
         };
         self.conn
             .prepare_cached(&self.text(sql))
             .and_then(|mut statement| {
-                let mut found = statement.query_map([], ours)?;
-                found.try_fold(true, |all, ours| Ok(all && ours?))
+                let mut checks = statement.query_map([], is_ours)?;
+                checks.try_fold(true, |all, is_ours| Ok(all && is_ours?))
             })
             .map_err(|error| self.failure(error))
     }

@@ -35,7 +35,7 @@ impl Databases {
         id: &DatabaseId,
         items: &[Item<'_>],
     ) -> Result<Result<Vec<Applied>, Fenced>, EngineFault> {
-        let Some(last) = items.last().map(|item| item.index) else {
+        let Some(last_index) = items.last().map(|item| item.index) else {
             return Ok(Ok(Vec::new()));
         };
         loop {
@@ -53,8 +53,8 @@ impl Databases {
                 Err(WriterError::Fault(fault)) => Err(fault),
                 Err(WriterError::Fenced(why)) => {
                     self.table.change(&slot, |info| {
-                        if last > info.mark.applied {
-                            info.missed = info.missed.max(last);
+                        if last_index > info.mark.applied {
+                            info.missed = info.missed.max(last_index);
                         }
                     });
                     self.table.mark_dirty(&slot);
@@ -126,14 +126,14 @@ impl Databases {
             };
             let mark = opened.mark();
             let (bytes, log_bytes) = files::sizes(&slot.path);
-            let ahead = self.table.change(slot, |info| {
+            let needs_sync = self.table.change(slot, |info| {
                 info.mark = mark;
                 info.verified = true;
                 (info.bytes, info.log_bytes) = (bytes + log_bytes, log_bytes);
                 info.remember(mark);
                 mark != info.safe || !info.hardened
             });
-            if ahead {
+            if needs_sync {
                 self.table.mark_dirty(slot);
             }
             work.writer = Some(Box::new(opened));
@@ -163,12 +163,12 @@ impl Databases {
         let writer = self.make_file(slot)?;
         points::reached("file made");
         self.table.change(slot, |info| info.named = true);
-        let named = self
+        let row_result = self
             .table
             .write_rows(Durable::Later, std::slice::from_ref(slot), |state| {
                 state.generation = state.generation.max(slot.generation);
             });
-        if let Err(fault) = named {
+        if let Err(fault) = row_result {
             self.table.change(slot, |info| info.named = false);
             return Err(fault);
         }
@@ -182,34 +182,34 @@ impl Databases {
     }
 
     fn open_writer(&self, slot: &Arc<Slot>, work: &mut Work) -> Result<Writer, WriterError> {
-        let (first, new, at_least) = {
+        let (is_first_open, is_new, min_index) = {
             let info = slot.info.lock();
             // A database that was created after the floor can be recreated by replay. This also applies after a clean
             // shutdown, because an earlier crash may have lost the file unnoticed.
-            let new = !info.hardened && info.required == 0;
+            let is_new = !info.hardened && info.required == 0;
             // During a rebuild, the file may be behind its required index.
-            let at_least = match info.verified {
+            let min_index = match info.verified {
                 true => info.mark.applied,
                 false => info.at_least(),
             };
-            (!info.verified, new, at_least)
+            (!info.verified, is_new, min_index)
         };
         let bytes = match std::fs::metadata(&slot.path) {
             Ok(meta) => meta.len(),
             Err(e) if e.kind() == io::ErrorKind::NotFound => 0,
             Err(e) => return Err(files::io_fault(&slot.path, &e).into()),
         };
-        let check = first && (self.unclean || new) && bytes <= CHECKED_MAX_BYTES;
+        let needs_check = is_first_open && (self.unclean || is_new) && bytes <= CHECKED_MAX_BYTES;
         let opened = match bytes {
             // An empty file is an error only if entries were applied to it.
-            0 if at_least > 0 => Err("its file is missing or empty".to_owned()),
+            0 if min_index > 0 => Err("its file is missing or empty".to_owned()),
             0 => return Ok(self.make_file(slot)?),
             _ => match self
                 .handles
-                .open_with_retry(|| Writer::open(&slot.path, check))
+                .open_with_retry(|| Writer::open(&slot.path, needs_check))
             {
-                Ok(writer) if writer.mark().applied < at_least => Err(format!(
-                    "its file is at entry {}, and was at {at_least}",
+                Ok(writer) if writer.mark().applied < min_index => Err(format!(
+                    "its file is at entry {}, and was at {min_index}",
                     writer.mark().applied
                 )),
                 Ok(writer) => Ok(writer),
@@ -219,7 +219,7 @@ impl Databases {
         };
         match opened {
             Ok(writer) => Ok(writer),
-            Err(why) if first && new => {
+            Err(why) if is_first_open && is_new => {
                 tracing::warn!(database = %slot.id, why, "a new database was lost in an unclean shutdown; recreating it from the log");
                 Ok(self.make_file(slot)?)
             }
@@ -235,15 +235,15 @@ impl Databases {
         why: &str,
     ) -> Result<WriterError, EngineFault> {
         self.handles.close(work);
-        let fresh = self.table.change(slot, |info| {
+        let is_newly_fenced = self.table.change(slot, |info| {
             info.verified = true;
-            let fresh = info.fenced.is_none();
+            let is_newly_fenced = info.fenced.is_none();
             // Its replacement must reach at least the same index.
             info.required = info.required.max(info.mark.applied);
             info.fenced = Some(why.into());
-            fresh
+            is_newly_fenced
         });
-        if fresh {
+        if is_newly_fenced {
             self.metrics.fences.inc();
             tracing::error!(database = %slot.id, why, "a database is fenced");
         }
@@ -303,12 +303,12 @@ impl Databases {
         self.readers.forget(slot);
         self.histories().discard(slot);
         self.table.remove(slot);
-        let done = match quarantine {
+        let result = match quarantine {
             true => layout::move_to_quarantine(&self.dir, &slot.path)
                 .map(|()| self.untrimmed.store(true, Ordering::Release)),
             false => files::remove(&slot.path),
         };
-        done.map_err(|e| files::io_fault(&slot.path, &e))
+        result.map_err(|e| files::io_fault(&slot.path, &e))
     }
 
     /// The value of a register: small values that a group replicates beside its databases.

@@ -67,23 +67,23 @@ impl Databases {
             manifest.registers = registers.values.clone();
             manifest.registers_applied = registers.applied;
         }
-        let mut fresh = Vec::new();
-        let saved = self.save_all(&mut backups, &slots, &mut manifest, &mut fresh);
-        let done = saved.and_then(|()| {
+        let mut new_backups = Vec::new();
+        let saved = self.save_all(&mut backups, &slots, &mut manifest, &mut new_backups);
+        let result = saved.and_then(|()| {
             sync_dir(&layout::backups(&self.dir))?;
             points::reached("backups synced");
-            let written: Vec<Arc<Slot>> = fresh.iter().map(|(s, _)| Arc::clone(s)).collect();
-            for (slot, saved) in &fresh {
+            let written: Vec<Arc<Slot>> = new_backups.iter().map(|(s, _)| Arc::clone(s)).collect();
+            for (slot, saved) in &new_backups {
                 let saved = Box::new(saved.clone());
                 self.table.change(slot, |info| info.saved = Some(saved));
             }
             Ok(self.table.write_rows(Durable::Later, &written, |_| {})?)
         });
-        if let Err(fault) = done {
-            for (slot, saved) in &fresh {
-                let known = |s: &Saved| s.serial == saved.serial;
+        if let Err(fault) = result {
+            for (slot, saved) in &new_backups {
+                let is_same_backup = |s: &Saved| s.serial == saved.serial;
                 self.table.change(slot, |info| {
-                    if info.saved.as_deref().is_some_and(known) {
+                    if info.saved.as_deref().is_some_and(is_same_backup) {
                         info.saved = None;
                     }
                 });
@@ -100,19 +100,19 @@ impl Databases {
         backups: &mut Backups,
         slots: &[Arc<Slot>],
         manifest: &mut Manifest,
-        fresh: &mut Vec<(Arc<Slot>, Saved)>,
+        new_backups: &mut Vec<(Arc<Slot>, Saved)>,
     ) -> Result<(), SaveFault> {
         for slot in slots {
-            let before = fresh.len();
-            match self.save_one(backups, slot, fresh)? {
+            let count_before = new_backups.len();
+            match self.save_one(backups, slot, new_backups)? {
                 Outcome::Entry(entry) => {
                     manifest.databases.insert(slot.id.clone(), entry);
                 }
                 // The database was removed or replaced during the call, so use its current slot.
-                Outcome::Gone if fresh.len() == before => {
-                    let present = self.table.get(&slot.id).filter(|s| !Arc::ptr_eq(s, slot));
-                    if let Some(present) = present
-                        && let Outcome::Entry(entry) = self.save_one(backups, &present, fresh)?
+                Outcome::Gone if new_backups.len() == count_before => {
+                    let current_slot = self.table.get(&slot.id).filter(|s| !Arc::ptr_eq(s, slot));
+                    if let Some(current_slot) = current_slot
+                        && let Outcome::Entry(entry) = self.save_one(backups, &current_slot, new_backups)?
                     {
                         manifest.databases.insert(slot.id.clone(), entry);
                     }
@@ -127,7 +127,7 @@ impl Databases {
         &self,
         backups: &mut Backups,
         slot: &Arc<Slot>,
-        fresh: &mut Vec<(Arc<Slot>, Saved)>,
+        new_backups: &mut Vec<(Arc<Slot>, Saved)>,
     ) -> Result<Outcome, SaveFault> {
         if let Err(why) = self.ready_to_save(slot)? {
             let required = slot.info.lock().reached();
@@ -154,17 +154,17 @@ impl Databases {
             }
         }
         let serial = backups.serial();
-        let part = layout::backups(&self.dir).join(format!("{serial}.part"));
-        let copied = match self.copy(slot, &part, true) {
+        let temp_path = layout::backups(&self.dir).join(format!("{serial}.part"));
+        let copied = match self.copy(slot, &temp_path, true) {
             // Even a successful copy is invalid: the write-ahead log may have been deleted before it was read.
             _ if slot.retired() => {
-                files::remove(&part)?;
+                files::remove(&temp_path)?;
                 Self::wait_until_removed(slot);
                 return Ok(Outcome::Gone);
             }
             Ok(copied) => copied,
             Err(fault) => {
-                let _ = files::remove(&part);
+                let _ = files::remove(&temp_path);
                 return self.handle_save_fault(slot, fault);
             }
         };
@@ -175,20 +175,20 @@ impl Databases {
             bytes: copied.bytes,
             sum: copied.sum,
         };
-        std::fs::rename(&part, self.backup_path(&slot.id, &saved))?;
+        std::fs::rename(&temp_path, self.backup_path(&slot.id, &saved))?;
         points::reached("backup written");
-        fresh.push((Arc::clone(slot), saved.clone()));
+        new_backups.push((Arc::clone(slot), saved.clone()));
         Ok(Outcome::Entry(Entry::Saved(saved)))
     }
 
     /// Validates a file that was not used since an unclean shutdown, because rebuilds rely on its backup.
     fn ready_to_save(&self, slot: &Arc<Slot>) -> Result<Result<(), String>, EngineFault> {
-        let known = {
+        let has_current_backup = {
             let info = slot.info.lock();
             info.saved.as_ref().is_some_and(|s| s.mark() == info.mark)
         };
-        let unnamed = !slot.info.lock().named;
-        match known || unnamed {
+        let has_no_row = !slot.info.lock().named;
+        match has_current_backup || has_no_row {
             true => Ok(slot.fence().map_or(Ok(()), Err)),
             false => self.ready(slot),
         }
@@ -229,44 +229,44 @@ impl Databases {
     /// snapshots omit that database and no other copy may exist.
     pub fn keep(&self, manifests: &[Pairs]) -> io::Result<()> {
         let mut backups = self.backups.lock();
-        let mut named = BTreeSet::new();
+        let mut referenced = BTreeSet::new();
         for pairs in manifests {
             for (id, saved) in Manifest::read(pairs)?.saved() {
-                named.insert(layout::backup_name(
+                referenced.insert(layout::backup_name(
                     &id.namespace,
                     saved.applied,
                     saved.serial,
                 ));
             }
         }
-        if backups.unpacked.is_subset(&named) {
+        if backups.unpacked.is_subset(&referenced) {
             backups.unpacked.clear();
         }
         for slot in self.table.all() {
             let info = slot.info.lock();
             if let (Some(_), Some(s), false) = (&info.fenced, &info.saved, info.retired) {
                 let namespace = &slot.id.namespace;
-                named.insert(layout::backup_name(namespace, s.applied, s.serial));
+                referenced.insert(layout::backup_name(namespace, s.applied, s.serial));
             }
         }
         let dir = layout::backups(&self.dir);
         let mut deleted = BTreeSet::new();
         for name in layout::names(&dir)? {
-            if !named.contains(&name) && !backups.unpacked.contains(&name) {
+            if !referenced.contains(&name) && !backups.unpacked.contains(&name) {
                 files::remove_one(&dir.join(&name))?;
                 deleted.insert(name);
             }
         }
         for slot in self.table.all() {
             self.table.change(&slot, |info| {
-                let lost = info.saved.as_ref().is_some_and(|s| {
+                let was_deleted = info.saved.as_ref().is_some_and(|s| {
                     deleted.contains(&layout::backup_name(
                         &slot.id.namespace,
                         s.applied,
                         s.serial,
                     ))
                 });
-                if lost {
+                if was_deleted {
                     info.saved = None;
                 }
             });
@@ -370,8 +370,8 @@ pub(super) fn verify(
     saved: &Saved,
     read: impl FnOnce() -> io::Result<(u64, u128)>,
 ) -> io::Result<()> {
-    let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
-    let (bytes, sum) = read().map_err(named)?;
+    let with_path = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
+    let (bytes, sum) = read().map_err(with_path)?;
     match bytes == saved.bytes && sum == saved.sum {
         true => Ok(()),
         false => Err(files::damaged(path, "the backup file is corrupt")),

@@ -40,7 +40,7 @@ impl Databases {
     /// Syncs all dirty databases, then commits their rows together with `change`.
     fn sync_dirty(&self, change: impl FnOnce(&mut super::State)) -> Result<(), EngineFault> {
         let slots = self.table.take_dirty();
-        let done = self
+        let result = self
             .sync_all(&slots)
             .and_then(|()| {
                 // Syncs the names of files that were made since the last floor.
@@ -57,12 +57,12 @@ impl Databases {
                 points::reached("files synced");
                 self.table.write_rows(Durable::Now, &slots, change)
             });
-        if done.is_err() {
+        if result.is_err() {
             for slot in slots.iter().filter(|slot| !slot.retired()) {
                 self.table.mark_dirty(slot);
             }
         }
-        done
+        result
     }
 
     /// Syncs several files in parallel, which takes little longer than syncing one.
@@ -72,16 +72,16 @@ impl Databases {
         }
         let next = AtomicUsize::new(0);
         let work = || {
-            let at = || slots.get(next.fetch_add(1, Ordering::Relaxed));
-            std::iter::from_fn(at).try_for_each(|slot| self.sync_slot(slot))
+            let next_slot = || slots.get(next.fetch_add(1, Ordering::Relaxed));
+            std::iter::from_fn(next_slot).try_for_each(|slot| self.sync_slot(slot))
         };
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..PARALLEL_SYNCS).map(|_| scope.spawn(work)).collect();
-            let ended = workers.into_iter().map(|worker| {
+            let results = workers.into_iter().map(|worker| {
                 let panicked = |_| Err(EngineFault::Io("a checkpoint panicked".into()));
                 worker.join().unwrap_or_else(panicked)
             });
-            ended.fold(Ok(()), Result::and)
+            results.fold(Ok(()), Result::and)
         })
     }
 
@@ -165,11 +165,11 @@ impl Databases {
         self.histories().maintain(Timestamp::now());
         self.table.group_db(|group_db| group_db.checkpoint())?;
         for slot in self.table.dirty() {
-            let long = {
+            let is_long = {
                 let info = slot.info.lock();
                 !info.retired && info.fenced.is_none() && info.log_bytes >= LOG_BYTES
             };
-            if long {
+            if is_long {
                 self.truncate_long_log(&slot)?;
             }
         }
@@ -187,8 +187,8 @@ impl Databases {
             return self.handle_checkpoint_fault(slot, fault);
         }
         self.metrics.checkpoints.inc();
-        let long = slot.info.lock().log_bytes >= LOG_LONG_BYTES;
-        let wait = if long {
+        let is_long = slot.info.lock().log_bytes >= LOG_LONG_BYTES;
+        let wait = if is_long {
             READERS_TIMEOUT
         } else {
             Duration::ZERO
@@ -213,8 +213,8 @@ impl Databases {
             return Ok(());
         }
         self.metrics.checkpoints_blocked.inc();
-        let before = slot.info.lock().blocked;
-        if bytes >= LOG_WARN_BYTES && bytes >= before.saturating_mul(2) {
+        let last_warned_bytes = slot.info.lock().blocked;
+        if bytes >= LOG_WARN_BYTES && bytes >= last_warned_bytes.saturating_mul(2) {
             slot.info.lock().blocked = bytes;
             tracing::warn!(database = %slot.id, bytes, "readers prevent a database's write-ahead log from being truncated");
         }
@@ -237,11 +237,11 @@ impl Databases {
             }
         }
         let generation = *self.generation.lock();
-        let safe = self.sync_dirty(|state| {
+        let sync_result = self.sync_dirty(|state| {
             state.clean = true;
             state.generation = generation;
         });
-        if let Err(error) = safe {
+        if let Err(error) = sync_result {
             tracing::warn!(%error, "databases were not closed cleanly; the next start checks them");
         }
         if let Err(error) = self.table.close_group_db() {

@@ -82,9 +82,9 @@ fn open_with(path: &Path, mode: OpenFlags) -> Result<Connection, EngineFault> {
     raw::take_no_handles();
     let flags = mode | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let conn = Connection::open_with_flags_and_vfs(path, flags, raw::VFS).map_err(|e| fault(&e))?;
-    let keep = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
+    let no_checkpoint_on_close = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
     conn.busy_timeout(BUSY_TIMEOUT)
-        .and_then(|()| conn.set_db_config(keep, true))
+        .and_then(|()| conn.set_db_config(no_checkpoint_on_close, true))
         .map_err(|e| fault(&e))?;
     Ok(conn)
 }
@@ -180,8 +180,8 @@ pub(super) fn remove_log(path: &Path) -> Result<(), EngineFault> {
 pub(super) fn close_and_remove_log(conn: Connection) -> Result<(), EngineFault> {
     // Checkpoint explicitly, so that errors are reported. Closing then only deletes the log.
     run_checkpoint(&conn, "PRAGMA wal_checkpoint(PASSIVE)")?;
-    let keep = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
-    conn.set_db_config(keep, false).map_err(|e| fault(&e))?;
+    let no_checkpoint_on_close = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
+    conn.set_db_config(no_checkpoint_on_close, false).map_err(|e| fault(&e))?;
     conn.close().map_err(|(_, e)| fault(&e))
 }
 
@@ -222,13 +222,13 @@ pub(super) fn begin_read(path: &Path) -> Result<(Connection, Mark), EngineFault>
 
 /// Copies what a read transaction sees to a new file.
 pub(super) fn copy_pages(source: &Connection, to: &Path) -> Result<(), EngineFault> {
-    let sql = |e: rusqlite::Error| fault(&e);
+    let to_fault = |e: rusqlite::Error| fault(&e);
     let mut target = create(to)?;
     let settings = "PRAGMA synchronous=OFF; PRAGMA journal_mode=OFF;";
-    target.execute_batch(settings).map_err(sql)?;
+    target.execute_batch(settings).map_err(to_fault)?;
     let copied = Copying::new(source, &mut target)
         .and_then(|copying| copying.step(-1))
-        .map_err(sql)?;
+        .map_err(to_fault)?;
     match copied {
         StepResult::Done => Ok(()),
         other => Err(EngineFault::Io(format!(

@@ -162,21 +162,21 @@ impl GroupDb {
     }
 
     fn try_open(path: &Path) -> Result<(Self, Loaded), EngineFault> {
-        let sql = |e: rusqlite::Error| read_fault(&e);
+        let to_fault = |e: rusqlite::Error| read_fault(&e);
         let conn = files::open(path, true)?;
         let mode: String = conn
             .query_row("PRAGMA journal_mode=WAL", [], |row| row.get(0))
-            .map_err(sql)?;
+            .map_err(to_fault)?;
         if mode != "wal" {
             return Err(EngineFault::Io(format!("its journal is in mode {mode}")));
         }
         let settings = "PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;";
-        conn.execute_batch(settings).map_err(sql)?;
-        let found: String = conn
+        conn.execute_batch(settings).map_err(to_fault)?;
+        let check_result: String = conn
             .query_row("PRAGMA quick_check(1)", [], |row| row.get(0))
-            .map_err(sql)?;
-        if found != "ok" {
-            return Err(EngineFault::Damaged(found));
+            .map_err(to_fault)?;
+        if check_result != "ok" {
+            return Err(EngineFault::Damaged(check_result));
         }
         let state = read_state(&conn)?;
         let loaded = Loaded {
@@ -226,8 +226,8 @@ impl GroupDb {
             return Ok(());
         }
         let sql = "PRAGMA wal_checkpoint(TRUNCATE)";
-        let done = self.conn.query_row(sql, [], |_| Ok(()));
-        done.map_err(|e| fault(&e))
+        let result = self.conn.query_row(sql, [], |_| Ok(()));
+        result.map_err(|e| fault(&e))
     }
 
     /// Closes it cleanly, leaving no write-ahead log.
@@ -241,10 +241,10 @@ fn apply_change(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFaul
     match change {
         Change::Put(id, row) => {
             let record = encode(row)?;
-            let born = id.created_at.0.cast_signed();
-            let sum = row_sum(id.namespace.as_str(), born, &record);
+            let created_micros = id.created_at.0.cast_signed();
+            let sum = row_sum(id.namespace.as_str(), created_micros, &record);
             let sql = "INSERT OR REPLACE INTO databases VALUES (?1, ?2, ?3, ?4)";
-            run(conn, sql, params![id.namespace.as_str(), born, record, sum])
+            run(conn, sql, params![id.namespace.as_str(), created_micros, record, sum])
         }
         Change::Delete(id) => run(
             conn,
@@ -283,11 +283,11 @@ fn sum(parts: &[&[u8]]) -> i64 {
     sum.digest().cast_signed()
 }
 
-fn row_sum(namespace: &str, born: i64, record: &[u8]) -> i64 {
+fn row_sum(namespace: &str, created_micros: i64, record: &[u8]) -> i64 {
     sum(&[
         b"database",
         namespace.as_bytes(),
-        &born.to_be_bytes(),
+        &created_micros.to_be_bytes(),
         record,
     ])
 }
@@ -323,10 +323,10 @@ fn decode<T: serde::de::DeserializeOwned>(subject: &str, bytes: &[u8]) -> Result
 
 fn read_state(conn: &Connection) -> Result<State, EngineFault> {
     let sql = "SELECT record, sum FROM state WHERE id = 1";
-    let (bytes, found): (Vec<u8>, i64) = conn
+    let (bytes, stored_sum): (Vec<u8>, i64) = conn
         .query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
         .map_err(|e| read_fault(&e))?;
-    verify_checksum("its state", sum(&[b"state", &bytes]), found)?;
+    verify_checksum("its state", sum(&[b"state", &bytes]), stored_sum)?;
     decode("its state", &bytes)
 }
 
@@ -335,24 +335,24 @@ fn read_rows(conn: &Connection) -> Result<Vec<(DatabaseId, Row)>, EngineFault> {
     let sql = "SELECT namespace, born, record, sum FROM databases ORDER BY namespace, born";
     let mut statement = conn.prepare(sql).map_err(damaged)?;
     let mut rows = statement.query([]).map_err(damaged)?;
-    let mut read = Vec::new();
+    let mut databases = Vec::new();
     while let Some(row) = rows.next().map_err(damaged)? {
         let name: String = row.get(0).map_err(damaged)?;
-        let born: i64 = row.get(1).map_err(damaged)?;
+        let created_micros: i64 = row.get(1).map_err(damaged)?;
         let bytes: Vec<u8> = row.get(2).map_err(damaged)?;
-        let found = row.get(3).map_err(damaged)?;
-        verify_checksum("a database's row", row_sum(&name, born, &bytes), found)?;
+        let stored_sum = row.get(3).map_err(damaged)?;
+        verify_checksum("a database's row", row_sum(&name, created_micros, &bytes), stored_sum)?;
         let namespace = Namespace::parse(&name).map_err(|e| EngineFault::Damaged(e.to_string()))?;
-        let born = Timestamp(born.cast_unsigned());
-        read.push((
+        let created_at = Timestamp(created_micros.cast_unsigned());
+        databases.push((
             DatabaseId {
                 namespace,
-                created_at: born,
+                created_at,
             },
             decode("a database's row", &bytes)?,
         ));
     }
-    Ok(read)
+    Ok(databases)
 }
 
 fn read_registers(conn: &Connection) -> Result<BTreeMap<String, String>, EngineFault> {
@@ -360,13 +360,13 @@ fn read_registers(conn: &Connection) -> Result<BTreeMap<String, String>, EngineF
     let sql = "SELECT key, value, sum FROM registers";
     let mut statement = conn.prepare(sql).map_err(damaged)?;
     let mut rows = statement.query([]).map_err(damaged)?;
-    let mut read = BTreeMap::new();
+    let mut registers = BTreeMap::new();
     while let Some(row) = rows.next().map_err(damaged)? {
         let key: String = row.get(0).map_err(damaged)?;
         let value: String = row.get(1).map_err(damaged)?;
         let expected = sum(&[b"register", key.as_bytes(), value.as_bytes()]);
         verify_checksum("a register", expected, row.get(2).map_err(damaged)?)?;
-        read.insert(key, value);
+        registers.insert(key, value);
     }
-    Ok(read)
+    Ok(registers)
 }

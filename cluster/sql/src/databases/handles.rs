@@ -45,7 +45,7 @@ pub(super) struct Node {
     groups: AtomicU64,
     writers: Mutex<Writers>,
     pub(super) readers: Pool,
-    warned: Mutex<Option<Instant>>,
+    last_warned_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -65,7 +65,7 @@ impl DatabasesOptions {
                 groups: AtomicU64::new(0),
                 writers: Mutex::default(),
                 readers: Pool::default(),
-                warned: Mutex::default(),
+                last_warned_at: Mutex::default(),
             }),
             history: HistoryOptions::default(),
             history_space: Arc::default(),
@@ -121,12 +121,12 @@ impl Node {
             Err(fault @ EngineFault::Handles) => {
                 let closed = self.close_idle(metrics) + self.readers.close_all(metrics);
                 metrics.exhausted.inc();
-                let mut warned = self.warned.lock();
-                if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-                    *warned = Some(Instant::now());
+                let mut last_warned_at = self.last_warned_at.lock();
+                if last_warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                    *last_warned_at = Some(Instant::now());
                     tracing::warn!(closed, error = %fault, "idle connections to databases were closed");
                 }
-                drop(warned);
+                drop(last_warned_at);
                 open()
             }
             other => other,
@@ -150,17 +150,17 @@ impl Node {
 }
 
 impl Writers {
-    /// Removes up to `extra` idle writers, the least recently used first.
-    fn close(&mut self, mut extra: usize, closing: &mut Vec<Option<Box<Writer>>>) {
-        if extra == 0 {
+    /// Removes up to `excess` idle writers, the least recently used first.
+    fn close(&mut self, mut excess: usize, closing: &mut Vec<Option<Box<Writer>>>) {
+        if excess == 0 {
             return;
         }
         self.slots.retain(|_, (_, candidate)| {
-            let work = (extra > 0).then(|| candidate.work.try_lock()).flatten();
+            let work = (excess > 0).then(|| candidate.work.try_lock()).flatten();
             let Some(mut work) = work else {
                 return true;
             };
-            extra -= 1;
+            excess -= 1;
             closing.push(work.writer.take());
             work.last_use = 0;
             false
@@ -201,8 +201,8 @@ impl Handles {
             work.last_use = writers.last_use;
             let used = (self.group, Arc::clone(slot));
             writers.slots.insert(work.last_use, used);
-            let extra = writers.slots.len().saturating_sub(self.node.writers_max);
-            writers.close(extra, &mut closing);
+            let excess = writers.slots.len().saturating_sub(self.node.writers_max);
+            writers.close(excess, &mut closing);
         });
         self.metrics.evicted.inc_by(closing.len() as u64);
     }
@@ -235,11 +235,11 @@ impl Drop for Handles {
         let mut removed = Vec::new();
         self.node.update_writers(&self.metrics, |writers| {
             writers.slots.retain(|_, (group, slot)| {
-                let mine = *group == self.group;
-                if mine {
+                let is_in_group = *group == self.group;
+                if is_in_group {
                     removed.push(Arc::clone(slot));
                 }
-                !mine
+                !is_in_group
             });
         });
         // Dropping the slots closes their writers, which must happen outside the lock that all groups share.

@@ -102,10 +102,10 @@ pub(super) fn names(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Deletes the files in `live` that belong to no listed database. Call it before any database is opened.
-pub(super) fn sweep(dir: &Path, named: &BTreeSet<String>) -> io::Result<usize> {
+pub(super) fn sweep(dir: &Path, referenced: &BTreeSet<String>) -> io::Result<usize> {
     let (live, mut swept) = (live(dir), 0);
     for name in names(&live)? {
-        if !named.contains(files::owner(&name)) {
+        if !referenced.contains(files::owner(&name)) {
             files::remove_one(&live.join(&name))?;
             swept += 1;
         }
@@ -119,14 +119,14 @@ pub(super) fn sweep(dir: &Path, named: &BTreeSet<String>) -> io::Result<usize> {
 /// Moves a database's files aside for inspection. The caller must have [`trim_quarantine`] run later,
 /// when no request is waiting, because deleting large files is slow.
 pub(super) fn move_to_quarantine(dir: &Path, file: &Path) -> io::Result<()> {
-    let aside = quarantine(dir);
-    make_dir(&aside)?;
+    let quarantine_dir = quarantine(dir);
+    make_dir(&quarantine_dir)?;
     for suffix in ["", "-wal"] {
         let from = files::sidecar(file, suffix);
         let Some(name) = from.file_name() else {
             continue;
         };
-        match fs::rename(&from, aside.join(name)) {
+        match fs::rename(&from, quarantine_dir.join(name)) {
             Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
             _ => {}
         }
@@ -136,18 +136,18 @@ pub(super) fn move_to_quarantine(dir: &Path, file: &Path) -> io::Result<()> {
 
 /// Deletes the oldest quarantined files beyond the limit, and returns how many remain.
 pub(super) fn trim_quarantine(dir: &Path) -> io::Result<usize> {
-    let aside = quarantine(dir);
+    let quarantine_dir = quarantine(dir);
     let mut existing = Vec::new();
-    for name in names(&aside)? {
+    for name in names(&quarantine_dir)? {
         if name == files::owner(&name) {
-            let modified_at = fs::metadata(aside.join(&name)).and_then(|m| m.modified());
+            let modified_at = fs::metadata(quarantine_dir.join(&name)).and_then(|m| m.modified());
             existing.push((modified_at.ok(), name));
         }
     }
     existing.sort();
     let extra = existing.len().saturating_sub(QUARANTINED_MAX);
     for (_, name) in existing.drain(..extra) {
-        files::remove(&aside.join(name))?;
+        files::remove(&quarantine_dir.join(name))?;
     }
     Ok(existing.len())
 }

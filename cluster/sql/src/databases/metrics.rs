@@ -81,19 +81,19 @@ impl Drop for Timer {
 #[derive(Debug)]
 pub(super) struct Share {
     gauge: IntGauge,
-    mine: AtomicI64,
+    contribution: AtomicI64,
 }
 
 impl Share {
     pub(super) fn new(gauge: &IntGauge) -> Self {
         Self {
             gauge: gauge.clone(),
-            mine: AtomicI64::new(0),
+            contribution: AtomicI64::new(0),
         }
     }
     pub(super) fn set(&self, value: usize) {
         let value = i64::try_from(value).unwrap_or(i64::MAX);
-        let before = self.mine.swap(value, Ordering::Relaxed);
+        let before = self.contribution.swap(value, Ordering::Relaxed);
         self.gauge.add(value - before);
     }
 }

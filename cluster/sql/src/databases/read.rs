@@ -69,8 +69,8 @@ impl Databases {
                 }
                 Err(ReaderError::TimedOut) => {
                     let why = "timed out waiting for a read connection";
-                    let late = SqlError::new(SqlCode::DeadlineExceeded, why);
-                    return Ok(Ok(queries.iter().map(|_| Err(late.clone())).collect()));
+                    let timeout_error = SqlError::new(SqlCode::DeadlineExceeded, why);
+                    return Ok(Ok(queries.iter().map(|_| Err(timeout_error.clone())).collect()));
                 }
                 Err(ReaderError::Fault(fault)) => fault,
             };
@@ -138,9 +138,9 @@ impl Databases {
         let slot = self.table.get(id).filter(|slot| !slot.retired())?;
         let file = files::open(&slot.path, false).ok()?;
         let count = |pragma: &str| file.query_row(pragma, [], |row| row.get::<_, i64>(0));
-        let (all, free) = (count("PRAGMA page_count"), count("PRAGMA freelist_count"));
+        let (total, free) = (count("PRAGMA page_count"), count("PRAGMA freelist_count"));
         Some((
-            u64::try_from(all.ok()?).ok()?,
+            u64::try_from(total.ok()?).ok()?,
             u64::try_from(free.ok()?).ok()?,
         ))
     }

@@ -141,8 +141,8 @@ impl Readers {
     /// Checks out the most recently used idle connection to this file, without waiting or opening one.
     pub(super) fn checkout_idle(&self, slot: &Arc<Slot>) -> Option<PooledReader<'_>> {
         let mut pool = self.node.readers.connections.lock();
-        let fits = |idle: &Idle| same(idle.slot.as_ref(), Some(slot));
-        let at = pool.idle.iter().rposition(fits)?;
+        let is_same_file = |idle: &Idle| same(idle.slot.as_ref(), Some(slot));
+        let at = pool.idle.iter().rposition(is_same_file)?;
         let idle = pool.idle.remove(at)?;
         Some(PooledReader {
             readers: self,
@@ -171,8 +171,8 @@ impl Readers {
             if self.closed.load(Ordering::Relaxed) {
                 return Err(ReaderError::Fault(super::table::closed()));
             }
-            let fits = |idle: &Idle| same(idle.slot.as_ref(), slot);
-            let found = pool.idle.iter().rposition(fits);
+            let is_same_file = |idle: &Idle| same(idle.slot.as_ref(), slot);
+            let found = pool.idle.iter().rposition(is_same_file);
             if let Some(idle) = found.and_then(|at| pool.idle.remove(at)) {
                 return Ok(pooled(Some(idle.reader)));
             }
@@ -203,8 +203,8 @@ impl Readers {
 
     /// Closes the connections of all groups that have exceeded the idle timeout.
     pub(super) fn close_old(&self) {
-        let old = |idle: &Idle| idle.since.elapsed() >= IDLE_TIMEOUT;
-        self.node.readers.close_idle(&self.metrics, old);
+        let is_expired = |idle: &Idle| idle.since.elapsed() >= IDLE_TIMEOUT;
+        self.node.readers.close_idle(&self.metrics, is_expired);
     }
 
     /// Closes this group's connections. Connections in use are closed when they are released.

@@ -147,23 +147,23 @@ impl Databases {
     /// the file up to date: the database counts as fenced until it reaches its old index. Fails if the database was
     /// dropped or replaced since staging.
     ///
-    /// Raising the floor may take seconds. This waits for it up to `within`, and then returns `Busy`. Call
+    /// Raising the floor may take seconds. This waits for it up to `timeout`, and then returns `Busy`. Call
     /// [`Self::trim`] once applying has resumed.
-    pub fn exchange(&self, mut staged: Staged, within: Duration) -> Result<Exchanged, SaveFault> {
+    pub fn exchange(&self, mut staged: Staged, timeout: Duration) -> Result<Exchanged, SaveFault> {
         staged.seal()?;
-        let Some(_floor) = self.floor.try_lock_for(within) else {
+        let Some(_floor) = self.floor.try_lock_for(timeout) else {
             return Ok(Exchanged::Busy(staged));
         };
         self.check_open()?;
         let (id, old) = (staged.id.clone(), staged.old.clone());
         // Lock the old file, because its row is about to name the new file.
         let mut old_work = old.as_ref().map(|old| old.work.lock());
-        let same = match (&old, &self.table.get(&id)) {
+        let is_same_slot = match (&old, &self.table.get(&id)) {
             (None, None) => true,
-            (Some(old), Some(now)) => Arc::ptr_eq(old, now) && !old.retired(),
+            (Some(old), Some(current)) => Arc::ptr_eq(old, current) && !old.retired(),
             _ => false,
         };
-        if !same {
+        if !is_same_slot {
             return Err(
                 io::Error::other("the database was dropped or replaced in the meantime").into(),
             );
@@ -246,10 +246,10 @@ impl Databases {
 
     #[cfg(test)]
     pub fn replace(&self, id: &DatabaseId, copy: Option<&Path>) -> Result<Mark, SaveFault> {
-        let long = Duration::from_secs(60);
+        let timeout = Duration::from_secs(60);
         let staged = self.stage(id, copy)?;
         let mark = staged.mark;
-        match self.exchange(staged, long)? {
+        match self.exchange(staged, timeout)? {
             Exchanged::Done => {
                 self.trim();
                 Ok(mark)

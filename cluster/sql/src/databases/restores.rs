@@ -23,8 +23,8 @@ const DIR: &str = "restores";
 const COMMIT_MICROS: u64 = 60_000_000;
 
 fn name_of(id: &DatabaseId, file: RestoreFile) -> String {
-    let (name, born, expires) = (&id.namespace, id.created_at.0, file.expires.0);
-    format!("{name}.{born}.{expires}.{}.{:032x}", file.version, file.sum)
+    let (name, created_at, expires) = (&id.namespace, id.created_at.0, file.expires.0);
+    format!("{name}.{created_at}.{expires}.{}.{:032x}", file.version, file.sum)
 }
 
 /// The database, the copy and the index of the entry that used it.
@@ -59,18 +59,18 @@ pub(crate) fn claim_restore_file(
 ) -> Result<PathBuf, EngineFault> {
     let dir = database.parent().unwrap_or(database).with_file_name(DIR);
     let name = name_of(id, file);
-    let used = dir.join(format!("{name}.{index}"));
-    let renamed = match fs::rename(dir.join(name), &used) {
+    let claimed_path = dir.join(format!("{name}.{index}"));
+    let renamed = match fs::rename(dir.join(name), &claimed_path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         renamed => renamed.and_then(|()| sync_dir(&dir)),
     };
     points::reached("restore claimed");
     let unusable = |why| EngineFault::Damaged(format!("the past copy for entry {index} is {why}"));
-    match renamed.and_then(|()| files::sum(&used)) {
-        Ok((_, sum)) if sum == file.sum => Ok(used),
+    match renamed.and_then(|()| files::sum(&claimed_path)) {
+        Ok((_, sum)) if sum == file.sum => Ok(claimed_path),
         Ok(_) => Err(unusable("corrupt")),
         Err(error) if error.kind() == ErrorKind::NotFound => Err(unusable("missing")),
-        Err(error) => Err(files::io_fault(&used, &error)),
+        Err(error) => Err(files::io_fault(&claimed_path, &error)),
     }
 }
 
@@ -101,8 +101,8 @@ impl RestoreFiles<'_> {
         quota: u32,
         scratch: &Path,
     ) -> Result<(u64, u128, u32), RestoreError> {
-        let unused = || SqlError::invalid("nothing was ever written to the database");
-        let slot = self.table.get(id).ok_or_else(unused)?;
+        let never_written = || SqlError::invalid("nothing was ever written to the database");
+        let slot = self.table.get(id).ok_or_else(never_written)?;
         let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch);
         if slot.retired() {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());

@@ -16,12 +16,12 @@ use super::group_db::{Row, Saved};
 use super::history::History;
 
 /// How many entries' effect hashes are remembered.
-const RECENT: usize = 64;
+const RECENT_HASHES_MAX: usize = 64;
 /// The number of log entries between *boundaries*, at which a database's hash is remembered for longer. A busy database
 /// is never at the same index on two replicas, but both have passed the same boundaries.
 const BOUNDARY: u64 = 1024;
 /// How many boundaries are remembered.
-const BOUNDARIES: usize = 32;
+const BOUNDARIES_MAX: usize = 32;
 /// Replicas compare this many boundaries back, because another replica may not have reached the latest.
 const BOUNDARY_BACK: usize = 2;
 
@@ -166,30 +166,30 @@ impl Info {
         {
             return;
         }
-        if self.recent.len() >= RECENT {
+        if self.recent.len() >= RECENT_HASHES_MAX {
             self.recent.pop_front();
         }
         self.recent.push_back((mark.applied, mark.hash));
     }
     pub(super) fn remember_all(&mut self, applied: &[Applied]) {
-        let fresh = applied.iter().filter(|a| a.outcome.is_some());
-        let mut before = self.recent.back().copied();
-        for done in fresh.clone() {
+        let new_entries = applied.iter().filter(|a| a.outcome.is_some());
+        let mut previous = self.recent.back().copied();
+        for entry in new_entries.clone() {
             // Record the last boundary before this entry, unless the previous entry was past it too.
-            let boundary = done.index.saturating_sub(1) / BOUNDARY * BOUNDARY;
-            if let Some((_, hash)) = before.filter(|(at, _)| *at <= boundary) {
-                if self.boundaries.len() >= BOUNDARIES {
+            let boundary = entry.index.saturating_sub(1) / BOUNDARY * BOUNDARY;
+            if let Some((_, hash)) = previous.filter(|(at, _)| *at <= boundary) {
+                if self.boundaries.len() >= BOUNDARIES_MAX {
                     self.boundaries.pop_front();
                 }
                 self.boundaries.push_back((boundary, hash));
             }
-            before = Some((done.index, done.hash));
+            previous = Some((entry.index, entry.hash));
         }
-        let skip = fresh.clone().count().saturating_sub(RECENT);
-        for done in fresh.skip(skip) {
+        let skip = new_entries.clone().count().saturating_sub(RECENT_HASHES_MAX);
+        for entry in new_entries.skip(skip) {
             self.remember(Mark {
-                applied: done.index,
-                hash: done.hash,
+                applied: entry.index,
+                hash: entry.hash,
             });
         }
     }
@@ -280,32 +280,32 @@ mod tests {
     #[test]
     fn hashes_at_boundaries_do_not_depend_on_how_batches_are_cut() {
         let entries: Vec<u64> = (1..200).map(|n| n * 307).collect();
-        let mut cuts = [1, 7, 64, 1000].map(|cut| {
+        let mut infos = [1, 7, 64, 1000].map(|batch_size| {
             let mut info = Info::default();
-            for batch in entries.chunks(cut) {
+            for batch in entries.chunks(batch_size) {
                 let batch: Vec<_> = batch.iter().map(|index| applied(*index)).collect();
                 info.remember_all(&batch);
             }
             info
         });
         let last = entries[entries.len() - 1];
-        for info in &mut cuts {
-            assert_eq!(info.boundaries.len(), BOUNDARIES);
+        for info in &mut infos {
+            assert_eq!(info.boundaries.len(), BOUNDARIES_MAX);
             for boundary in (1..=20).map(|back| last / BOUNDARY * BOUNDARY - back * BOUNDARY) {
-                let before = entries.iter().rev().find(|e| **e <= boundary).unwrap();
-                assert_eq!(info.hash_at(boundary), Some(u128::from(*before) * 3));
+                let previous = entries.iter().rev().find(|e| **e <= boundary).unwrap();
+                assert_eq!(info.hash_at(boundary), Some(u128::from(*previous) * 3));
             }
             let passed = info.passed().unwrap();
             assert_eq!(passed.applied % BOUNDARY, 0);
             assert!(passed.applied + 2 * BOUNDARY < last);
         }
         // A rarely written database records only the last boundary before each write.
-        let mut seldom = Info::default();
-        seldom.remember_all(&[applied(10), applied(5000)]);
+        let mut rarely_written = Info::default();
+        rarely_written.remember_all(&[applied(10), applied(5000)]);
         assert_eq!(
-            (seldom.hash_at(4096), seldom.hash_at(2048)),
+            (rarely_written.hash_at(4096), rarely_written.hash_at(2048)),
             (Some(30), None)
         );
-        assert_eq!(seldom.passed().map(|p| p.applied), Some(4096));
+        assert_eq!(rarely_written.passed().map(|p| p.applied), Some(4096));
     }
 }

@@ -95,13 +95,13 @@ impl HashingReader<'_> {
     fn copy(&mut self, bytes: u64, to: &mut dyn Write) -> io::Result<u128> {
         let (mut left, mut sum, mut chunk) = (bytes, Xxh3::new(), vec![0; CHUNK]);
         while left > 0 {
-            let wanted = usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
-            let part = &mut chunk[..wanted];
+            let length = usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
+            let part = &mut chunk[..length];
             self.from.read_exact(part)?;
             self.sum.update(part);
             sum.update(part);
             to.write_all(part)?;
-            left -= wanted as u64;
+            left -= length as u64;
         }
         Ok(sum.digest128())
     }
@@ -192,12 +192,12 @@ impl Databases {
             )));
         }
         manifest.registers_applied = u64::from_be_bytes(body.exact()?);
-        let mut texts = 0;
+        let mut register_bytes = 0;
         for _ in 0..body.number("registers", COUNT_MAX)? {
             let key = body.text("bytes of a register's key", TEXT_MAX)?;
             let value = body.text("bytes of a register", TEXT_MAX)?;
-            texts += key.len() + value.len();
-            if texts > TEXTS_MAX {
+            register_bytes += key.len() + value.len();
+            if register_bytes > TEXTS_MAX {
                 return Err(invalid("the registers are too long"));
             }
             let text = |bytes| String::from_utf8(bytes).map_err(invalid);
@@ -212,9 +212,9 @@ impl Databases {
             }
             let entry = match entry {
                 fenced @ Entry::Fenced { .. } => fenced,
-                Entry::Saved(theirs) => Entry::Saved(Saved {
+                Entry::Saved(received) => Entry::Saved(Saved {
                     serial: backups.serial(),
-                    ..theirs
+                    ..received
                 }),
             };
             // List the file before writing it, so that an error deletes it.

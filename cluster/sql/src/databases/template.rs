@@ -57,7 +57,7 @@ mod tests {
     fn template_copy_equals_a_file_created_by_sqlite() {
         let dir = tempfile::tempdir().unwrap();
         layout::make(dir.path()).unwrap();
-        let (copied, made) = (dir.path().join("copied"), dir.path().join("made"));
+        let (copied, created) = (dir.path().join("copied"), dir.path().join("made"));
         let template = Template::default();
         // An existing file and its log are replaced.
         fs::write(&copied, [7; 9000]).unwrap();
@@ -65,10 +65,10 @@ mod tests {
         let writer = template.make(dir.path(), &copied).unwrap();
         assert_eq!(writer.mark(), super::super::Mark::default());
         drop(writer);
-        drop(Writer::open(&made, true).unwrap());
-        files::remove_log(&made).unwrap();
+        drop(Writer::open(&created, true).unwrap());
+        files::remove_log(&created).unwrap();
         files::remove_log(&copied).unwrap();
-        assert_eq!(fs::read(&copied).unwrap(), fs::read(&made).unwrap());
+        assert_eq!(fs::read(&copied).unwrap(), fs::read(&created).unwrap());
         assert!(!layout::template(dir.path()).exists());
     }
 }

@@ -23,13 +23,13 @@ pub(super) struct ChunkTable {
 }
 
 impl ChunkTable {
-    /// Chooses a table name that is not among the lowercase names in `taken`.
-    pub(super) fn new(taken: &std::collections::HashSet<String>) -> Self {
+    /// Chooses a table name that is not among the lowercase names in `used_names`.
+    pub(super) fn new(used_names: &std::collections::HashSet<String>) -> Self {
         let names = std::iter::once(NAME.to_owned());
         let mut names = names.chain((2..).map(|number: u64| format!("{NAME}_{number}")));
         Self {
             table: names
-                .find(|name| !taken.contains(name))
+                .find(|name| !used_names.contains(name))
                 .unwrap_or_else(|| NAME.to_owned()),
             created: false,
         }
@@ -41,12 +41,12 @@ impl ChunkTable {
         table: &str,
         insert: &str,
         mut cells: Vec<Cell>,
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+        emit: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
-        let is_chunked = self.emit_chunks(table, insert, &mut cells, take)?;
-        take(row::insert(insert, cells))?;
+        let is_chunked = self.emit_chunks(table, insert, &mut cells, emit)?;
+        emit(row::insert(insert, cells))?;
         if is_chunked {
-            take(plain(format!("DELETE FROM {}", self.table)))?;
+            emit(plain(format!("DELETE FROM {}", self.table)))?;
         }
         Ok(())
     }
@@ -57,7 +57,7 @@ impl ChunkTable {
         table: &str,
         insert: &str,
         cells: &mut [Cell],
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+        emit: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<bool, E> {
         let mut number = 0;
         loop {
@@ -82,13 +82,13 @@ impl ChunkTable {
             if !self.created {
                 let name = &self.table;
                 let sql = format!("CREATE TABLE {name}(id INTEGER PRIMARY KEY, piece BLOB)");
-                take(plain(sql))?;
+                emit(plain(sql))?;
                 self.created = true;
             }
             let mut selects = Vec::new();
             for chunk in bytes.chunks(CHUNK_BYTES) {
                 number += 1;
-                take(DumpStatement {
+                emit(DumpStatement {
                     sql: format!("INSERT INTO {}(id, piece) VALUES(?, ?)", self.table),
                     args: vec![SqlValue::Integer(number), SqlValue::Blob(chunk.to_vec())],
                 })?;
@@ -104,10 +104,10 @@ impl ChunkTable {
     /// Drops the helper table after the last row.
     pub(super) fn end<E>(
         &self,
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+        emit: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
         if self.created {
-            take(plain(format!("DROP TABLE {}", self.table)))?;
+            emit(plain(format!("DROP TABLE {}", self.table)))?;
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ pub struct SqlLines {
     /// The line in which the unterminated string or comment begins.
     open_line: usize,
     /// The number of lines added so far.
-    taken: usize,
+    line_count: usize,
 }
 
 impl SqlLines {
@@ -45,13 +45,13 @@ impl SqlLines {
             skipping: false,
             line: 1,
             open_line: 1,
-            taken: 0,
+            line_count: 0,
         }
     }
 
     /// The number of lines added so far.
     pub fn line_count(&self) -> usize {
-        self.taken
+        self.line_count
     }
 
     /// Whether no statement or comment is unfinished.
@@ -61,23 +61,23 @@ impl SqlLines {
 
     /// Adds a line without its line break, and returns the statements that it completes.
     pub fn push(&mut self, line: &str) -> Vec<Result<SqlStatement, SqlTooLong>> {
-        let line = match self.taken {
+        let line = match self.line_count {
             0 => line.strip_prefix('\u{feff}').unwrap_or(line),
             _ => line,
         };
-        self.taken += 1;
+        self.line_count += 1;
         self.text.push_str(line);
         self.text.push('\n');
-        let mut found = Vec::new();
-        let mut counted = 0;
+        let mut statements = Vec::new();
+        let mut counted_offset = 0;
         while let Some(range) = self.scan.next(&self.text) {
-            self.line += lines(self.text.get(counted..range.start).unwrap_or_default());
-            counted = range.start;
+            self.line += lines(self.text.get(counted_offset..range.start).unwrap_or_default());
+            counted_offset = range.start;
             let sql = self.text.get(range).unwrap_or_default().trim_end();
             if std::mem::take(&mut self.skipping) {
                 continue;
             }
-            found.push(if sql.len() > self.limit {
+            statements.push(if sql.len() > self.limit {
                 Err(SqlTooLong { line: self.line })
             } else {
                 Ok(SqlStatement {
@@ -87,19 +87,19 @@ impl SqlLines {
             });
         }
         if std::mem::take(&mut self.scan.opened) {
-            self.open_line = self.taken;
+            self.open_line = self.line_count;
         }
-        let keep = self.scan.start.unwrap_or(self.text.len());
-        self.line += lines(self.text.get(counted..keep).unwrap_or_default());
-        self.forget(keep);
+        let keep_from = self.scan.start.unwrap_or(self.text.len());
+        self.line += lines(self.text.get(counted_offset..keep_from).unwrap_or_default());
+        self.forget(keep_from);
         if self.scan.start.is_some() && self.text.len() > self.limit {
             if !std::mem::replace(&mut self.skipping, true) {
-                found.push(Err(SqlTooLong { line: self.line }));
+                statements.push(Err(SqlTooLong { line: self.line }));
             }
             self.line += lines(&self.text);
             self.forget(self.text.len());
         }
-        found
+        statements
     }
 
     /// Drops the first bytes of the text, which were read.
@@ -113,12 +113,12 @@ impl SqlLines {
 
     /// Discards unfinished input, and returns whether there was any.
     pub fn clear(&mut self) -> bool {
-        let open = !self.is_blank();
+        let had_unfinished_input = !self.is_blank();
         self.text.clear();
         self.scan = Scan::default();
         self.skipping = false;
-        self.line = self.taken + 1;
-        open
+        self.line = self.line_count + 1;
+        had_unfinished_input
     }
 
     /// Call this at the end of the input. Returns a final statement that lacks only its semicolon. The error is the
@@ -156,20 +156,20 @@ mod tests {
     type Rest = Result<Option<SqlStatement>, usize>;
 
     fn pushed(text: &str) -> (Vec<(usize, String)>, Rest) {
-        let mut all = SqlLines::new(1000);
-        let mut found = Vec::new();
+        let mut splitter = SqlLines::new(1000);
+        let mut statements = Vec::new();
         for line in text.lines() {
-            found.extend(all.push(line).into_iter().map(Result::unwrap));
+            statements.extend(splitter.push(line).into_iter().map(Result::unwrap));
         }
-        let found = found.into_iter().map(|s| (s.line, s.sql)).collect();
-        (found, all.rest())
+        let statements = statements.into_iter().map(|s| (s.line, s.sql)).collect();
+        (statements, splitter.rest())
     }
 
     #[test]
     fn statements_end_with_a_semicolon() {
-        let (all, rest) = pushed("SELECT 1; SELECT\n2\n; -- three\nSELECT ';\nx");
+        let (statements, rest) = pushed("SELECT 1; SELECT\n2\n; -- three\nSELECT ';\nx");
         let expected = [(1, "SELECT 1".to_owned()), (1, "SELECT\n2".to_owned())];
-        assert_eq!(all, expected);
+        assert_eq!(statements, expected);
         assert_eq!(rest, Err(4));
         let trigger = "CREATE TRIGGER t AFTER INSERT ON a BEGIN\nUPDATE a SET b = 1;\nEND";
         assert_eq!(pushed(&format!("{trigger};")).0, [(1, trigger.to_owned())]);
@@ -185,54 +185,54 @@ mod tests {
 
     #[test]
     fn comments_do_not_start_a_statement() {
-        let mut all = SqlLines::new(1000);
-        assert!(all.push("-- only; words").is_empty() && all.is_blank());
-        assert!(all.push("/* a;").is_empty() && !all.is_blank());
-        let found = all.push("b */ SELECT 3;");
-        assert_eq!(found[0].as_ref().unwrap().sql, "SELECT 3");
-        assert!(all.is_blank() && !all.clear());
-        assert!(all.push("SELECT '").is_empty() && all.clear());
-        assert_eq!(all.push("SELECT 1;")[0].as_ref().unwrap().line, 5);
+        let mut splitter = SqlLines::new(1000);
+        assert!(splitter.push("-- only; words").is_empty() && splitter.is_blank());
+        assert!(splitter.push("/* a;").is_empty() && !splitter.is_blank());
+        let statements = splitter.push("b */ SELECT 3;");
+        assert_eq!(statements[0].as_ref().unwrap().sql, "SELECT 3");
+        assert!(splitter.is_blank() && !splitter.clear());
+        assert!(splitter.push("SELECT '").is_empty() && splitter.clear());
+        assert_eq!(splitter.push("SELECT 1;")[0].as_ref().unwrap().line, 5);
     }
 
     #[test]
     fn oversized_statement_is_skipped_entirely() {
-        let mut all = SqlLines::new(110);
-        assert!(all.push("").is_empty());
-        assert!(all.push("INSERT INTO t VALUES('").is_empty());
+        let mut splitter = SqlLines::new(110);
+        assert!(splitter.push("").is_empty());
+        assert!(splitter.push("INSERT INTO t VALUES('").is_empty());
         let line = "; DROP TABLE t; ".repeat(5);
-        assert!(all.push(&line).is_empty());
-        assert_eq!(all.push(&line), [Err(SqlTooLong { line: 2 })]);
+        assert!(splitter.push(&line).is_empty());
+        assert_eq!(splitter.push(&line), [Err(SqlTooLong { line: 2 })]);
         for _ in 0..100 {
-            assert!(all.push(&line).is_empty());
-            assert!(all.text.len() <= 110, "{}", all.text.len());
+            assert!(splitter.push(&line).is_empty());
+            assert!(splitter.text.len() <= 110, "{}", splitter.text.len());
         }
-        let found = all.push("'); SELECT 1;");
-        assert_eq!(found[0].as_ref().unwrap().sql, "SELECT 1");
-        assert_eq!(found[0].as_ref().unwrap().line, 105);
+        let statements = splitter.push("'); SELECT 1;");
+        assert_eq!(statements[0].as_ref().unwrap().sql, "SELECT 1");
+        assert_eq!(statements[0].as_ref().unwrap().line, 105);
         // This also works within one line, and the next statement is kept.
-        let found = all.push(&format!("SELECT '{line}{line}'; SELECT 2"));
-        assert_eq!(found, [Err(SqlTooLong { line: 106 })]);
-        assert_eq!(all.rest().unwrap().unwrap().sql, "SELECT 2");
+        let statements = splitter.push(&format!("SELECT '{line}{line}'; SELECT 2"));
+        assert_eq!(statements, [Err(SqlTooLong { line: 106 })]);
+        assert_eq!(splitter.rest().unwrap().unwrap().sql, "SELECT 2");
         // Comments are not buffered.
-        all.push("/*");
+        splitter.push("/*");
         for _ in 0..100 {
-            assert!(all.push(&line).is_empty() && all.text.is_empty());
+            assert!(splitter.push(&line).is_empty() && splitter.text.is_empty());
         }
     }
 
     #[test]
     fn long_statement_is_scanned_in_linear_time() {
         // This is 64 MiB of work. Rescanning for every line would be 16 GiB.
-        let mut all = SqlLines::new(usize::MAX);
-        all.push("SELECT '");
+        let mut splitter = SqlLines::new(usize::MAX);
+        splitter.push("SELECT '");
         let line = ";".repeat(63);
-        let began = std::time::Instant::now();
+        let started_at = std::time::Instant::now();
         for _ in 0..16_384 {
-            assert!(all.push(&line).is_empty());
+            assert!(splitter.push(&line).is_empty());
         }
-        assert_eq!(all.push("';").len(), 1);
-        assert!(began.elapsed().as_secs() < 10, "{:?}", began.elapsed());
+        assert_eq!(splitter.push("';").len(), 1);
+        assert!(started_at.elapsed().as_secs() < 10, "{:?}", started_at.elapsed());
     }
 
     proptest::proptest! {
@@ -240,14 +240,14 @@ mod tests {
         fn line_by_line_splitting_matches_whole_text_splitting(
             text in "([a-z;'\"`\\[\\] \n/*é-]|create |trigger |end|;){0,60}"
         ) {
-            let (found, rest) = pushed(&text);
-            let whole: Vec<_> = sql_statements(&text).collect();
-            let complete: Vec<_> = whole.iter().filter(|p| p.complete).collect();
-            proptest::prop_assert_eq!(found.len(), complete.len());
-            for ((line, sql), statement) in found.iter().zip(complete) {
+            let (statements, rest) = pushed(&text);
+            let spans: Vec<_> = sql_statements(&text).collect();
+            let complete: Vec<_> = spans.iter().filter(|p| p.complete).collect();
+            proptest::prop_assert_eq!(statements.len(), complete.len());
+            for ((line, sql), statement) in statements.iter().zip(complete) {
                 proptest::prop_assert_eq!((*line, sql.as_str()), (statement.line, statement.sql));
             }
-            let open = whole.iter().find(|p| !p.complete).map(|p| (p.line, p.sql.trim_end()));
+            let open = spans.iter().find(|p| !p.complete).map(|p| (p.line, p.sql.trim_end()));
             match rest {
                 Ok(rest) => proptest::prop_assert_eq!(
                     rest.as_ref().map(|s| (s.line, s.sql.as_str())), open),

@@ -5,7 +5,7 @@ use orama_proto::sql::SqlValue;
 use super::split::{Token, Tokens, first_word};
 
 /// Shorter literals stay where they are.
-const LONG: usize = 64;
+const LITERAL_MIN_BYTES: usize = 64;
 
 /// Replaces the longest text and BLOB literals of an INSERT or REPLACE with equivalent arguments, until the text has at
 /// most `limit` bytes. Returns `None` for other statements, for statements with parameters, and if more than `max_args`
@@ -15,20 +15,20 @@ pub fn with_arguments(sql: &str, limit: usize, max_args: usize) -> Option<(Strin
     if !verb.eq_ignore_ascii_case("insert") && !verb.eq_ignore_ascii_case("replace") {
         return None;
     }
-    let mut found = literals(sql)?;
-    found.sort_by_key(|literal| std::cmp::Reverse(literal.len));
-    let (mut left, mut extracted) = (sql.len(), 0);
-    while left > limit {
-        left -= found.get(extracted)?.len - 1;
+    let mut candidates = literals(sql)?;
+    candidates.sort_by_key(|literal| std::cmp::Reverse(literal.len));
+    let (mut text_bytes, mut extracted) = (sql.len(), 0);
+    while text_bytes > limit {
+        text_bytes -= candidates.get(extracted)?.len - 1;
         extracted += 1;
     }
     if extracted > max_args {
         return None;
     }
-    found.truncate(extracted);
-    found.sort_by_key(|literal| literal.at);
-    let (mut text, mut args, mut at) = (String::with_capacity(left), Vec::new(), 0);
-    for literal in found {
+    candidates.truncate(extracted);
+    candidates.sort_by_key(|literal| literal.at);
+    let (mut text, mut args, mut at) = (String::with_capacity(text_bytes), Vec::new(), 0);
+    for literal in candidates {
         text.push_str(sql.get(at..literal.at)?);
         text.push('?');
         at = literal.at + literal.len;
@@ -72,21 +72,21 @@ impl Literal {
 /// The long literals of a statement; none when it has parameters.
 fn literals(sql: &str) -> Option<Vec<Literal>> {
     let mut tokens = Tokens::new(sql);
-    let mut found: Vec<Literal> = Vec::new();
+    let mut candidates: Vec<Literal> = Vec::new();
     // The literal that ended with the previous token.
     let mut last: Option<Literal> = None;
-    let mut before = "";
+    let mut previous_token = "";
     loop {
         let at = tokens.at;
         let token = tokens.next();
-        let string = matches!(token, Some((Token::Other, text)) if text.starts_with('\''));
-        if let (true, Some((_, text))) = (string, token) {
+        let is_string = matches!(token, Some((Token::Other, text)) if text.starts_with('\''));
+        if let (true, Some((_, text))) = (is_string, token) {
             match &mut last {
                 // A doubled quote.
                 Some(open) if open.at + open.len == at => open.len += text.len(),
                 _ => {
-                    found.extend(last.take());
-                    let blob = before.eq_ignore_ascii_case("x");
+                    candidates.extend(last.take());
+                    let blob = previous_token.eq_ignore_ascii_case("x");
                     let from = if blob { at - 1 } else { at };
                     last = Some(Literal {
                         at: from,
@@ -95,10 +95,10 @@ fn literals(sql: &str) -> Option<Vec<Literal>> {
                     });
                 }
             }
-            before = "";
+            previous_token = "";
             continue;
         }
-        found.extend(last.take());
+        candidates.extend(last.take());
         let Some((kind, text)) = token else { break };
         if kind == Token::Other && text.starts_with(['?', ':', '@', '#']) {
             return None;
@@ -106,16 +106,16 @@ fn literals(sql: &str) -> Option<Vec<Literal>> {
         if kind == Token::Word && text.starts_with('$') {
             return None;
         }
-        before = text;
+        previous_token = text;
     }
-    found.retain(|literal| {
+    candidates.retain(|literal| {
         // Leave literals with a NUL and malformed BLOBs in the text, so that SQLite still rejects them.
         let text = sql.get(literal.at..literal.at + literal.len);
-        literal.len >= LONG
+        literal.len >= LITERAL_MIN_BYTES
             && text.is_some_and(|text| text.ends_with('\'') && !text.contains('\0'))
             && (!literal.blob || literal.value(sql).is_some())
     });
-    Some(found)
+    Some(candidates)
 }
 
 #[cfg(test)]
@@ -143,8 +143,8 @@ mod tests {
             "/* x */ INSERT INTO \"t\"(\"a?\") VALUES('short', ?,\n ?)"
         );
         assert_eq!(args[0], SqlValue::Text("it's; ?".repeat(20)));
-        let whole = extracted(&sql, 100_000).unwrap();
-        assert_eq!(whole, (sql, Vec::new()));
+        let unchanged = extracted(&sql, 100_000).unwrap();
+        assert_eq!(unchanged, (sql, Vec::new()));
     }
 
     #[test]
@@ -174,7 +174,7 @@ mod tests {
         let conn = rusqlite::Connection::open_in_memory().unwrap();
         conn.execute_batch("CREATE TABLE t(a TEXT, b INTEGER, c, d BLOB, e REAL)")
             .unwrap();
-        let digits = "1".repeat(LONG);
+        let digits = "1".repeat(LITERAL_MIN_BYTES);
         let sql = format!(
             "insert into t values('{0}''é{0}', '{0}', replace('{0}1\\n', '\\n', char(10)), X'{1}', '{0}')",
             digits,
@@ -190,7 +190,7 @@ mod tests {
         });
         conn.execute(&text, rusqlite::params_from_iter(args))
             .unwrap();
-        let (all, kinds): (i64, i64) = conn
+        let (distinct_rows, distinct_types): (i64, i64) = conn
             .query_row(
                 "SELECT count(DISTINCT a || b || c || hex(d) || e), \
                  count(DISTINCT typeof(a) || typeof(b) || typeof(c) || typeof(d) || typeof(e)) FROM t",
@@ -198,6 +198,6 @@ mod tests {
                 |row| Ok((row.get(0)?, row.get(1)?)),
             )
             .unwrap();
-        assert_eq!((all, kinds), (1, 1));
+        assert_eq!((distinct_rows, distinct_types), (1, 1));
     }
 }

@@ -62,10 +62,10 @@ impl Schema {
             let name = text(1)?.unwrap_or_default();
             let table = text(2)?.unwrap_or_default();
             names.insert(name.to_ascii_lowercase());
-            let left_out =
-                |name: &str| starts(name, PLATFORM_PREFIX) || starts(name, SQLITE_PREFIX);
-            let is_other = only.is_some_and(|only| !only.eq_ignore_ascii_case(&table));
-            if left_out(&name) || left_out(&table) || is_other {
+            let is_internal =
+                |name: &str| has_prefix(name, PLATFORM_PREFIX) || has_prefix(name, SQLITE_PREFIX);
+            let is_other_table = only.is_some_and(|only| !only.eq_ignore_ascii_case(&table));
+            if is_internal(&name) || is_internal(&table) || is_other_table {
                 continue;
             }
             // An index that a constraint made has no text.
@@ -139,17 +139,17 @@ fn utf8(bytes: Vec<u8>) -> Result<String, DumpError> {
     })
 }
 
-fn starts(name: &str, with: &str) -> bool {
-    name.get(..with.len())
-        .is_some_and(|start| start.eq_ignore_ascii_case(with))
+fn has_prefix(name: &str, prefix: &str) -> bool {
+    name.get(..prefix.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 
 /// Rejects a definition that is not a single CREATE. SQLite ignores further statements, but an import would run them.
 fn one_statement(name: &str, sql: &str) -> Result<(), DumpError> {
     let mut statements = sql_statements(sql);
     let first = statements.next().map(|statement| first_word(statement.sql));
-    let create = first.is_some_and(|word| word.eq_ignore_ascii_case("create"));
-    if !create || statements.next().is_some() {
+    let is_create = first.is_some_and(|word| word.eq_ignore_ascii_case("create"));
+    if !is_create || statements.next().is_some() {
         return Err(DumpError::Unsupported(format!(
             "the schema's text of {name} is not one statement"
         )));
@@ -237,7 +237,7 @@ fn counters(conn: &Connection, tables: &mut [Table]) -> Result<(), DumpError> {
 /// An unused alias of the rowid, if the table has a rowid that no column exposes. The dump preserves rowids, because
 /// applications may store them.
 fn rowid(conn: &Connection, table: &str) -> Result<Option<&'static str>, DumpError> {
-    let shown: bool = conn
+    let needs_no_alias: bool = conn
         .prepare_cached(
             "SELECT EXISTS(SELECT 1 FROM pragma_table_list(?1) WHERE schema = 'main' AND wr)
                 OR ((SELECT count(*) FROM pragma_table_xinfo(?1) WHERE pk) = 1
@@ -246,14 +246,14 @@ fn rowid(conn: &Connection, table: &str) -> Result<Option<&'static str>, DumpErr
                     AND NOT EXISTS(SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))",
         )?
         .query_row([table], |row| row.get(0))?;
-    if shown {
+    if needs_no_alias {
         return Ok(None);
     }
-    let mut taken = conn.prepare_cached(
+    let mut column_exists = conn.prepare_cached(
         "SELECT EXISTS(SELECT 1 FROM pragma_table_xinfo(?1) WHERE name = ?2 COLLATE NOCASE)",
     )?;
     for name in ["rowid", "_rowid_", "oid"] {
-        if !taken.query_row([table, name], |row| row.get::<_, bool>(0))? {
+        if !column_exists.query_row([table, name], |row| row.get::<_, bool>(0))? {
             return Ok(Some(name));
         }
     }

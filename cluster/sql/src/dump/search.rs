@@ -64,7 +64,7 @@ pub fn is_search_table(sql: &str) -> bool {
 pub(crate) fn inserts_document(sql: &str) -> bool {
     let mut tokens = Tokens(sql.as_bytes());
     let is = |token: Option<Token<'_>>, word: &[u8]| token.is_some_and(|token| token.is(word));
-    let is_stage = |table: Token<'_>| {
+    let is_staging_table = |table: Token<'_>| {
         table
             .name()
             .is_some_and(|it| it.starts_with(b"orama_import_"))
@@ -72,7 +72,7 @@ pub(crate) fn inserts_document(sql: &str) -> bool {
     is(tokens.next(), b"insert")
         && is(tokens.nth(3), b"rowid")
         && tokens.any(|token| matches!(token, Token::Other(b')')))
-        && (is(tokens.next(), b"values") || tokens.nth(2).is_some_and(is_stage))
+        && (is(tokens.next(), b"values") || tokens.nth(2).is_some_and(is_staging_table))
 }
 
 /// The table or view that `content=` names in a CREATE VIRTUAL TABLE.
@@ -143,7 +143,7 @@ impl SearchTable {
             content: (module == "fts5").then_some(content),
             has_sizes,
             is_trigram,
-            first_indexed: indexed.iter().position(|is| *is).unwrap_or(0),
+            first_indexed: indexed.iter().position(|is_indexed| *is_indexed).unwrap_or(0),
         })
     }
 
@@ -207,19 +207,19 @@ impl Dump {
         &self,
         search: &SearchTable,
         chunks: &mut ChunkTable,
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+        emit: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
-        let file = |e: rusqlite::Error| DumpError::from(e);
+        let dump_error = |e: rusqlite::Error| DumpError::from(e);
         let (table, name) = (&search.table, quote_identifier(&search.table.name));
-        take(plain(table.sql.clone()))?;
+        emit(plain(table.sql.clone()))?;
         // Whether the content can be dumped as text. It cannot if it is a view (dumps run no views) or a missing table,
         // or if an import would mistake a value for a token list.
         let has_text = || {
-            let starts = table.columns.iter();
-            let starts =
-                starts.map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quote_identifier(it)));
-            let starts = Vec::from_iter(starts).join(", ");
-            let sql = format!("SELECT 1 FROM {name} WHERE ?1 IN ({starts})");
+            let prefixes = table.columns.iter();
+            let prefixes =
+                prefixes.map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quote_identifier(it)));
+            let prefixes = Vec::from_iter(prefixes).join(", ");
+            let sql = format!("SELECT 1 FROM {name} WHERE ?1 IN ({prefixes})");
             let lookalikes = self.conn.prepare(&sql);
             matches!(
                 lookalikes.and_then(|mut it| it.exists([TOKEN_LIST])),
@@ -228,35 +228,35 @@ impl Dump {
         };
         match search.content {
             None => return Ok(()),
-            Some(Content::Own) => self.rows(table, "", chunks, take)?,
+            Some(Content::Own) => self.rows(table, "", chunks, emit)?,
             // Dump only the indexed rows, which may be a subset of the content table.
             Some(Content::External) if has_text() => {
                 let indexed = match search.has_sizes {
                     true => format!("id FROM {}", search.shadow("docsize")),
-                    false => format!("doc FROM {}", search.instances(&self.conn).map_err(file)?),
+                    false => format!("doc FROM {}", search.instances(&self.conn).map_err(dump_error)?),
                 };
                 let filter = format!("WHERE +rowid IN (SELECT {indexed})");
-                self.rows(table, &filter, chunks, take)?;
+                self.rows(table, &filter, chunks, emit)?;
             }
-            Some(_) => self.token_lists(search, chunks, take)?,
+            Some(_) => self.token_lists(search, chunks, emit)?,
         }
         // The `main.` prefix keeps `import --replace` from treating these statements as row inserts.
-        let mut empty = search.empty_documents(&self.conn).map_err(file)?;
-        while empty > 0 {
-            take(plain(format!(
+        let mut empty_documents = search.empty_documents(&self.conn).map_err(dump_error)?;
+        while empty_documents > 0 {
+            emit(plain(format!(
                 "INSERT INTO main.{name}(rowid) \
                  WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {}) SELECT i FROM n",
-                empty.min(EMPTY_PER_STATEMENT)
+                empty_documents.min(EMPTY_PER_STATEMENT)
             )))?;
-            empty -= EMPTY_PER_STATEMENT;
+            empty_documents -= EMPTY_PER_STATEMENT;
         }
         let config = search.shadow("config");
         let options = format!("SELECT k, v FROM {config} WHERE k <> 'version'");
-        let mut options = self.conn.prepare(&options).map_err(file)?;
+        let mut options = self.conn.prepare(&options).map_err(dump_error)?;
         let mut options = options.raw_query();
         let insert = format!("INSERT INTO main.{name}({name}, rank) VALUES(");
-        while let Some(option) = options.next().map_err(file)? {
-            take(row::insert(&insert, row::cells(option, 2)?))?;
+        while let Some(option) = options.next().map_err(dump_error)? {
+            emit(row::insert(&insert, row::cells(option, 2)?))?;
         }
         Ok(())
     }
@@ -265,13 +265,13 @@ impl Dump {
         &self,
         search: &SearchTable,
         chunks: &mut ChunkTable,
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+        emit: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
-        let file = |e: rusqlite::Error| DumpError::from(e);
+        let dump_error = |e: rusqlite::Error| DumpError::from(e);
         let table = &search.table;
         let (select, insert) = row::statements(table);
         let is_stored = search.content == Some(Content::Unindexed);
-        let instances = search.instances(&self.conn).map_err(file)?;
+        let instances = search.instances(&self.conn).map_err(dump_error)?;
         let mut sql = format!("SELECT doc, \"offset\", col, term FROM {instances}");
         // Documents without tokens count too.
         if is_stored || search.has_sizes {
@@ -279,16 +279,16 @@ impl Dump {
             sql = format!("{sql} UNION ALL SELECT id, NULL, NULL, NULL FROM {ids}");
         }
         let sorted = self.conn.prepare(&format!("{sql} ORDER BY 1, 2"));
-        let mut sorted = sorted.map_err(file)?;
+        let mut sorted = sorted.map_err(dump_error)?;
         let mut instances = sorted.raw_query();
 
-        let mut document = |rowid: i64, columns: &mut Vec<Vec<Vec<u8>>>| -> Result<(), E> {
+        let mut emit_document = |rowid: i64, columns: &mut Vec<Vec<Vec<u8>>>| -> Result<(), E> {
             let mut cells = vec![Cell::Exact(SqlValue::Integer(rowid))];
             cells.resize_with(columns.len() + 1, || Cell::Exact(SqlValue::Null));
             if is_stored {
                 let sql = format!("{select} WHERE rowid = ?1");
-                let mut stored = self.conn.prepare_cached(&sql).map_err(file)?;
-                if let Some(row) = stored.query([rowid]).map_err(file)?.next().map_err(file)? {
+                let mut stored = self.conn.prepare_cached(&sql).map_err(dump_error)?;
+                if let Some(row) = stored.query([rowid]).map_err(dump_error)?.next().map_err(dump_error)? {
                     cells = row::cells(row, cells.len())?;
                 }
             }
@@ -303,22 +303,22 @@ impl Dump {
                     tokens.clear();
                 }
             }
-            chunks.insert(&table.name, &insert, cells, take)
+            chunks.insert(&table.name, &insert, cells, emit)
         };
         let (mut current, mut columns) = (None, vec![Vec::new(); table.columns.len()]);
-        while let Some(instance) = instances.next().map_err(file)? {
-            let rowid: i64 = instance.get(0).map_err(file)?;
+        while let Some(instance) = instances.next().map_err(dump_error)? {
+            let rowid: i64 = instance.get(0).map_err(dump_error)?;
             if let Some(previous) = current.replace(rowid).filter(|previous| *previous != rowid) {
-                document(previous, &mut columns)?;
+                emit_document(previous, &mut columns)?;
             }
-            let column: Option<String> = instance.get(2).map_err(file)?;
+            let column: Option<String> = instance.get(2).map_err(dump_error)?;
             let column = column.and_then(|name| table.columns.iter().position(|c| *c == name));
             let tokens = columns.get_mut(column.unwrap_or(search.first_indexed));
             if let (Some(tokens), Ok(ValueRef::Text(token))) = (tokens, instance.get_ref(3)) {
                 tokens.push(token.to_vec());
             }
         }
-        current.map_or(Ok(()), |last| document(last, &mut columns))
+        current.map_or(Ok(()), |last| emit_document(last, &mut columns))
     }
 }
 

@@ -56,10 +56,10 @@ impl KeyPragma {
     /// Parses a statement. `None` unless it is exactly such a PRAGMA with a value.
     pub fn parse(sql: &str) -> Option<Self> {
         let mut tokens = Tokens::new(sql);
-        let mut all = std::iter::from_fn(|| tokens.next())
+        let mut texts = std::iter::from_fn(|| tokens.next())
             .filter(|(token, _)| !matches!(token, Token::Space | Token::Semicolon))
             .map(|(_, text)| text.to_ascii_lowercase());
-        let mut next = || all.next().unwrap_or_default();
+        let mut next = || texts.next().unwrap_or_default();
         if next() != "pragma" {
             return None;
         }
@@ -68,7 +68,7 @@ impl KeyPragma {
             "defer_foreign_keys" => Self::Defer,
             _ => return None,
         };
-        let closed = match next().as_str() {
+        let closing_token = match next().as_str() {
             "=" => "",
             "(" => ")",
             _ => return None,
@@ -78,25 +78,25 @@ impl KeyPragma {
             "off" | "0" | "false" | "no" => false,
             _ => return None,
         };
-        (next() == closed && next().is_empty()).then(|| kind(on))
+        (next() == closing_token && next().is_empty()).then(|| kind(on))
     }
 }
 
 /// The name and value of a PRAGMA, as written. `None` for other statements.
 pub(crate) fn pragma_of(sql: &str) -> Option<(&str, Option<&str>)> {
     let mut tokens = Tokens::new(sql);
-    let mut all = std::iter::from_fn(|| tokens.next())
+    let mut texts = std::iter::from_fn(|| tokens.next())
         .filter(|(token, _)| *token != Token::Space)
         .map(|(_, text)| text);
-    let mut next = || all.next().unwrap_or_default();
+    let mut next = || texts.next().unwrap_or_default();
     if !next().eq_ignore_ascii_case("pragma") {
         return None;
     }
-    let (mut name, mut then) = (next(), next());
-    if then == "." {
-        (name, then) = (next(), next());
+    let (mut name, mut following) = (next(), next());
+    if following == "." {
+        (name, following) = (next(), next());
     }
-    Some((name, matches!(then, "=" | "(").then(next)))
+    Some((name, matches!(following, "=" | "(").then(next)))
 }
 
 /// Like [`sql_statements`], but skips the boilerplate of `sqlite3 FILE .dump`, because an import has its own
@@ -112,7 +112,7 @@ pub fn sql_statements(text: &str) -> impl Iterator<Item = SqlSpan<'_>> {
     Splitter {
         text,
         scan: Scan::default(),
-        counted: 0,
+        counted_offset: 0,
         line: 1,
     }
 }
@@ -156,15 +156,15 @@ pub(crate) fn without_literals(sql: &str) -> String {
     let mut out = String::with_capacity(sql.len());
     let (mut tokens, mut last) = (Tokens::new(sql), "");
     while let Some((token, text)) = tokens.next() {
-        let string = text.starts_with('\'');
-        let number = token == Token::Word && text.starts_with(|c: char| c.is_ascii_digit());
+        let is_string = text.starts_with('\'');
+        let is_number = token == Token::Word && text.starts_with(|c: char| c.is_ascii_digit());
         if token == Token::Space {
             if !out.ends_with(' ') {
                 out.push(' ');
             }
-        } else if string || number {
+        } else if is_string || is_number {
             // The parts of 1.5, 'it''s' and x'00' are one value.
-            if out.ends_with("?.") || (string && last.eq_ignore_ascii_case("x")) {
+            if out.ends_with("?.") || (is_string && last.eq_ignore_ascii_case("x")) {
                 out.pop();
             }
             if !out.ends_with('?') {
@@ -234,7 +234,7 @@ struct Splitter<'a> {
     text: &'a str,
     scan: Scan,
     /// The offset up to which lines were counted.
-    counted: usize,
+    counted_offset: usize,
     /// The line at that offset.
     line: usize,
 }
@@ -243,14 +243,14 @@ impl<'a> Iterator for Splitter<'a> {
     type Item = SqlSpan<'a>;
 
     fn next(&mut self) -> Option<SqlSpan<'a>> {
-        let whole = self.scan.next(self.text);
-        let complete = whole.is_some();
-        let range = match whole {
+        let terminated = self.scan.next(self.text);
+        let complete = terminated.is_some();
+        let range = match terminated {
             Some(range) => range,
             None => self.scan.start.take()?..self.text.len(),
         };
-        self.line += lines(self.text.get(self.counted..range.start)?);
-        self.counted = range.start;
+        self.line += lines(self.text.get(self.counted_offset..range.start)?);
+        self.counted_offset = range.start;
         Some(SqlSpan {
             line: self.line,
             sql: self.text.get(range)?.trim_end(),

@@ -162,14 +162,14 @@ fn callback_error_stops_the_dump() {
         "a.db",
         "CREATE TABLE a(b); INSERT INTO a VALUES(1),(2),(3)",
     );
-    let mut seen = 0;
+    let mut calls = 0;
     let result = Dump::open(&path).unwrap().each(|_| {
-        seen += 1;
-        if seen == 2 {
+        calls += 1;
+        if calls == 2 {
             return Err(DumpError::File("enough".to_owned()));
         }
         Ok(())
     });
     assert_eq!(result.unwrap_err().to_string(), "enough");
-    assert_eq!(seen, 2);
+    assert_eq!(calls, 2);
 }

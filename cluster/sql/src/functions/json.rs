@@ -19,25 +19,25 @@ const DEPTH_MAX: usize = 1000;
 pub(super) const JSON_SUBTYPE: u32 = 74;
 
 pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqlite::Result<()> {
-    let own = Arc::clone(originals);
+    let builtins = Arc::clone(originals);
     let flags = PURE | FunctionFlags::SQLITE_RESULT_SUBTYPE;
     sqlite.create_scalar_function("json_patch", 2, flags, move |context| {
-        patch(&own, context, "json_patch", "SELECT json_patch(?1, ?2)")
+        patch(&builtins, context, "json_patch", "SELECT json_patch(?1, ?2)")
     })?;
-    let own = Arc::clone(originals);
+    let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("jsonb_patch", 2, PURE, move |context| {
-        patch(&own, context, "jsonb_patch", "SELECT jsonb_patch(?1, ?2)").map(|(result, _)| result)
+        patch(&builtins, context, "jsonb_patch", "SELECT jsonb_patch(?1, ?2)").map(|(result, _)| result)
     })?;
     for arguments in [1, 2] {
-        let own = Arc::clone(originals);
+        let builtins = Arc::clone(originals);
         sqlite.create_scalar_function("json_pretty", arguments, PURE, move |context| {
             let document = context.get_raw(0);
             meter::work(bytes(document));
-            let FunctionResult::Text(json) = own.call("SELECT json(?1)", &[document])? else {
+            let FunctionResult::Text(json) = builtins.call("SELECT json(?1)", &[document])? else {
                 return Ok(FunctionResult::Null);
             };
             let indent = match arguments {
-                2 => own.text(context.get_raw(1))?,
+                2 => builtins.text(context.get_raw(1))?,
                 _ => None,
             };
             // SQLite reads it up to a NUL.
@@ -78,8 +78,8 @@ fn patch(
     }
     meter::work(work);
     let result = originals.call(sql, &[target, patch])?;
-    let mark = matches!(result, FunctionResult::Text(_)).then_some(JSON_SUBTYPE);
-    Ok((result, mark))
+    let subtype = matches!(result, FunctionResult::Text(_)).then_some(JSON_SUBTYPE);
+    Ok((result, subtype))
 }
 
 /// Indents minified JSON.
@@ -87,7 +87,7 @@ fn pretty(json: &[u8], indent: &[u8]) -> rusqlite::Result<Vec<u8>> {
     let mut result = Vec::with_capacity(json.len());
     let mut depth = 0;
     let mut rest = json.iter().copied().peekable();
-    let line = |result: &mut Vec<u8>, depth: usize| {
+    let push_newline = |result: &mut Vec<u8>, depth: usize| {
         // Check first, because an indent may be as long as a value.
         if result.len() + 1 + depth * indent.len() > LENGTH_MAX {
             return Err(too_big());
@@ -122,16 +122,16 @@ fn pretty(json: &[u8], indent: &[u8]) -> rusqlite::Result<Vec<u8>> {
                 if depth >= DEPTH_MAX {
                     return Err(sql_error("JSON nested too deep"));
                 }
-                line(&mut result, depth)?;
+                push_newline(&mut result, depth)?;
             }
             b']' | b'}' => {
                 depth = depth.saturating_sub(1);
-                line(&mut result, depth)?;
+                push_newline(&mut result, depth)?;
                 result.push(byte);
             }
             b',' => {
                 result.push(byte);
-                line(&mut result, depth)?;
+                push_newline(&mut result, depth)?;
             }
             b':' => result.extend_from_slice(b": "),
             _ => result.push(byte),

@@ -22,12 +22,12 @@ impl Generator {
         let seed = u128::from_le_bytes(seed);
         // The first number depends only on the second word, so that word must mix in the whole seed.
         let mut low = seed as u64;
-        let mut both = (seed >> 64) as u64 ^ splitmix(&mut low);
+        let mut mixed = (seed >> 64) as u64 ^ splitmix(&mut low);
         self.state = [
             splitmix(&mut low),
-            splitmix(&mut both),
+            splitmix(&mut mixed),
             splitmix(&mut low),
-            splitmix(&mut both),
+            splitmix(&mut mixed),
         ];
         // An all-zero state would produce only zeros.
         if self.state == [0; 4] {

@@ -9,7 +9,7 @@ use super::super::meter;
 use super::*;
 
 /// SQLite's own functions, and ours.
-fn both() -> (Connection, Connection) {
+fn stock_and_replaced() -> (Connection, Connection) {
     super::super::raw::register().unwrap();
     let open = || {
         let sqlite = Connection::open_in_memory().unwrap();
@@ -17,9 +17,9 @@ fn both() -> (Connection, Connection) {
         sqlite.set_limit(limit, LENGTH_MAX as i32).unwrap();
         sqlite
     };
-    let (plain, own) = (open(), open());
-    install(&own, &Arc::default()).unwrap();
-    (plain, own)
+    let (plain, replaced) = (open(), open());
+    install(&replaced, &Arc::default()).unwrap();
+    (plain, replaced)
 }
 
 /// The text that a query returns, or its error.
@@ -33,8 +33,8 @@ fn result(sqlite: &Connection, sql: &str, args: &[Value]) -> Result<String, Stri
 }
 
 /// Compares a call on both connections. Flagged arguments are cast to TEXT.
-fn compare(own: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
-    let shown: Vec<String> = args
+fn compare(conns: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
+    let placeholders: Vec<String> = args
         .iter()
         .enumerate()
         .map(|(at, (_, text))| match text {
@@ -42,7 +42,7 @@ fn compare(own: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
             false => format!("?{}", at + 1),
         })
         .collect();
-    let call = format!("{name}({})", shown.join(", "));
+    let call = format!("{name}({})", placeholders.join(", "));
     let sql = format!(
         "SELECT typeof({call}) || ' ' || hex({call}) || ' ' || json_array(iif(typeof({call}) = 'blob', 1, {call}))"
     );
@@ -52,8 +52,8 @@ fn compare(own: &(Connection, Connection), name: &str, args: &[(Value, bool)]) {
     };
     let values: Vec<Value> = args.iter().map(|(value, _)| value.clone()).collect();
     assert_eq!(
-        result(&own.1, &sql, &values),
-        result(&own.0, &sql, &values),
+        result(&conns.1, &sql, &values),
+        result(&conns.0, &sql, &values),
         "{call} of {values:?}"
     );
 }
@@ -128,14 +128,14 @@ proptest! {
     fn text_functions_match_sqlite(
         calls in proptest::collection::vec((argument(), argument(), argument()), 40)
     ) {
-        let own = both();
+        let conns = stock_and_replaced();
         for (a, b, c) in calls {
-            compare(&own, "instr", &[a.clone(), b.clone()]);
-            compare(&own, "replace", &[a.clone(), b.clone(), c]);
-            compare(&own, "unhex", &[a.clone(), b.clone()]);
+            compare(&conns, "instr", &[a.clone(), b.clone()]);
+            compare(&conns, "replace", &[a.clone(), b.clone(), c]);
+            compare(&conns, "unhex", &[a.clone(), b.clone()]);
             for name in ["trim", "ltrim", "rtrim"] {
-                compare(&own, name, &[a.clone(), b.clone()]);
-                compare(&own, name, std::slice::from_ref(&a));
+                compare(&conns, name, &[a.clone(), b.clone()]);
+                compare(&conns, name, std::slice::from_ref(&a));
             }
         }
     }
@@ -144,19 +144,19 @@ proptest! {
     fn json_functions_match_sqlite(
         calls in proptest::collection::vec((document(), document(), argument()), 20)
     ) {
-        let own = both();
+        let conns = stock_and_replaced();
         for (a, b, c) in calls {
-            compare(&own, "json_patch", &[a.clone(), b.clone()]);
-            compare(&own, "jsonb_patch", &[a.clone(), b]);
-            compare(&own, "json_pretty", std::slice::from_ref(&a));
-            compare(&own, "json_pretty", &[a, c]);
+            compare(&conns, "json_patch", &[a.clone(), b.clone()]);
+            compare(&conns, "jsonb_patch", &[a.clone(), b]);
+            compare(&conns, "json_pretty", std::slice::from_ref(&a));
+            compare(&conns, "json_pretty", &[a, c]);
         }
     }
 }
 
 #[test]
 fn unhex_with_separators_matches_sqlite() {
-    let own = both();
+    let conns = stock_and_replaced();
     for (hex, pass) in [
         ("4a-4B", "-"),
         ("4 a", " "),
@@ -167,13 +167,13 @@ fn unhex_with_separators_matches_sqlite() {
         ("", ""),
     ] {
         let text = |text: &str| (Value::Text(text.to_owned()), false);
-        compare(&own, "unhex", &[text(hex), text(pass)]);
+        compare(&conns, "unhex", &[text(hex), text(pass)]);
     }
 }
 
 #[test]
 fn json_subtype_is_preserved() {
-    let own = both();
+    let conns = stock_and_replaced();
     for sql in [
         "SELECT json_array(json_patch('{\"a\":1}', '{\"b\":2}'))",
         "SELECT json_array(json_pretty('[1]'))",
@@ -181,14 +181,14 @@ fn json_subtype_is_preserved() {
         "SELECT json(jsonb_patch(jsonb('{\"a\":1}'), jsonb('{\"a\":{\"c\":null}}')))",
         "SELECT json_pretty(jsonb('{\"a\":[1,{}]}'), 5)",
     ] {
-        assert_eq!(result(&own.1, sql, &[]), result(&own.0, sql, &[]), "{sql}");
+        assert_eq!(result(&conns.1, sql, &[]), result(&conns.0, sql, &[]), "{sql}");
     }
 }
 
 /// Each of these took SQLite minutes, or gigabytes.
 #[test]
 fn pathological_calls_finish_quickly() {
-    let (_, own) = both();
+    let (_, conn) = stock_and_replaced();
     let long = |part: &str, bytes: usize| Value::Text(part.repeat(bytes / part.len()));
     let members = |name: &str| {
         let members: Vec<String> = (0..40_000).map(|n| format!("\"{name}{n}\":1")).collect();
@@ -199,7 +199,7 @@ fn pathological_calls_finish_quickly() {
         .rev()
         .flat_map(|n| std::iter::once(0xc3).chain(std::iter::repeat_n(0x80, n)))
         .collect();
-    let begin = Instant::now();
+    let started_at = Instant::now();
     for (sql, args, expected) in [
         (
             "instr(?1, ?2 || 'b')",
@@ -248,7 +248,7 @@ fn pathological_calls_finish_quickly() {
         ),
     ] {
         meter::reset();
-        let actual = result(&own, &format!("SELECT CAST({sql} AS TEXT)"), &args);
+        let actual = result(&conn, &format!("SELECT CAST({sql} AS TEXT)"), &args);
         match expected {
             Ok(text) => assert_eq!(actual.as_deref(), Ok(text), "{sql}"),
             Err(part) => {
@@ -257,11 +257,11 @@ fn pathological_calls_finish_quickly() {
                 continue;
             }
         }
-        assert!(meter::take_steps() > 10_000, "{sql} is not noted as work");
+        assert!(meter::take_steps() > 10_000, "{sql} is not metered");
     }
     assert!(
-        begin.elapsed() < Duration::from_secs(60),
+        started_at.elapsed() < Duration::from_secs(60),
         "{:?}",
-        begin.elapsed()
+        started_at.elapsed()
     );
 }

@@ -13,20 +13,20 @@ use super::trim::{self, Side};
 use super::{FunctionResult, LENGTH_MAX, PURE, too_big};
 
 pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqlite::Result<()> {
-    let own = Arc::clone(originals);
+    let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("instr", 2, PURE, move |context| {
-        let (hay, needle) = (context.get_raw(0), context.get_raw(1));
-        let blobs = matches!((hay, needle), (ValueRef::Blob(_), ValueRef::Blob(_)));
-        let (Some(hay), Some(needle)) = (own.text(hay)?, own.text(needle)?) else {
+        let (haystack, needle) = (context.get_raw(0), context.get_raw(1));
+        let are_blobs = matches!((haystack, needle), (ValueRef::Blob(_), ValueRef::Blob(_)));
+        let (Some(haystack), Some(needle)) = (builtins.text(haystack)?, builtins.text(needle)?) else {
             return Ok(FunctionResult::Null);
         };
-        meter::work(hay.len() + needle.len());
-        Ok(FunctionResult::Integer(instr(&hay, &needle, !blobs)))
+        meter::work(haystack.len() + needle.len());
+        Ok(FunctionResult::Integer(instr(&haystack, &needle, !are_blobs)))
     })?;
-    let own = Arc::clone(originals);
+    let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("replace", 3, PURE, move |context| {
         let (Some(text), Some(pattern)) =
-            (own.text(context.get_raw(0))?, own.text(context.get_raw(1))?)
+            (builtins.text(context.get_raw(0))?, builtins.text(context.get_raw(1))?)
         else {
             return Ok(FunctionResult::Null);
         };
@@ -35,22 +35,22 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
         if pattern.first().is_none_or(|first| *first == 0) {
             return Ok(FunctionResult::Text(text.into_owned()));
         }
-        let Some(with) = own.text(context.get_raw(2))? else {
+        let Some(replacement) = builtins.text(context.get_raw(2))? else {
             return Ok(FunctionResult::Null);
         };
-        let result = replace(&text, &pattern, &with).ok_or_else(too_big)?;
+        let result = replace(&text, &pattern, &replacement).ok_or_else(too_big)?;
         meter::work(result.len());
         Ok(FunctionResult::Text(result))
     })?;
-    let own = Arc::clone(originals);
+    let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("unhex", 2, PURE, move |context| {
-        let (Some(hex), Some(pass)) =
-            (own.text(context.get_raw(0))?, own.text(context.get_raw(1))?)
+        let (Some(hex), Some(separators)) =
+            (builtins.text(context.get_raw(0))?, builtins.text(context.get_raw(1))?)
         else {
             return Ok(FunctionResult::Null);
         };
-        meter::work(hex.len() + pass.len());
-        Ok(unhex(&hex, &pass).map_or(FunctionResult::Null, FunctionResult::Blob))
+        meter::work(hex.len() + separators.len());
+        Ok(unhex(&hex, &separators).map_or(FunctionResult::Null, FunctionResult::Blob))
     })?;
     for (name, side) in [
         ("ltrim", Side::Left),
@@ -58,14 +58,14 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
         ("trim", Side::Both),
     ] {
         for arguments in [1, 2] {
-            let own = Arc::clone(originals);
+            let builtins = Arc::clone(originals);
             sqlite.create_scalar_function(name, arguments, PURE, move |context| {
-                let Some(text) = own.text(context.get_raw(0))? else {
+                let Some(text) = builtins.text(context.get_raw(0))? else {
                     return Ok(FunctionResult::Null);
                 };
                 let set = match arguments {
                     1 => Some(b" ".as_slice().into()),
-                    _ => own.text(context.get_raw(1))?,
+                    _ => builtins.text(context.get_raw(1))?,
                 };
                 let Some(set) = set else {
                     return Ok(FunctionResult::Null);
@@ -84,46 +84,46 @@ pub(super) fn continues(byte: u8) -> bool {
 }
 
 /// The 1-based position of `needle` in characters or bytes, or 0 if it is absent.
-fn instr(hay: &[u8], needle: &[u8], characters: bool) -> i64 {
+fn instr(haystack: &[u8], needle: &[u8], counts_characters: bool) -> i64 {
     let at = match needle.first() {
         None => Some(0),
         // A match begins at the start or where a character does.
-        Some(first) if characters && continues(*first) => hay.starts_with(needle).then_some(0),
-        Some(_) => memmem::find(hay, needle),
+        Some(first) if counts_characters && continues(*first) => haystack.starts_with(needle).then_some(0),
+        Some(_) => memmem::find(haystack, needle),
     };
     let Some(at) = at else {
         return 0;
     };
     let before = match at {
         0 => 0,
-        _ if characters => hay[1..=at].iter().filter(|byte| !continues(**byte)).count(),
+        _ if counts_characters => haystack[1..=at].iter().filter(|byte| !continues(**byte)).count(),
         _ => at,
     };
     i64::try_from(before).map_or(i64::MAX, |before| before + 1)
 }
 
 /// Returns `None` if the result exceeds the length limit.
-fn replace(text: &[u8], pattern: &[u8], with: &[u8]) -> Option<Vec<u8>> {
+fn replace(text: &[u8], pattern: &[u8], replacement: &[u8]) -> Option<Vec<u8>> {
     let mut result = Vec::with_capacity(text.len());
-    let mut done = 0;
+    let mut copied_to = 0;
     for at in memmem::find_iter(text, pattern) {
-        result.extend_from_slice(&text[done..at]);
-        result.extend_from_slice(with);
-        done = at + pattern.len();
+        result.extend_from_slice(&text[copied_to..at]);
+        result.extend_from_slice(replacement);
+        copied_to = at + pattern.len();
         if result.len() > LENGTH_MAX {
             return None;
         }
     }
-    result.extend_from_slice(&text[done..]);
+    result.extend_from_slice(&text[copied_to..]);
     (result.len() <= LENGTH_MAX).then_some(result)
 }
 
-/// Decodes pairs of hex digits, skipping characters of `pass` between pairs. As in SQLite, a NUL ends `hex` but not
-/// `pass`.
-fn unhex(hex: &[u8], pass: &[u8]) -> Option<Vec<u8>> {
+/// Decodes pairs of hex digits, skipping `separators` between pairs. As in SQLite, a NUL ends `hex` but not
+/// `separators`.
+fn unhex(hex: &[u8], separators: &[u8]) -> Option<Vec<u8>> {
     let hex = hex.split(|byte| *byte == 0).next().unwrap_or_default();
     let mut allowed = HashSet::new();
-    let mut rest = pass;
+    let mut rest = separators;
     while let Some(character) = character(&mut rest) {
         allowed.insert(character);
     }

@@ -48,12 +48,12 @@ impl Set {
         };
         let (mut rest, mut position) = (set, 0);
         while let Some((first, after)) = rest.split_first() {
-            let more = match first {
+            let continuation_bytes = match first {
                 0xc0.. => after.iter().take_while(|byte| continues(**byte)).count(),
                 _ => 0,
             };
-            let (character, after) = rest.split_at(1 + more);
-            if more == 0 {
+            let (character, after) = rest.split_at(1 + continuation_bytes);
+            if continuation_bytes == 0 {
                 this.single[usize::from(*first)].get_or_insert(position);
             } else {
                 let node = character
@@ -89,14 +89,14 @@ impl Set {
     fn left<'a>(&self, mut text: &'a [u8]) -> &'a [u8] {
         while let Some(first) = text.first() {
             let single = self.single[usize::from(*first)].map(|position| (position, 1));
-            let longer = (*first >= 0xc0)
+            let multi_byte = (*first >= 0xc0)
                 .then(|| {
                     self.prefixes_of(text)
-                        .map(|(more, position)| (position, more + 1))
+                        .map(|(continuation_bytes, position)| (position, continuation_bytes + 1))
                         .min()
                 })
                 .flatten();
-            let Some((_, bytes)) = single.into_iter().chain(longer).min() else {
+            let Some((_, bytes)) = single.into_iter().chain(multi_byte).min() else {
                 break;
             };
             text = &text[bytes..];
@@ -110,7 +110,7 @@ impl Set {
         while let Some(last) = text.last() {
             let at = text.len() - 1;
             let single = self.single[usize::from(*last)].map(|position| (position, 1));
-            let mut longer = None;
+            let mut multi_byte = None;
             if continues(*last) && self.ends.len() > 1 {
                 if run.as_ref().is_none_or(|(begin, _)| at < *begin) {
                     let begin = text.iter().rposition(|byte| !continues(*byte));
@@ -121,12 +121,12 @@ impl Set {
                     };
                     run = Some((begin, ends));
                 }
-                longer = run.as_ref().and_then(|(begin, ends)| {
+                multi_byte = run.as_ref().and_then(|(begin, ends)| {
                     let position = *ends.get(&(at - begin))?;
                     Some((position, at - begin + 1))
                 });
             }
-            let Some((_, bytes)) = single.into_iter().chain(longer).min() else {
+            let Some((_, bytes)) = single.into_iter().chain(multi_byte).min() else {
                 break;
             };
             text = &text[..text.len() - bytes];

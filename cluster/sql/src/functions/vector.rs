@@ -27,7 +27,7 @@ const NAMES: [&str; 7] = [
 
 /// The functions check the number of their arguments themselves. Older rules let ALTER TABLE add a column that calls
 /// an unknown function, and SQLite would report such a schema as damaged if the number did not match.
-const ANY_NUMBER: i32 = -1;
+const VARIADIC: i32 = -1;
 /// Partial sums, which the CPU adds in parallel. Their number determines the rounding, so it is part of the rules.
 const LANES: usize = 8;
 /// A byte of JSON that is parsed or printed costs as much work as this many bytes of a BLOB.
@@ -60,7 +60,7 @@ pub(crate) fn install(sqlite: &Connection) -> Result<()> {
 pub(crate) fn remove(sqlite: &Connection) -> Result<()> {
     NAMES
         .into_iter()
-        .try_for_each(|name| sqlite.remove_function(name, ANY_NUMBER))
+        .try_for_each(|name| sqlite.remove_function(name, VARIADIC))
 }
 
 /// Defines a function of `N` vectors of the same length.
@@ -70,7 +70,7 @@ fn define<const N: usize, T: SqlFnOutput + 'static>(
     flags: FunctionFlags,
     function: fn([&[Element]; N]) -> Result<T>,
 ) -> Result<()> {
-    sqlite.create_scalar_function(name, ANY_NUMBER, flags, move |context| {
+    sqlite.create_scalar_function(name, VARIADIC, flags, move |context| {
         let result = call(context, function);
         result.map_err(|error| match error {
             Error::SqliteFailure(_, Some(why)) => sql_error(format!("{name}(): {why}")),

@@ -69,9 +69,9 @@ impl Pool {
         }
     }
     pub(super) fn take(&self, bytes: u64) -> bool {
-        let more = |held: u64| held.checked_add(bytes).filter(|held| *held <= self.max);
+        let try_add = |held: u64| held.checked_add(bytes).filter(|held| *held <= self.max);
         self.held
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, try_add)
             .is_ok()
     }
     /// Adds bytes regardless of the limit.
@@ -115,11 +115,11 @@ struct Account {
 }
 
 thread_local! {
-    static OPEN: Cell<bool> = const { Cell::new(false) };
+    static IS_ACCOUNT_OPEN: Cell<bool> = const { Cell::new(false) };
     /// Whether a system allocation has failed.
     static FAILED: Cell<bool> = const { Cell::new(false) };
     /// How many nested sections are open in which SQLite can do without memory.
-    static BENIGN: Cell<u32> = const { Cell::new(0) };
+    static BENIGN_DEPTH: Cell<u32> = const { Cell::new(0) };
     /// Whether an allocation that is denied succeeds nevertheless.
     static INDISPENSABLE: Cell<bool> = const { Cell::new(false) };
     static ACCOUNT: RefCell<Account> = RefCell::new(Account {
@@ -133,18 +133,18 @@ thread_local! {
 }
 
 /// The capacity that the map keeps between statements.
-const BLOCKS_KEPT: usize = 1024;
+const BLOCKS_RETAINED_CAPACITY: usize = 1024;
 
 impl Account {
-    /// Reserves `more` bytes, or returns the limit that this would exceed.
-    fn take(&mut self, more: u64) -> Result<(), Denied> {
-        if self.live.saturating_add(more) > self.allowance.bytes {
+    /// Reserves `extra_bytes`, or returns the limit that this would exceed.
+    fn take(&mut self, extra_bytes: u64) -> Result<(), Denied> {
+        if self.live.saturating_add(extra_bytes) > self.allowance.bytes {
             return Err(Denied::Statement);
         }
-        if self.allowance.read && !READS.take(more) {
+        if self.allowance.read && !READS.take(extra_bytes) {
             return Err(Denied::Reads);
         }
-        self.live += more;
+        self.live += extra_bytes;
         #[cfg(test)]
         {
             self.peak = self.peak.max(self.live);
@@ -157,9 +157,9 @@ impl Account {
             READS.credit(bytes);
         }
     }
-    /// Whether a block may grow by `more` to `bytes`. After one denial all requests fail, so that the statement cannot
-    /// succeed through a fallback.
-    fn admit(&mut self, bytes: usize, more: u64) -> bool {
+    /// Whether a block may grow by `extra_bytes` to `bytes`. After one denial all requests fail, so the statement
+    /// cannot succeed through a fallback.
+    fn admit(&mut self, bytes: usize, extra_bytes: u64) -> bool {
         if self.denied.is_some() {
             return false;
         }
@@ -167,7 +167,7 @@ impl Account {
         let result = if !self.allowance.read && meter::overdrawn() {
             Err(Denied::Steps)
         } else {
-            self.take(more)
+            self.take(extra_bytes)
         };
         self.denied = result.err();
         self.denied.is_none()
@@ -179,14 +179,14 @@ struct AccountGuard;
 
 impl Drop for AccountGuard {
     fn drop(&mut self) {
-        OPEN.set(false);
+        IS_ACCOUNT_OPEN.set(false);
         let _ = ACCOUNT.try_with(|account| {
             let mut account = account.borrow_mut();
             // Memory that now belongs to the connection, such as a schema, is no longer counted.
             let live = account.live;
             account.credit(live);
             account.blocks.clear();
-            account.blocks.shrink_to(BLOCKS_KEPT);
+            account.blocks.shrink_to(BLOCKS_RETAINED_CAPACITY);
         });
     }
 }
@@ -203,13 +203,13 @@ pub(crate) fn watch<T>(allowance: Allowance, run: impl FnOnce() -> T) -> (T, Opt
             account.peak = 0;
         }
     });
-    BENIGN.set(0);
-    OPEN.set(true);
-    let open = AccountGuard;
+    BENIGN_DEPTH.set(0);
+    IS_ACCOUNT_OPEN.set(true);
+    let guard = AccountGuard;
     let result = run();
     #[cfg(test)]
     LAST.set(ACCOUNT.with_borrow(|account| (account.peak, account.live)));
-    drop(open);
+    drop(guard);
     (result, ACCOUNT.with_borrow(|account| account.denied))
 }
 
@@ -248,10 +248,10 @@ pub(crate) fn uncounted<T>(run: impl FnOnce() -> T) -> T {
     struct End;
     impl Drop for End {
         fn drop(&mut self) {
-            BENIGN.set(BENIGN.get().saturating_sub(1));
+            BENIGN_DEPTH.set(BENIGN_DEPTH.get().saturating_sub(1));
         }
     }
-    BENIGN.set(BENIGN.get().saturating_add(1));
+    BENIGN_DEPTH.set(BENIGN_DEPTH.get().saturating_add(1));
     let _end = End;
     run()
 }
@@ -262,7 +262,7 @@ pub(super) fn indispensable<T>(call: impl FnOnce() -> T) -> (T, bool) {
     INDISPENSABLE.set(true);
     let result = call();
     INDISPENSABLE.set(false);
-    let is_denied = OPEN.get() && ACCOUNT.with_borrow(|account| account.denied.is_some());
+    let is_denied = IS_ACCOUNT_OPEN.get() && ACCOUNT.with_borrow(|account| account.denied.is_some());
     (result, is_denied)
 }
 
@@ -271,7 +271,7 @@ pub(super) fn indispensable<T>(call: impl FnOnce() -> T) -> (T, bool) {
 /// # Safety
 /// Called once, and nothing in the process uses SQLite meanwhile.
 pub(super) unsafe fn install() -> Result<(), EngineFault> {
-    let done = |code: c_int| match code {
+    let check = |code: c_int| match code {
         ffi::SQLITE_OK => Ok(()),
         ffi::SQLITE_MISUSE => Err(EngineFault::Io(
             "SQLite was used in this process before its memory limit could be installed".into(),
@@ -285,21 +285,21 @@ pub(super) unsafe fn install() -> Result<(), EngineFault> {
     // data; methods, which SQLite copies.
     unsafe {
         // SQLite's memory statistics are unused, and lock a global mutex for every allocation.
-        done(ffi::sqlite3_config(
+        check(ffi::sqlite3_config(
             ffi::SQLITE_CONFIG_MEMSTATUS,
             0 as c_int,
         ))?;
-        done(ffi::sqlite3_config(
+        check(ffi::sqlite3_config(
             ffi::SQLITE_CONFIG_LOOKASIDE,
             0 as c_int,
             0 as c_int,
         ))?;
-        done(ffi::sqlite3_config(
+        check(ffi::sqlite3_config(
             ffi::SQLITE_CONFIG_STMTJRNL_SPILL,
             0 as c_int,
         ))?;
         let mut methods = std::mem::zeroed::<ffi::sqlite3_mem_methods>();
-        done(ffi::sqlite3_config(
+        check(ffi::sqlite3_config(
             ffi::SQLITE_CONFIG_GETMALLOC,
             &raw mut methods,
         ))?;
@@ -320,13 +320,13 @@ pub(super) unsafe fn install() -> Result<(), EngineFault> {
         methods.xMalloc = Some(allocate);
         methods.xFree = Some(release);
         methods.xRealloc = Some(resize);
-        done(ffi::sqlite3_config(
+        check(ffi::sqlite3_config(
             ffi::SQLITE_CONFIG_MALLOC,
             &raw mut methods,
         ))?;
         let (begin, end): (unsafe extern "C" fn(), unsafe extern "C" fn()) =
             (begin_benign, end_benign);
-        done(ffi::sqlite3_test_control(
+        check(ffi::sqlite3_test_control(
             ffi::SQLITE_TESTCTRL_BENIGN_MALLOC_HOOKS,
             begin,
             end,
@@ -335,17 +335,17 @@ pub(super) unsafe fn install() -> Result<(), EngineFault> {
 }
 
 unsafe extern "C" fn begin_benign() {
-    BENIGN.set(BENIGN.get().saturating_add(1));
+    BENIGN_DEPTH.set(BENIGN_DEPTH.get().saturating_add(1));
 }
 
 unsafe extern "C" fn end_benign() {
-    BENIGN.set(BENIGN.get().saturating_sub(1));
+    BENIGN_DEPTH.set(BENIGN_DEPTH.get().saturating_sub(1));
 }
 
 /// Returns the size if this allocation counts against the statement's limits.
 fn counted(bytes: c_int) -> Option<usize> {
     let bytes = usize::try_from(bytes).ok()?;
-    (bytes >= LARGE && OPEN.get() && BENIGN.get() == 0).then_some(bytes)
+    (bytes >= LARGE && IS_ACCOUNT_OPEN.get() && BENIGN_DEPTH.get() == 0).then_some(bytes)
 }
 
 /// # Safety
@@ -354,12 +354,12 @@ unsafe extern "C" fn allocate(bytes: c_int) -> *mut c_void {
     let Some(original) = ORIGINAL.get() else {
         return std::ptr::null_mut();
     };
-    let Some(large) = counted(bytes) else {
+    let Some(counted_bytes) = counted(bytes) else {
         // SAFETY: the original of this method, called as SQLite called us.
         return record_if_null(unsafe { (original.malloc)(bytes) });
     };
     ACCOUNT.with_borrow_mut(|account| {
-        if !account.admit(large, large as u64) {
+        if !account.admit(counted_bytes, counted_bytes as u64) {
             return match INDISPENSABLE.get() {
                 // SAFETY: as above.
                 true => record_if_null(unsafe { (original.malloc)(bytes) }),
@@ -369,9 +369,9 @@ unsafe extern "C" fn allocate(bytes: c_int) -> *mut c_void {
         // SAFETY: as above. It does not come back to us.
         let block = record_if_null(unsafe { (original.malloc)(bytes) });
         if block.is_null() {
-            account.credit(large as u64);
+            account.credit(counted_bytes as u64);
         } else {
-            account.blocks.insert(block.addr(), large as u64);
+            account.blocks.insert(block.addr(), counted_bytes as u64);
         }
         block
     })
@@ -385,7 +385,7 @@ unsafe extern "C" fn release(block: *mut c_void) {
     };
     // SAFETY: a live block of the original's, as SQLite gave it to us.
     unsafe {
-        if OPEN.get() && is_large(original, block) {
+        if IS_ACCOUNT_OPEN.get() && is_large(original, block) {
             ACCOUNT.with_borrow_mut(|account| {
                 if let Some(bytes) = account.blocks.remove(&block.addr()) {
                     account.credit(bytes);
@@ -402,26 +402,26 @@ unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
     let Some(original) = ORIGINAL.get() else {
         return std::ptr::null_mut();
     };
-    let large = counted(bytes);
+    let counted_bytes = counted(bytes);
     // SAFETY: a live block of the original's, as SQLite gave it to us.
-    if !OPEN.get() || (large.is_none() && !unsafe { is_large(original, block) }) {
+    if !IS_ACCOUNT_OPEN.get() || (counted_bytes.is_none() && !unsafe { is_large(original, block) }) {
         // SAFETY: the original of this method, called as SQLite called us.
         return record_if_null(unsafe { (original.realloc)(block, bytes) });
     }
     ACCOUNT.with_borrow_mut(|account| {
         let old = account.blocks.get(&block.addr()).copied().unwrap_or(0);
-        let mut new = large.unwrap_or(0);
-        let mut more = (new as u64).saturating_sub(old);
-        if more > 0 && !account.admit(new, more) {
+        let mut new = counted_bytes.unwrap_or(0);
+        let mut extra_bytes = (new as u64).saturating_sub(old);
+        if extra_bytes > 0 && !account.admit(new, extra_bytes) {
             if !INDISPENSABLE.get() {
                 return std::ptr::null_mut();
             }
-            (new, more) = (0, 0);
+            (new, extra_bytes) = (0, 0);
         }
         // SAFETY: as above. It does not come back to us.
         let moved = record_if_null(unsafe { (original.realloc)(block, bytes) });
         if moved.is_null() {
-            account.credit(more);
+            account.credit(extra_bytes);
             return moved;
         }
         account.blocks.remove(&block.addr());

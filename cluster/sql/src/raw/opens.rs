@@ -47,11 +47,11 @@ pub(super) unsafe fn replace(vfs: *mut ffi::sqlite3_vfs) -> Result<(), EngineFau
     // SAFETY: the system call of this name has this type (sqlite3.c, `osOpen`).
     let original = unsafe { std::mem::transmute::<unsafe extern "C" fn(), Open>(original) };
     let _ = ORIGINAL.set(original);
-    let ours: Open = open;
+    let replacement: Open = open;
     // SAFETY: SQLite casts it back to the type it has here before it calls it.
-    let ours = unsafe { std::mem::transmute::<Open, unsafe extern "C" fn()>(ours) };
+    let replacement = unsafe { std::mem::transmute::<Open, unsafe extern "C" fn()>(replacement) };
     // SAFETY: as above; the name is a C string.
-    match unsafe { set(vfs, c"open".as_ptr(), Some(ours)) } {
+    match unsafe { set(vfs, c"open".as_ptr(), Some(replacement)) } {
         ffi::SQLITE_OK => Ok(()),
         _ => Err(missing()),
     }

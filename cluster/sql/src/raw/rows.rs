@@ -73,7 +73,7 @@ unsafe extern "C" fn changed(
     // SAFETY: the box that was registered with this function; it is alive (see `observe_rows`).
     let hook = unsafe { &*hook.cast::<Hook>() };
     // A panic must not unwind into C, so it is reported to the observer.
-    let seen = catch_unwind(AssertUnwindSafe(|| {
+    let result = catch_unwind(AssertUnwindSafe(|| {
         // SAFETY: we are inside the callback, the only place where these may be called.
         let columns = unsafe { ffi::sqlite3_preupdate_count(db) };
         let kind = match op {
@@ -81,13 +81,13 @@ unsafe extern "C" fn changed(
             ffi::SQLITE_DELETE => b'D',
             _ => b'U',
         };
-        let before = if kind == b'I' { 0 } else { columns };
-        let after = if kind == b'D' { 0 } else { columns };
+        let old_columns = if kind == b'I' { 0 } else { columns };
+        let new_columns = if kind == b'D' { 0 } else { columns };
         // SAFETY: as above; the values are used before this callback returns.
         let (old, new) = unsafe {
             (
-                values(db, before, ffi::sqlite3_preupdate_old),
-                values(db, after, new_value),
+                values(db, old_columns, ffi::sqlite3_preupdate_old),
+                values(db, new_columns, new_value),
             )
         };
         let mut observer = hook.observer.lock();
@@ -105,7 +105,7 @@ unsafe extern "C" fn changed(
             new: &new,
         });
     }));
-    if seen.is_err() {
+    if result.is_err() {
         hook.observer.lock().lost();
     }
 }

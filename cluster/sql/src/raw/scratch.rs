@@ -90,7 +90,7 @@ impl Scratch {
 
     fn take_memory(&self, bytes: u64) -> Result<(), Denied> {
         let used = self.in_memory.fetch_add(bytes, Ordering::Relaxed);
-        let taken = if used.saturating_add(bytes) > self.limits.memory {
+        let denial = if used.saturating_add(bytes) > self.limits.memory {
             Err(Denied::Statement)
         } else if self.limits.read && !READS.take(bytes) {
             Err(Denied::Reads)
@@ -98,7 +98,7 @@ impl Scratch {
             return Ok(());
         };
         self.in_memory.fetch_sub(bytes, Ordering::Relaxed);
-        taken
+        denial
     }
 
     fn release_memory(&self, bytes: u64) {

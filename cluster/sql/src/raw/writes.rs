@@ -45,11 +45,11 @@ pub(super) unsafe fn replace(vfs: *mut ffi::sqlite3_vfs) -> Result<(), EngineFau
     // SAFETY: the system call of this name has this type (sqlite3.c, `osPwrite`).
     let original = unsafe { std::mem::transmute::<unsafe extern "C" fn(), Pwrite>(original) };
     let _ = ORIGINAL.set(original);
-    let ours: Pwrite = pwrite;
+    let replacement: Pwrite = pwrite;
     // SAFETY: SQLite casts it back to the type it has here before it calls it.
-    let ours = unsafe { std::mem::transmute::<Pwrite, unsafe extern "C" fn()>(ours) };
+    let replacement = unsafe { std::mem::transmute::<Pwrite, unsafe extern "C" fn()>(replacement) };
     // SAFETY: as above; the name is a C string.
-    match unsafe { set(vfs, c"pwrite".as_ptr(), Some(ours)) } {
+    match unsafe { set(vfs, c"pwrite".as_ptr(), Some(replacement)) } {
         ffi::SQLITE_OK => Ok(()),
         _ => Err(missing()),
     }
@@ -73,10 +73,10 @@ unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, bytes: usize, at: i6
 /// Records whether a write hit a full disk. Leaves `errno` unchanged, because SQLite reads it too.
 fn detect_disk_full(result: isize) {
     if result < 0 {
-        let no_room = [Errno::NOSPC, Errno::DQUOT]
+        let is_disk_full = [Errno::NOSPC, Errno::DQUOT]
             .map(|errno| Some(errno.raw_os_error()))
             .contains(&std::io::Error::last_os_error().raw_os_error());
-        if no_room {
+        if is_disk_full {
             note_disk_full();
         }
     } else if result == 0 {
@@ -96,7 +96,7 @@ mod failing {
     use parking_lot::Mutex;
 
     struct Plan {
-        by: ThreadId,
+        thread_id: ThreadId,
         path: String,
         after: u32,
         errno: c_int,
@@ -108,7 +108,7 @@ mod failing {
     /// errno, until this thread calls [`stop_failing`].
     pub(crate) fn fail_writes(path: &str, after: u32, errno: i32) {
         PLANS.lock().push(Plan {
-            by: std::thread::current().id(),
+            thread_id: std::thread::current().id(),
             path: path.to_owned(),
             after,
             errno,
@@ -117,8 +117,8 @@ mod failing {
 
     /// Removes this thread's injected failures.
     pub(crate) fn stop_failing() {
-        let by = std::thread::current().id();
-        PLANS.lock().retain(|plan| plan.by != by);
+        let thread_id = std::thread::current().id();
+        PLANS.lock().retain(|plan| plan.thread_id != thread_id);
     }
 
     unsafe extern "C" {

@@ -58,7 +58,7 @@ impl Fixture {
     }
 
     /// Runs a query until it qualifies. On a busy machine a run may be too slow to count.
-    fn learns(&mut self, sql: &str) -> bool {
+    fn becomes_inline(&mut self, sql: &str) -> bool {
         (0..100).any(|_| {
             let expected = self.on_thread(sql, 1);
             let rows = self.inline(sql, 1);
@@ -86,37 +86,37 @@ fn only_known_statements_with_bounded_programs_run_inline() {
         ("SELECT 1 FROM t a JOIN t b USING (id) WHERE id = ?", true),
         (long.as_str(), false),
     ] {
-        assert_eq!(db.learns(sql), qualifies, "{sql}");
+        assert_eq!(db.becomes_inline(sql), qualifies, "{sql}");
     }
 }
 
 #[test]
 fn a_read_that_reaches_a_bound_is_abandoned() {
     let mut db = Fixture::new();
-    let counts = "WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n WHERE i < ?) \
+    let count_up = "WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n WHERE i < ?) \
         SELECT max(i) FROM n";
-    assert!(db.learns(counts));
+    assert!(db.becomes_inline(count_up));
     let soon = Instant::now() + Duration::from_millis(5);
-    assert_eq!(db.inline_until(counts, i64::MAX, soon), None);
-    assert_eq!(db.inline(counts, 1), None, "it has to qualify again");
+    assert_eq!(db.inline_until(count_up, i64::MAX, soon), None);
+    assert_eq!(db.inline(count_up, 1), None, "it has to qualify again");
 
     let range = "SELECT v FROM t WHERE id <= ?";
     for (sql, too_much, rows) in [(POINT, 2000, 1), (range, 900, 900)] {
-        assert!(db.learns(sql));
+        assert!(db.becomes_inline(sql));
         assert_eq!(db.inline(sql, too_much), None, "{sql}");
         assert_eq!(db.on_thread(sql, too_much).count, rows);
     }
 
-    assert!(db.learns(POINT));
+    assert!(db.becomes_inline(POINT));
     db.reader.conn.sql().flush_prepared_statement_cache();
     assert_eq!(db.inline(POINT, 1), None, "nothing is compiled inline");
-    assert!(db.learns(POINT));
+    assert!(db.becomes_inline(POINT));
 }
 
 #[test]
 fn an_inline_read_sees_the_latest_rows_and_never_an_old_schema() {
     let mut db = Fixture::new();
-    assert!(db.learns(POINT));
+    assert!(db.becomes_inline(POINT));
     db.writer
         .execute_batch("UPDATE t SET v = 7 WHERE id = 1")
         .unwrap();
@@ -125,12 +125,12 @@ fn an_inline_read_sees_the_latest_rows_and_never_an_old_schema() {
     let rows = rows.unwrap_or_else(|| db.on_thread(POINT, 1));
     assert_eq!(rows.json, br#"[{"v":7}]"#);
 
-    assert!(db.learns(POINT));
+    assert!(db.becomes_inline(POINT));
     let replace = "DROP VIEW lucky; DROP TABLE t; CREATE VIEW t AS SELECT 1 AS id, hex('a') AS v";
     db.writer.execute_batch(replace).unwrap();
     assert_eq!(db.inline(POINT, 1), None);
     assert_eq!(db.on_thread(POINT, 1).json, br#"[{"v":"61"}]"#);
-    assert!(!db.learns(POINT), "its new program calls another function");
+    assert!(!db.becomes_inline(POINT), "its new program calls another function");
 }
 
 #[test]
@@ -146,17 +146,17 @@ fn an_inline_read_does_not_wait_for_a_lock() {
         db.on_thread(POINT, 1);
     }
     db.writer.execute_batch("BEGIN EXCLUSIVE").unwrap();
-    let patience = Instant::now() + Duration::from_secs(20);
+    let time_limit = Instant::now() + Duration::from_secs(20);
     assert_eq!(db.inline(POINT, 1), None);
-    assert!(Instant::now() < patience, "it waited for the busy timeout");
+    assert!(Instant::now() < time_limit, "it waited for the busy timeout");
     db.writer.execute_batch("COMMIT").unwrap();
     assert_eq!(db.on_thread(POINT, 1).count, 1);
 }
 
 #[test]
-fn a_page_that_cannot_be_read_in_time_is_not_damage() {
+fn inline_page_read_timeout_is_not_corruption() {
     let mut db = Fixture::new();
-    assert!(db.learns(POINT));
+    assert!(db.becomes_inline(POINT));
     let conn = &db.reader.conn;
     assert!(conn.begin_inline(later()));
     let read = |id| {

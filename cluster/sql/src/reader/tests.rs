@@ -113,10 +113,10 @@ fn queries_of_one_read_share_a_snapshot() {
     // The reader does not keep its snapshot afterwards.
     let n = json(&run_read(&mut reader, &["SELECT count(*) AS n FROM t"])[0]).to_owned();
     let conn = rusqlite::Connection::open(path).unwrap();
-    let now: i64 = conn
+    let row_count: i64 = conn
         .query_row("SELECT count(*) FROM t", [], |r| r.get(0))
         .unwrap();
-    assert_eq!(n, format!("[{{\"n\":{now}}}]"));
+    assert_eq!(n, format!("[{{\"n\":{row_count}}}]"));
 }
 
 const ENDLESS: &str =
@@ -184,13 +184,13 @@ fn caps_are_shared_by_all_queries() {
     let results = reader
         .run(&queries, 100, 1500, deadline, &cancelled)
         .unwrap();
-    let of = |at: usize| {
+    let summary = |at: usize| {
         let rows: &Rows = results[at].as_ref().unwrap();
         (rows.count, rows.truncated)
     };
-    assert_eq!(of(0), (100, true));
-    assert!(of(1).0 < 80 && of(1).1);
-    assert!(of(2).0 < 3 && of(2).1);
+    assert_eq!(summary(0), (100, true));
+    assert!(summary(1).0 < 80 && summary(1).1);
+    assert!(summary(2).0 < 3 && summary(2).1);
     let bytes: usize = results.iter().flatten().map(|r| r.json.len()).sum();
     assert!(bytes <= 1502, "{bytes}");
 }
@@ -309,7 +309,7 @@ fn introspection_skips_the_tables_of_the_platform() {
         "CREATE TABLE t(a REFERENCES t); CREATE INDEX i ON t(a); CREATE INDEX _orama_i ON _orama_state(hash)",
     );
     let mut reader = Reader::open(&path).unwrap();
-    for (pragma, found) in [
+    for (pragma, name) in [
         ("table_info", "t"),
         ("table_xinfo", "t"),
         ("table_list", "t"),
@@ -321,7 +321,7 @@ fn introspection_skips_the_tables_of_the_platform() {
         let direct = format!("PRAGMA {pragma}('_orama_state')");
         // The second run of a statement comes from the cache.
         let results = run_read(&mut reader, &[&joined, &direct, &direct]);
-        let expected = format!(r#"[{{"name":"{found}"}}]"#);
+        let expected = format!(r#"[{{"name":"{name}"}}]"#);
         assert_eq!(json(&results[0]), expected, "{pragma}");
         assert_eq!([json(&results[1]), json(&results[2])], ["[]"; 2]);
     }

@@ -17,7 +17,7 @@ fn rejected(message: String) -> Result<(), RestoreError> {
 }
 
 /// Each name must be a tenant's table, now or in the past.
-pub(super) fn tables(now: &Sqlite, then: &Sqlite, names: &Names) -> Result<(), RestoreError> {
+pub(super) fn tables(current_db: &Sqlite, past_db: &Sqlite, names: &Names) -> Result<(), RestoreError> {
     for name in names {
         if stays_current(name) || name.starts_with("sqlite_") {
             return rejected(format!(
@@ -25,7 +25,7 @@ pub(super) fn tables(now: &Sqlite, then: &Sqlite, names: &Names) -> Result<(), R
             ));
         }
         let sql = "SELECT type FROM pragma_table_list(?1)";
-        let kinds = [texts(now, sql, [name])?, texts(then, sql, [name])?].concat();
+        let kinds = [texts(current_db, sql, [name])?, texts(past_db, sql, [name])?].concat();
         if kinds.is_empty() {
             return rejected(format!("there is no table {name:?}, now or at that time"));
         }
@@ -63,8 +63,8 @@ pub(super) fn foreign_keys(merged: &Sqlite, restored: &Names) -> Result<(), Rest
                 (false, true) => &child,
                 _ => continue,
             };
-            let broken = "SELECT EXISTS (SELECT 1 FROM pragma_foreign_key_check(?1) WHERE lower(parent) = ?2)";
-            if merged.query_row(broken, [&child, &parent], |row| row.get::<_, bool>(0))? {
+            let has_orphans_sql = "SELECT EXISTS (SELECT 1 FROM pragma_foreign_key_check(?1) WHERE lower(parent) = ?2)";
+            if merged.query_row(has_orphans_sql, [&child, &parent], |row| row.get::<_, bool>(0))? {
                 return rejected(format!(
                     "a foreign key of {child:?} would refer to missing rows of {parent:?}: restore table {missing:?} too"
                 ));
@@ -104,10 +104,10 @@ pub(super) fn full_text_indexes(merged: &Sqlite, restored: &Names) -> Result<(),
 /// A restored trigger must not use a table that was dropped since, such as a full-text index. Writes would fail.
 pub(super) fn triggers(
     merged: &Sqlite,
-    then: &Sqlite,
+    past_db: &Sqlite,
     restored: &Names,
 ) -> Result<(), RestoreError> {
-    let dropped = &table_names(then)? - &table_names(merged)?;
+    let dropped = &table_names(past_db)? - &table_names(merged)?;
     for table in restored {
         for create in definitions(merged, "trigger", table)? {
             if let Some(missing) = dropped.iter().find(|name| uses(&create, name)) {
@@ -132,14 +132,14 @@ fn uses(statement: &str, table: &str) -> bool {
 /// A full-text table that triggers maintain must be restored together with the table that has those triggers.
 pub(super) fn indexes_fed_by_triggers(
     merged: &Sqlite,
-    now: &Sqlite,
+    current_db: &Sqlite,
     restored: &Names,
 ) -> Result<(), RestoreError> {
     let sql =
         "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY 1";
     let indexes = texts(merged, sql, [])?;
     for table in table_names(merged)? {
-        let triggers = [merged, now].map(|sqlite| definitions(sqlite, "trigger", &table));
+        let triggers = [merged, current_db].map(|sqlite| definitions(sqlite, "trigger", &table));
         let triggers = triggers.into_iter().collect::<Result<Vec<_>, _>>()?;
         let triggers = triggers.concat().join(";").to_ascii_lowercase();
         for index in &indexes {
@@ -165,7 +165,7 @@ pub(super) fn indexes_fed_by_triggers(
 fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>, RestoreError> {
     let sql =
         "SELECT DISTINCT lower(tbl_name) FROM sqlite_schema WHERE type IN ('view', 'trigger')";
-    let mut found = BTreeMap::new();
+    let mut errors = BTreeMap::new();
     for name in texts(sqlite, sql, [])? {
         if stays_current(&name) {
             continue;
@@ -174,20 +174,20 @@ fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>,
         let columns = "SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid";
         // Ignore the error for a broken view, because the SELECT below reports it.
         let columns = texts(sqlite, columns, [&name]).unwrap_or_default();
-        let sets: Vec<_> = columns
+        let assignments: Vec<_> = columns
             .iter()
             .map(|c| quote_identifier(c) + " = NULL")
             .collect();
         for (verb, statement) in [
             ("SELECT", format!("SELECT * FROM {table}")),
             ("INSERT", format!("INSERT INTO {table} DEFAULT VALUES")),
-            ("UPDATE", format!("UPDATE {table} SET {}", sets.join(","))),
+            ("UPDATE", format!("UPDATE {table} SET {}", assignments.join(","))),
             ("DELETE", format!("DELETE FROM {table}")),
         ] {
             match sqlite.prepare(&statement).map_err(RestoreError::from) {
                 Ok(_) => {}
                 Err(RestoreError::Rejected(error)) => {
-                    found.insert((name.clone(), verb), error.message);
+                    errors.insert((name.clone(), verb), error.message);
                     if columns.is_empty() {
                         break;
                     }
@@ -196,21 +196,21 @@ fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>,
             }
         }
     }
-    Ok(found)
+    Ok(errors)
 }
 
 /// Views and triggers must compile, unless they were broken before.
 pub(super) fn statements_compile(
     merged: &Sqlite,
-    now: &Sqlite,
-    then: &Sqlite,
+    current_db: &Sqlite,
+    past_db: &Sqlite,
     restored: &Names,
 ) -> Result<(), RestoreError> {
-    let mut known = failures(now)?;
-    let past = failures(then)?.into_iter();
-    known.extend(past.filter(|((name, _), _)| restored.contains(name)));
-    let mut found = failures(merged)?.into_iter();
-    let Some(((name, verb), error)) = found.find(|(key, _)| !known.contains_key(key)) else {
+    let mut earlier_failures = failures(current_db)?;
+    let past = failures(past_db)?.into_iter();
+    earlier_failures.extend(past.filter(|((name, _), _)| restored.contains(name)));
+    let mut errors = failures(merged)?.into_iter();
+    let Some(((name, verb), error)) = errors.find(|(key, _)| !earlier_failures.contains_key(key)) else {
         return Ok(());
     };
     let sql =

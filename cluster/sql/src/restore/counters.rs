@@ -24,40 +24,40 @@ fn counters(sqlite: &Sqlite) -> rusqlite::Result<BTreeMap<String, (String, i64)>
     rows.collect()
 }
 
-/// Raises the counters of `merged` to those of `now`. A dropped table keeps its counter, which SQLite finds by name
-/// when the table is created again.
-pub(super) fn keep(merged: &Sqlite, now: &Sqlite) -> rusqlite::Result<()> {
-    let (before, after) = (table_names(now)?, table_names(merged)?);
-    let (mut wanted, present) = (counters(now)?, counters(merged)?);
+/// Raises the counters of `merged` to those of `current_db`. A dropped table keeps its counter, which SQLite finds
+/// by name when the table is created again.
+pub(super) fn keep(merged: &Sqlite, current_db: &Sqlite) -> rusqlite::Result<()> {
+    let (current_tables, merged_tables) = (table_names(current_db)?, table_names(merged)?);
+    let (mut updates, merged_counters) = (counters(current_db)?, counters(merged)?);
     // A table that the restore brings back may have been renamed since, so it inherits the highest counter of the
     // tables that the restore drops.
-    let dropped = &before - &after;
-    let renamed = dropped.iter().filter_map(|name| Some(wanted.get(name)?.1));
-    let renamed = renamed.max();
+    let dropped = &current_tables - &merged_tables;
+    let inherited_id = dropped.iter().filter_map(|name| Some(updates.get(name)?.1));
+    let inherited_id = inherited_id.max();
     let sql =
         "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%autoincrement%'";
     for name in super::merge::texts(merged, sql, [])? {
-        if let Some(renamed) = renamed.filter(|_| !before.contains(&name)) {
-            let counter = wanted.entry(name.clone()).or_insert((name, renamed));
-            counter.1 = counter.1.max(renamed);
+        if let Some(inherited_id) = inherited_id.filter(|_| !current_tables.contains(&name)) {
+            let counter = updates.entry(name.clone()).or_insert((name, inherited_id));
+            counter.1 = counter.1.max(inherited_id);
         }
     }
-    wanted.retain(|name, (_, id)| present.get(name).is_none_or(|(_, kept)| kept < id));
-    let needs_anchor = wanted.keys().any(|name| !after.contains(name))
-        || !wanted.is_empty() && !after.contains("sqlite_sequence");
-    if needs_anchor && !after.contains(ANCHOR.0) {
+    updates.retain(|name, (_, id)| merged_counters.get(name).is_none_or(|(_, merged_id)| merged_id < id));
+    let needs_anchor = updates.keys().any(|name| !merged_tables.contains(name))
+        || !updates.is_empty() && !merged_tables.contains("sqlite_sequence");
+    if needs_anchor && !merged_tables.contains(ANCHOR.0) {
         merged.execute(ANCHOR.1, [])?;
     }
     // Reinsert the counters of dropped tables last. A later rename to such a name leaves two rows, and SQLite uses the
     // first.
-    for (name, counter) in present {
-        if !after.contains(&name) {
-            wanted.entry(name).or_insert(counter);
+    for (name, counter) in merged_counters {
+        if !merged_tables.contains(&name) {
+            updates.entry(name).or_insert(counter);
         }
     }
-    let mut wanted = Vec::from_iter(wanted);
-    wanted.sort_by_key(|(name, _)| !after.contains(name));
-    for (name, (spelling, id)) in wanted {
+    let mut updates = Vec::from_iter(updates);
+    updates.sort_by_key(|(name, _)| !merged_tables.contains(name));
+    for (name, (spelling, id)) in updates {
         merged.execute(
             "DELETE FROM sqlite_sequence WHERE lower(name) = ?1",
             [&name],

@@ -44,18 +44,18 @@ pub(crate) fn merge(
     raw::register()?;
     raw::take_disk_full();
     raw::limit_scratch(raw::ScratchLimits::none(to.parent().map(Arc::from)));
-    let now = open(current, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    let then = open(past, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let current_db = open(current, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let past_db = open(past, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     // Read one snapshot, because a dry run (`rehearse`) is concurrent with writes.
-    now.execute_batch("BEGIN")?;
-    let allowed = pages(&now)?.max(quota);
+    current_db.execute_batch("BEGIN")?;
+    let max_pages = pages(&current_db)?.max(quota);
     let (base, donor, names): (_, _, Names) = if tables.is_empty() {
-        let all = table_names(&now)?.into_iter().chain(table_names(&then)?);
-        (past, &now, all.filter(|t| stays_current(t)).collect())
+        let all = table_names(&current_db)?.into_iter().chain(table_names(&past_db)?);
+        (past, &current_db, all.filter(|t| stays_current(t)).collect())
     } else {
         let names = tables.iter().map(|t| t.to_ascii_lowercase()).collect();
-        checks::tables(&now, &then, &names)?;
-        (current, &then, names)
+        checks::tables(&current_db, &past_db, &names)?;
+        (current, &past_db, names)
     };
     write_compact(base, to)?;
     let merged = open(to, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
@@ -68,9 +68,9 @@ pub(crate) fn merge(
     replace_tables(&merged, donor, &names)?;
     let is_checked = rules >= SqlRules::CheckedRestores;
     if is_checked {
-        counters::keep(&merged, &now)?;
+        counters::keep(&merged, &current_db)?;
     }
-    if pages(&merged)? > allowed {
+    if pages(&merged)? > max_pages {
         let bytes = u64::from(quota) * PAGE_BYTES;
         let message = format!("the restored database would exceed its quota of {bytes} bytes");
         return Err(SqlError::new(SqlCode::StorageQuotaExceeded, message).into());
@@ -79,10 +79,10 @@ pub(crate) fn merge(
         checks::schema_limits(to)?;
         checks::foreign_keys(&merged, &names)?;
         checks::full_text_indexes(&merged, &names)?;
-        checks::triggers(&merged, &then, &names)?;
+        checks::triggers(&merged, &past_db, &names)?;
         if is_checked {
-            checks::indexes_fed_by_triggers(&merged, &now, &names)?;
-            checks::statements_compile(&merged, &now, &then, &names)?;
+            checks::indexes_fed_by_triggers(&merged, &current_db, &names)?;
+            checks::statements_compile(&merged, &current_db, &past_db, &names)?;
         }
     }
     Ok(())
@@ -175,18 +175,18 @@ fn copy_rows(merged: &Sqlite, donor: &Sqlite, table: &str) -> rusqlite::Result<(
     let stored = "SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid";
     let stored = texts(donor, stored, [table])?;
     let mut columns: Vec<String> = stored.iter().map(|name| quote_identifier(name)).collect();
-    let all = "SELECT lower(name) FROM pragma_table_xinfo(?1)";
-    let taken = texts(donor, all, [table])?;
+    let columns_sql = "SELECT lower(name) FROM pragma_table_xinfo(?1)";
+    let column_names = texts(donor, columns_sql, [table])?;
     let with_rowid = "SELECT NOT wr FROM pragma_table_list(?1)";
     if donor.query_row(with_rowid, [table], |row| row.get::<_, bool>(0))? {
         let aliases = ["rowid", "_rowid_", "oid"].map(String::from);
-        columns.extend(aliases.into_iter().find(|alias| !taken.contains(alias)));
+        columns.extend(aliases.into_iter().find(|alias| !column_names.contains(alias)));
     }
     let (table, list) = (quote_identifier(table), columns.join(","));
-    let marks = vec!["?"; columns.len()].join(",");
+    let placeholders = vec!["?"; columns.len()].join(",");
     merged.execute_batch(&format!("BEGIN; DELETE FROM {table}"))?;
     let mut select = donor.prepare(&format!("SELECT {list} FROM {table} NOT INDEXED"))?;
-    let mut insert = merged.prepare(&format!("INSERT INTO {table}({list}) VALUES ({marks})"))?;
+    let mut insert = merged.prepare(&format!("INSERT INTO {table}({list}) VALUES ({placeholders})"))?;
     let mut rows = select.raw_query();
     while let Some(row) = rows.next()? {
         for column in 0..columns.len() {

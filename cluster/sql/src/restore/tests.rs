@@ -101,10 +101,10 @@ impl Replica {
             args: Vec::new(),
             own: select.contains("_orama_"),
         };
-        let (until, cancelled) = (Instant::now() + Duration::from_secs(60), Arc::default());
+        let (deadline, cancelled) = (Instant::now() + Duration::from_secs(60), Arc::default());
         let read = self
             .databases
-            .read(&id(), &[query], 10, 1 << 20, until, &cancelled);
+            .read(&id(), &[query], 10, 1 << 20, deadline, &cancelled);
         let rows = read.unwrap().unwrap().remove(0).unwrap();
         let rows: serde_json::Value = serde_json::from_slice(&rows.json).unwrap();
         rows[0]["v"].to_string().replace('"', "")
@@ -263,7 +263,7 @@ fn a_rejected_restore_changes_nothing_and_says_what_to_do() {
 }
 
 #[test]
-fn the_quota_is_that_of_the_restore_entry() {
+fn restore_uses_the_quota_of_its_own_entry() {
     let mut db = Replica::new();
     db.write(&["CREATE TABLE t AS SELECT zeroblob(400000) AS a"]);
     let past = db.copy();
@@ -276,9 +276,9 @@ fn the_quota_is_that_of_the_restore_entry() {
     db.quota = 200;
     db.restore(&past, &[]).unwrap();
     assert_eq!(db.value("SELECT length(a) FROM t"), "400000");
-    let more = vec![op(OpKind::Exec, "INSERT INTO t VALUES (zeroblob(900000))")];
-    let more = Restore::undo_at(db.apply(more).unwrap()).unwrap_err();
-    assert_eq!(more.code, SqlCode::StorageQuotaExceeded);
+    let oversized = vec![op(OpKind::Exec, "INSERT INTO t VALUES (zeroblob(900000))")];
+    let oversized = Restore::undo_at(db.apply(oversized).unwrap()).unwrap_err();
+    assert_eq!(oversized.code, SqlCode::StorageQuotaExceeded);
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn full_text_tables_are_restored_with_their_indexes() {
         "INSERT INTO search(search) VALUES ('rebuild')",
     ]);
     let past = db.copy();
-    let found = |db: &Replica| {
+    let match_counts = |db: &Replica| {
         db.value(
             "SELECT (SELECT count(*) FROM notes('red')) || (SELECT count(*) FROM search('red'))",
         )
@@ -304,9 +304,9 @@ fn full_text_tables_are_restored_with_their_indexes() {
             "DELETE FROM posts",
             "INSERT INTO search(search) VALUES ('rebuild')",
         ]);
-        assert_eq!(found(&db), "10");
+        assert_eq!(match_counts(&db), "10");
         db.restore(&past, tables).unwrap();
-        assert_eq!(found(&db), "22");
+        assert_eq!(match_counts(&db), "22");
     }
     db.rejects(&past, &["posts"], "restore table \"search\" too");
     db.rejects(&past, &["search"], "restore table \"posts\" too");
@@ -316,7 +316,7 @@ fn full_text_tables_are_restored_with_their_indexes() {
         "INSERT INTO notes(notes, rank) VALUES ('integrity-check', 1)",
         "INSERT INTO search(search, rank) VALUES ('integrity-check', 1)",
     ]);
-    assert_eq!(found(&db), "32");
+    assert_eq!(match_counts(&db), "32");
 
     // Its trigger would make every insert fail.
     db.write(&["CREATE TRIGGER indexed_post AFTER INSERT ON posts BEGIN
@@ -326,7 +326,7 @@ fn full_text_tables_are_restored_with_their_indexes() {
     db.rejects(&past, &["posts"], "restore table \"search\" too");
     db.restore(&past, &["posts", "search"]).unwrap();
     db.write(&["INSERT INTO posts VALUES ('red ant')"]);
-    assert_eq!(found(&db), "33");
+    assert_eq!(match_counts(&db), "33");
 }
 
 #[test]

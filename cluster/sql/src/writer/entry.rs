@@ -38,13 +38,13 @@ pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<EntryResult, Eng
     if has_tenant_ops(&item.transaction.ops) {
         conn.offer_vectors(item.stamp.rules >= SqlRules::Search)?;
     }
-    let ran = conn
+    let result = conn
         .begin_entry(&item.stamp, &item.transaction.limits)
         .and_then(|()| record(conn, item.index))
         .and_then(|()| ops(conn, &item.transaction.ops, item.stamp.rules))
-        .and_then(|ran| conn.settle_foreign_keys().map(|()| ran));
+        .and_then(|result| conn.settle_foreign_keys().map(|()| result));
     conn.end_entry();
-    ran
+    result
 }
 
 fn has_tenant_ops(ops: &[SqlOp]) -> bool {
@@ -58,8 +58,8 @@ fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
     if rules < SqlRules::Search || !has_tenant_ops(ops) {
         return rules;
     }
-    let own = ops.iter().filter(|op| op.kind == OpKind::Own);
-    let needed = own.map(|op| crate::rules_for(&op.sql).1);
+    let platform_ops = ops.iter().filter(|op| op.kind == OpKind::Own);
+    let needed = platform_ops.map(|op| crate::rules_for(&op.sql).1);
     needed.max().unwrap_or(rules)
 }
 
@@ -107,12 +107,12 @@ fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
 /// The position of `PRAGMA foreign_keys=OFF` under the rules before [`SqlRules::Sessions`]. It may be preceded only by
 /// other foreign key PRAGMAs, and must not be the last op.
 fn keys_off_position(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
-    let off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
+    let turns_keys_off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
     let at = ops
         .iter()
-        .take_while(|op| !off(op) && key_pragma(op, rules).is_some());
+        .take_while(|op| !turns_keys_off(op) && key_pragma(op, rules).is_some());
     let at = at.count();
-    (at + 1 < ops.len() && off(&ops[at])).then_some(at)
+    (at + 1 < ops.len() && turns_keys_off(&ops[at])).then_some(at)
 }
 
 /// Handles a foreign key PRAGMA without running it. Returns `None` for any other op. `is_off` tracks whether foreign
@@ -163,7 +163,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         conn.enforce_foreign_keys(false)?;
     }
     internal(conn, "SAVEPOINT entry", &[])?;
-    let mut done = Vec::with_capacity(ops.len());
+    let mut results = Vec::with_capacity(ops.len());
     let mut bytes_left = SQL_TRANSACTION_RESULT_MAX_BYTES;
     let (mut error, mut is_off) = (None, false);
     if ops.iter().any(|op| op.kind == OpKind::Own) {
@@ -177,12 +177,12 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         if error.is_some() {
             break;
         }
-        let ran = match handle_key_pragma(conn, (ops, at), &mut is_off, rules).transpose() {
+        let op_result = match handle_key_pragma(conn, (ops, at), &mut is_off, rules).transpose() {
             Some(result) => result,
             None => run_op(conn, op, rules, is_off, &mut bytes_left),
         };
-        match ran {
-            Ok(result) => done.push(result),
+        match op_result {
+            Ok(result) => results.push(result),
             Err(Failure::Statement(e)) => {
                 error = Some(e);
                 break;
@@ -190,29 +190,29 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
-    let mut failed = done.len() as u32;
+    let mut failed = results.len() as u32;
     if error.is_none() {
         // Check now, because a failing COMMIT would fail every entry of the batch.
         match conn.verify_entry() {
             Ok(()) => {}
             Err(Failure::Statement(e)) => {
                 failed = failed.saturating_sub(1);
-                done.truncate(failed as usize);
+                results.truncate(failed as usize);
                 error = Some(e);
             }
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
-    let gone = conn.is_autocommit();
+    let was_aborted = conn.is_autocommit();
     let Some(error) = error else {
-        if gone {
+        if was_aborted {
             return Err(EngineFault::Io(
                 "the transaction ended without an error".to_owned(),
             ));
         }
         internal(conn, "RELEASE entry", &[])?;
         return Ok(EntryResult::Completed {
-            outcome: SqlOutcome::Committed(done),
+            outcome: SqlOutcome::Committed(results),
             effects: conn.take_effects(),
             scratch_exhausted: false,
         });
@@ -221,11 +221,11 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
     let outcome = SqlOutcome::RolledBack {
         failed,
         error,
-        before: done,
+        before: results,
     };
-    if gone || conn.used_search() {
+    if was_aborted || conn.used_search() {
         // Roll back the whole transaction, because only that makes every full-text table drop its buffered terms.
-        if !gone {
+        if !was_aborted {
             internal(conn, "ROLLBACK", &[])?;
         }
         conn.take_effects();
@@ -251,7 +251,7 @@ fn run_op(
 ) -> Result<OpDone, Failure> {
     let (format, session, sql) = statement_of(op, rules);
     // Only imports may insert token lists. They turn foreign keys off and, unlike functions, send no session.
-    let lists = if rules < SqlRules::Sessions {
+    let token_lists = if rules < SqlRules::Sessions {
         TokenLists::Anywhere
     } else if has_keys_off && session.is_none() && inserts_document(sql) {
         TokenLists::OutsideTriggers
@@ -278,18 +278,18 @@ fn run_op(
         )));
     }
     rows::bind(conn, &mut statement, &op.args)?;
-    raw::begin_statement(conn.sql(), session.unwrap_or_default(), lists);
-    let changes = conn.sql().total_changes();
-    let begun = Instant::now();
+    raw::begin_statement(conn.sql(), session.unwrap_or_default(), token_lists);
+    let changes_before = conn.sql().total_changes();
+    let started_at = Instant::now();
     let add_timing = |statement: &Statement<'_>| {
         if platform.is_none() {
-            conn.add_timing(sql, statement, begun);
+            conn.add_timing(sql, statement, started_at);
         }
     };
     let rows = if statement.column_count() == 0 && op.kind != OpKind::Query {
-        let ran = conn.run_tenant(|| statement.raw_execute());
+        let result = conn.run_tenant(|| statement.raw_execute());
         add_timing(&statement);
-        ran.map_err(|e| conn.failure(e))?;
+        result.map_err(|e| conn.failure(e))?;
         None
     } else {
         let caps = Caps {
@@ -311,7 +311,7 @@ fn run_op(
     conn.observe_filled_table()?;
     conn.flush_search()?;
     // Compare totals, because `changes()` keeps its old value after anything but INSERT, UPDATE or DELETE.
-    let changed = conn.sql().total_changes() != changes;
+    let changed = conn.sql().total_changes() != changes_before;
     Ok(OpDone {
         kind: op.kind,
         rows_affected: if changed { conn.sql().changes() } else { 0 },

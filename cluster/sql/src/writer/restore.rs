@@ -14,7 +14,7 @@ use crate::{EngineFault, compaction};
 
 impl Writer {
     pub(super) fn restore(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         // If a crash leaves this file behind, the next startup deletes it as unreferenced.
         let merged = self.path.with_extension("restore");
         let remove = || {
@@ -29,7 +29,7 @@ impl Writer {
             Err(RestoreError::Rejected(error)) => self.record_rejection(item, error)?,
             Err(RestoreError::Fault(fault)) => return Err(fault),
         };
-        applied.took = begun.elapsed();
+        applied.took = started_at.elapsed();
         Ok(applied)
     }
 
@@ -68,15 +68,15 @@ impl Writer {
             pages: u32::MAX,
             ..transaction.limits
         };
-        let lifted = self.conn.begin_entry(&item.stamp, &limits);
+        let lift_result = self.conn.begin_entry(&item.stamp, &limits);
         self.conn.end_entry();
-        lifted?;
+        lift_result?;
         // SQLite increments the schema cookie, so every connection reloads the schema.
-        let taken = compaction::set_mark(merged, mark)
+        let copy_result = compaction::set_mark(merged, mark)
             .and_then(|()| compaction::take_contents(merged, self.conn.sql_mut()))
             .map_err(|error| sqlite_fault(&error))?;
-        if taken != StepResult::Done {
-            return Err(EngineFault::Io(format!("a restore did not finish: {taken:?}")).into());
+        if copy_result != StepResult::Done {
+            return Err(EngineFault::Io(format!("a restore did not finish: {copy_result:?}")).into());
         }
         self.mark = mark;
         self.conn.rolled_back();

@@ -14,7 +14,7 @@ use crate::{EngineFault, compaction};
 
 impl Writer {
     pub(super) fn scrub(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         // If a crash leaves these files behind, the next startup deletes them as unreferenced.
         let draft = self.path.with_extension("draft");
         let scrubbed = self.path.with_extension("scrubbed");
@@ -27,7 +27,7 @@ impl Writer {
         let applied = self.scrub_through(item, &draft, &scrubbed);
         remove();
         applied.map(|applied| Applied {
-            took: begun.elapsed(),
+            took: started_at.elapsed(),
             ..applied
         })
     }
@@ -38,8 +38,8 @@ impl Writer {
         draft: &Path,
         scrubbed: &Path,
     ) -> Result<Applied, EngineFault> {
-        let failed = write_scrubbed(&self.path, draft, scrubbed);
-        let outcome = match failed.map_err(|error| sqlite_fault(&error))? {
+        let result = write_scrubbed(&self.path, draft, scrubbed);
+        let outcome = match result.map_err(|error| sqlite_fault(&error))? {
             None => SqlOutcome::Committed(Vec::new()),
             Some(error) => SqlOutcome::RolledBack {
                 failed: 0,
@@ -54,15 +54,15 @@ impl Writer {
             pages: u32::MAX,
             ..item.transaction.limits
         };
-        let lifted = self.conn.begin_entry(&item.stamp, &limits);
+        let lift_result = self.conn.begin_entry(&item.stamp, &limits);
         self.conn.end_entry();
-        lifted?;
-        let taken = compaction::set_mark(scrubbed, mark)
+        lift_result?;
+        let copy_result = compaction::set_mark(scrubbed, mark)
             .and_then(|()| compaction::take_contents(scrubbed, self.conn.sql_mut()))
             .map_err(|error| sqlite_fault(&error))?;
-        if taken != StepResult::Done {
+        if copy_result != StepResult::Done {
             return Err(EngineFault::Io(format!(
-                "a scrub did not finish: {taken:?}"
+                "a scrub did not finish: {copy_result:?}"
             )));
         }
         self.mark = mark;

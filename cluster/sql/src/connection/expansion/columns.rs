@@ -11,10 +11,10 @@ use super::units::{Item, Name, Units};
 use crate::tokens::in_name;
 
 /// How many column costs are tracked by name. Beyond that, the highest cost applies to all.
-const COLUMNS_KNOWN: usize = 64;
+const TRACKED_COLUMNS_MAX: usize = 64;
 
 /// How deeply names are counted in nested scalar subqueries.
-const VALUES_DEPTH: usize = 3;
+const SUBQUERY_DEPTH_MAX: usize = 3;
 
 /// A summary of a SELECT, for estimating the queries that read from it.
 #[derive(Debug, Clone, Default)]
@@ -70,7 +70,7 @@ impl Shape {
             Some(name) => self.record_cost(name, cost),
             None => self.any = self.any.max(cost),
         }
-        if self.columns.len() > COLUMNS_KNOWN {
+        if self.columns.len() > TRACKED_COLUMNS_MAX {
             let max_cost = self.columns.values().copied().max().unwrap_or(0);
             self.any = self.any.max(max_cost);
             self.columns.clear();
@@ -81,15 +81,15 @@ impl Shape {
 /// Combines the shapes of several sources, any of which may have a column.
 impl<'a> FromIterator<&'a Shape> for Shape {
     fn from_iter<T: IntoIterator<Item = &'a Shape>>(shapes: T) -> Self {
-        let mut all = Self::default();
+        let mut combined = Self::default();
         for shape in shapes {
-            all.any = all.any.max(shape.any);
-            all.max_cost = all.max_cost.max(shape.max_cost);
+            combined.any = combined.any.max(shape.any);
+            combined.max_cost = combined.max_cost.max(shape.max_cost);
             for (name, cost) in &shape.columns {
-                all.record_cost(name, *cost);
+                combined.record_cost(name, *cost);
             }
         }
-        all
+        combined
     }
 }
 
@@ -99,70 +99,70 @@ impl Units {
         if self.unbounded {
             return Shape::unbounded();
         }
-        let mut known: Vec<Option<Shape>> = vec![None; self.units.len()];
-        let mut open = vec![false; self.units.len()];
+        let mut unit_shapes: Vec<Option<Shape>> = vec![None; self.units.len()];
+        let mut in_progress = vec![false; self.units.len()];
         let mut stack = vec![0];
         while let Some(top) = stack.last().copied() {
-            if known[top].is_some() {
+            if unit_shapes[top].is_some() {
                 stack.pop();
                 continue;
             }
-            let again = std::mem::replace(&mut open[top], true);
-            let mut waits = false;
-            for needed in self.dependencies(top) {
-                if known[needed].is_some() || self.encloses(needed, top) {
+            let is_revisit = std::mem::replace(&mut in_progress[top], true);
+            let mut has_pending_dependency = false;
+            for dependency in self.dependencies(top) {
+                if unit_shapes[dependency].is_some() || self.encloses(dependency, top) {
                     continue;
                 }
                 // A cycle that is not a recursive CTE involves another definition of the same name.
-                if again || open[needed] {
+                if is_revisit || in_progress[dependency] {
                     return Shape::unbounded();
                 }
-                stack.push(needed);
-                waits = true;
+                stack.push(dependency);
+                has_pending_dependency = true;
             }
-            if !waits {
-                known[top] = Some(self.estimate(top, &known, views));
-                open[top] = false;
+            if !has_pending_dependency {
+                unit_shapes[top] = Some(self.estimate(top, &unit_shapes, views));
+                in_progress[top] = false;
                 stack.pop();
             }
         }
-        known.swap_remove(0).unwrap_or_else(Shape::unbounded)
+        unit_shapes.swap_remove(0).unwrap_or_else(Shape::unbounded)
     }
     fn encloses(&self, outer: usize, inner: usize) -> bool {
-        let mut at = Some(inner);
-        while let Some(unit) = at {
+        let mut ancestor = Some(inner);
+        while let Some(unit) = ancestor {
             if unit == outer {
                 return true;
             }
-            at = self.units[unit].above;
+            ancestor = self.units[unit].above;
         }
         false
     }
     fn dependencies(&self, unit: usize) -> BTreeSet<usize> {
-        let mut all = BTreeSet::new();
+        let mut ids = BTreeSet::new();
         for part in &self.units[unit].parts {
             let items = part.items.iter().chain([&part.rest]);
-            all.extend(items.flat_map(|item| &item.units).chain(&part.from));
+            ids.extend(items.flat_map(|item| &item.units).chain(&part.from));
             let defined = part.tables.keys().filter_map(|name| self.defined.get(name));
-            all.extend(defined.flatten());
+            ids.extend(defined.flatten());
         }
-        all
+        ids
     }
     fn estimate(
         &self,
         unit: usize,
-        known: &[Option<Shape>],
+        unit_shapes: &[Option<Shape>],
         views: &BTreeMap<Name, Shape>,
     ) -> Shape {
         let mut shape = Shape::default();
         let unit = &self.units[unit];
         // Columns are named by the first part that has any.
         let first = unit.parts.iter().find(|part| !part.items.is_empty());
-        let stars = unit
+        let has_star = unit
             .parts
             .iter()
             .any(|part| part.items.iter().any(|item| item.star));
-        let several = unit
+        let select_count = unit
             .parts
             .iter()
             .filter(|part| !part.items.is_empty())
@@ -172,18 +172,18 @@ impl Units {
             for (name, times) in &part.tables {
                 sources.extend(views.get(name).map(|view| (view, *times)));
                 let ids = self.defined.get(name).into_iter().flatten();
-                sources.extend(ids.filter_map(|id| Some((known[*id].as_ref()?, *times))));
+                sources.extend(ids.filter_map(|id| Some((unit_shapes[*id].as_ref()?, *times))));
             }
             sources.extend(
                 part.from
                     .iter()
-                    .filter_map(|id| Some((known[*id].as_ref()?, 1))),
+                    .filter_map(|id| Some((unit_shapes[*id].as_ref()?, 1))),
             );
-            let mut seen: Shape = sources.iter().map(|(shape, _)| *shape).collect();
-            let mut own = Shape::default();
+            let mut visible_columns: Shape = sources.iter().map(|(shape, _)| *shape).collect();
+            let mut aliases = Shape::default();
             let mut sum: u64 = 0;
             for (at, item) in part.items.iter().enumerate() {
-                let bytes = self.cost(item, &seen, known);
+                let bytes = self.cost(item, &visible_columns, unit_shapes);
                 sum = sum.saturating_add(bytes);
                 if item.star {
                     for (source, _) in &sources {
@@ -209,14 +209,14 @@ impl Units {
                 shape.max_cost = shape.max_cost.max(bytes);
                 if let Some(name) = &item.last {
                     // Its own name may be used even if other columns are named by position.
-                    own.add(Some(name), bytes);
+                    aliases.add(Some(name), bytes);
                     shape.add(Some(name), bytes);
                 }
                 let position = first.and_then(|first| first.items.get(at));
-                let certain = !stars || (several == 1 && unit.named.is_empty());
+                let is_position_known = !has_star || (select_count == 1 && unit.named.is_empty());
                 match (unit.named.get(at), position) {
-                    (Some(name), _) if certain => shape.add(Some(name), bytes),
-                    (None, Some(first)) if certain && unit.named.is_empty() => {
+                    (Some(name), _) if is_position_known => shape.add(Some(name), bytes),
+                    (None, Some(first)) if is_position_known && unit.named.is_empty() => {
                         if let Some(name) = &first.last {
                             shape.add(Some(name), bytes);
                         }
@@ -225,8 +225,8 @@ impl Units {
                 }
             }
             // Clauses after the column list may refer to its aliases.
-            seen = [&seen, &own].into_iter().collect();
-            sum = sum.saturating_add(self.cost(&part.rest, &seen, known));
+            visible_columns = [&visible_columns, &aliases].into_iter().collect();
+            sum = sum.saturating_add(self.cost(&part.rest, &visible_columns, unit_shapes));
             let mut parts: u64 = 1;
             for (source, times) in &sources {
                 parts = parts.saturating_mul(source.parts.max(1).saturating_pow(*times));
@@ -258,15 +258,15 @@ impl Units {
         &self,
         id: usize,
         name: &Name,
-        known: &[Option<Shape>],
+        unit_shapes: &[Option<Shape>],
         levels: usize,
     ) -> Option<u64> {
         if !self.occurs_in(name, id) {
             return Some(0);
         }
-        let within = |inner: usize| self.encloses(id, inner) && self.occurs_in(name, inner);
+        let is_inner_use = |inner: usize| self.encloses(id, inner) && self.occurs_in(name, inner);
         let defined = self.defined.values().flatten();
-        if levels == 0 || defined.copied().any(within) {
+        if levels == 0 || defined.copied().any(is_inner_use) {
             return None;
         }
         let mut sum: u64 = 0;
@@ -275,49 +275,49 @@ impl Units {
                 return None;
             }
             // Clauses after the column list may refer to its aliases, which copies their expressions.
-            let called = part.items.iter().filter_map(|item| item.last.as_ref());
-            let called: BTreeSet<&Name> = called.collect();
+            let aliases = part.items.iter().filter_map(|item| item.last.as_ref());
+            let aliases: BTreeSet<&Name> = aliases.collect();
             let mut inner = part.rest.units.iter();
-            if inner.any(|inner| called.iter().any(|name| self.occurs_in(name, *inner))) {
+            if inner.any(|inner| aliases.iter().any(|name| self.occurs_in(name, *inner))) {
                 return None;
             }
-            let again = part.rest.names.iter();
-            let again = again.filter(|(name, _)| called.contains(name));
-            let again = again.fold(1u64, |sum, (_, times)| sum.saturating_add(*times));
+            let alias_uses = part.rest.names.iter();
+            let alias_uses = alias_uses.filter(|(name, _)| aliases.contains(name));
+            let alias_uses = alias_uses.fold(1u64, |sum, (_, times)| sum.saturating_add(*times));
             for item in part.items.iter().chain([&part.rest]) {
                 let times = item.names.get(name).copied().unwrap_or(0);
-                sum = sum.saturating_add(times.saturating_mul(again));
+                sum = sum.saturating_add(times.saturating_mul(alias_uses));
                 for inner in &item.units {
-                    let times = self.copies(*inner, name, known, levels - 1)?;
-                    sum = sum.saturating_add(times.saturating_mul(again));
+                    let times = self.copies(*inner, name, unit_shapes, levels - 1)?;
+                    sum = sum.saturating_add(times.saturating_mul(alias_uses));
                 }
             }
         }
-        let parts = known[id].as_ref().map_or(1, |shape| shape.parts.max(1));
+        let parts = unit_shapes[id].as_ref().map_or(1, |shape| shape.parts.max(1));
         Some(sum.saturating_mul(parts))
     }
     /// The size of an item with all referenced columns expanded. If a subquery's references cannot be counted, each of
     /// its expanded bytes counts as a reference.
-    fn cost(&self, item: &Item, seen: &Shape, known: &[Option<Shape>]) -> u64 {
+    fn cost(&self, item: &Item, visible_columns: &Shape, unit_shapes: &[Option<Shape>]) -> u64 {
         let mut sum = item.length;
         for (name, times) in &item.names {
             // The alias after AS is not a reference.
-            let own = item.alias && item.last.as_ref() == Some(name);
-            let times = times.saturating_sub(u64::from(own));
-            sum = sum.saturating_add(seen.cost(name).saturating_mul(times));
+            let is_own_alias = item.alias && item.last.as_ref() == Some(name);
+            let times = times.saturating_sub(u64::from(is_own_alias));
+            sum = sum.saturating_add(visible_columns.cost(name).saturating_mul(times));
         }
         for id in &item.units {
-            let Some(inside) = &known[*id] else {
+            let Some(subquery) = &unit_shapes[*id] else {
                 continue;
             };
-            let mut anywhere = seen.any;
-            for (name, cost) in &seen.columns {
-                match self.copies(*id, name, known, VALUES_DEPTH) {
+            let mut cost_per_byte = visible_columns.any;
+            for (name, cost) in &visible_columns.columns {
+                match self.copies(*id, name, unit_shapes, SUBQUERY_DEPTH_MAX) {
                     Some(times) => sum = sum.saturating_add(cost.saturating_mul(times)),
-                    None => anywhere = anywhere.max(*cost),
+                    None => cost_per_byte = cost_per_byte.max(*cost),
                 }
             }
-            sum = sum.saturating_add(inside.total.saturating_mul(anywhere.max(1)));
+            sum = sum.saturating_add(subquery.total.saturating_mul(cost_per_byte.max(1)));
         }
         sum
     }
@@ -325,40 +325,40 @@ impl Units {
 
 /// The shapes of views by name, with everything that the views refer to.
 pub(super) fn shapes(views: &BTreeMap<Name, Units>) -> BTreeMap<Name, Shape> {
-    let mut known: BTreeMap<Name, Shape> = BTreeMap::new();
-    let mut open: BTreeSet<&Name> = BTreeSet::new();
+    let mut view_shapes: BTreeMap<Name, Shape> = BTreeMap::new();
+    let mut in_progress: BTreeSet<&Name> = BTreeSet::new();
     for name in views.keys() {
         let mut stack = vec![name];
         while let Some(top) = stack.last().copied() {
-            let Some(units) = views.get(top).filter(|_| !known.contains_key(top)) else {
+            let Some(units) = views.get(top).filter(|_| !view_shapes.contains_key(top)) else {
                 stack.pop();
                 continue;
             };
-            let first = open.insert(top);
+            let is_first_visit = in_progress.insert(top);
             let parts = units.units.iter().flat_map(|unit| &unit.parts);
             let tables: BTreeSet<&Name> = parts.flat_map(|part| part.tables.keys()).collect();
-            let mut waits = false;
-            for needed in tables.into_iter().filter(|name| *name != top) {
-                let Some((needed, _)) = views.get_key_value(needed) else {
+            let mut has_pending_dependency = false;
+            for dependency in tables.into_iter().filter(|name| *name != top) {
+                let Some((dependency, _)) = views.get_key_value(dependency) else {
                     continue;
                 };
-                if known.contains_key(needed) {
+                if view_shapes.contains_key(dependency) {
                     continue;
                 }
-                if open.contains(needed) || !first {
+                if in_progress.contains(dependency) || !is_first_visit {
                     // SQLite rejects circular views.
-                    known.insert(needed.clone(), Shape::unbounded());
+                    view_shapes.insert(dependency.clone(), Shape::unbounded());
                 } else {
-                    stack.push(needed);
-                    waits = true;
+                    stack.push(dependency);
+                    has_pending_dependency = true;
                 }
             }
-            if !waits {
-                let shape = units.shape(&known);
-                known.entry(top.clone()).or_insert(shape);
+            if !has_pending_dependency {
+                let shape = units.shape(&view_shapes);
+                view_shapes.entry(top.clone()).or_insert(shape);
                 stack.pop();
             }
         }
     }
-    known
+    view_shapes
 }

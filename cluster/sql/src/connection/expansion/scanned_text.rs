@@ -27,19 +27,19 @@ impl ScannedText {
         // For each open parenthesis: its position, the definition that it starts, and the outer context.
         let mut brackets: Vec<(usize, Option<usize>, TableContext)> = Vec::new();
         let mut context = TableContext::default();
-        let mut open: Vec<(&[u8], Self)> = Vec::new();
+        let mut open_definitions: Vec<(&[u8], Self)> = Vec::new();
         // A table's column begins after a bracket or a comma; a type may stand between its name and AS.
         let mut words = tokens
             .iter()
             .skip_while(|token| matches!(token, Token::Other(b';')));
-        let mut begins = |word| words.next().is_some_and(|token| token.is(word));
-        let is_table = begins(b"create") && begins(b"table");
+        let mut next_word_is = |word| words.next().is_some_and(|token| token.is(word));
+        let is_table = next_word_is(b"create") && next_word_is(b"table");
         let mut column: &[u8] = b"";
         // Maps each closing parenthesis to its opening parenthesis.
-        let mut opened: BTreeMap<usize, usize> = BTreeMap::new();
+        let mut opening_positions: BTreeMap<usize, usize> = BTreeMap::new();
         for (at, token) in tokens.iter().enumerate() {
             text.longest = text.longest.max(token.length());
-            for (_, body) in &mut open {
+            for (_, body) in &mut open_definitions {
                 body.length = body.length.saturating_add(token.length() as u64 + 1);
             }
             let before = at.checked_sub(1).and_then(|before| tokens.get(before));
@@ -58,26 +58,26 @@ impl ScannedText {
                             .last()
                             .is_some_and(|last| last.is(b"as"))
                             .then_some(column),
-                        false => defines(&tokens[..at], &opened),
+                        false => defines(&tokens[..at], &opening_positions),
                     };
                     if let Some(name) = name {
-                        if open.len() == NESTED_MAX {
+                        if open_definitions.len() == NESTED_MAX {
                             text.length = u64::MAX;
                             return text;
                         }
-                        open.push((name, Self::default()));
+                        open_definitions.push((name, Self::default()));
                     }
-                    brackets.push((at, name.map(|_| open.len()), context));
+                    brackets.push((at, name.map(|_| open_definitions.len()), context));
                     context = context.inside(before);
                 }
                 Token::Other(b')') => {
-                    let Some((from, definition, around)) = brackets.pop() else {
+                    let Some((from, definition, outer_context)) = brackets.pop() else {
                         continue;
                     };
-                    context = around;
-                    opened.insert(at, from);
+                    context = outer_context;
+                    opening_positions.insert(at, from);
                     if definition.is_some()
-                        && let Some((name, body)) = open.pop()
+                        && let Some((name, body)) = open_definitions.pop()
                     {
                         text.define(name, body);
                     }
@@ -86,17 +86,17 @@ impl ScannedText {
                 _ if matches!(tokens.get(at + 1), Some(Token::Other(b'.'))) => (),
                 // In a table, any name may be that of a generated column.
                 Token::Word(name) | Token::Quoted(name) if is_table || context.is_table(before) => {
-                    text.count(&mut open, name);
+                    text.count(&mut open_definitions, name);
                 }
-                Token::Text(name) if context.is_table(before) => text.count(&mut open, name),
+                Token::Text(name) if context.is_table(before) => text.count(&mut open_definitions, name),
                 _ => (),
             }
         }
         text
     }
     /// Counts a name in the text and in each open definition.
-    fn count(&mut self, open: &mut [(&[u8], Self)], name: &[u8]) {
-        let parts = open.iter_mut().map(|(_, body)| body);
+    fn count(&mut self, open_definitions: &mut [(&[u8], Self)], name: &[u8]) {
+        let parts = open_definitions.iter_mut().map(|(_, body)| body);
         for body in parts.chain([self]) {
             match body.names.get_mut(name) {
                 Some(times) => *times += 1,
@@ -108,11 +108,11 @@ impl ScannedText {
     }
     /// Adds a definition. Definitions of the same name are merged, because a reference may mean any of them.
     fn define(&mut self, name: &[u8], body: Self) {
-        let known = self.defined.entry(name.to_vec()).or_default();
-        known.length = known.length.max(body.length);
+        let merged = self.defined.entry(name.to_vec()).or_default();
+        merged.length = merged.length.max(body.length);
         for (name, times) in body.names {
-            let known = known.names.entry(name).or_default();
-            *known = times.max(*known);
+            let merged = merged.names.entry(name).or_default();
+            *merged = times.max(*merged);
         }
     }
     pub(super) fn expanded(&self, outer: &BTreeMap<Vec<u8>, u64>) -> u64 {
@@ -141,20 +141,20 @@ impl<'a> ExpandedSizes<'a> {
             Some((name, text)) => (name.as_slice(), text),
             None => return self.outer.get(name).copied(),
         };
-        let mut open = vec![name];
-        while let Some(top) = open.last().copied() {
+        let mut stack = vec![name];
+        while let Some(top) = stack.last().copied() {
             if matches!(self.known.get(top), Some(Some(_))) {
-                open.pop();
+                stack.pop();
                 continue;
             }
             let texts = self.texts;
             let Some(text) = texts.get(top) else {
-                open.pop();
+                stack.pop();
                 continue;
             };
-            let first = self.known.insert(top, None).is_none();
-            let mut inside: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
-            let mut wait = false;
+            let is_first_visit = self.known.insert(top, None).is_none();
+            let mut referenced_sizes: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
+            let mut has_pending_dependency = false;
             for name in text
                 .names
                 .keys()
@@ -163,37 +163,37 @@ impl<'a> ExpandedSizes<'a> {
                 match texts.get_key_value(name.as_slice()) {
                     Some((name, _)) => match self.known.get(name.as_slice()) {
                         Some(Some(weight)) => {
-                            inside.insert(name.clone(), *weight);
+                            referenced_sizes.insert(name.clone(), *weight);
                         }
                         // This must be another definition of the same name, because SQLite rejects indirect cycles.
                         Some(None) if name.as_slice() != top => {
-                            inside.insert(name.clone(), u64::MAX);
+                            referenced_sizes.insert(name.clone(), u64::MAX);
                         }
                         // The definition refers to itself, or (after `main.`) to the view that it shadows.
                         Some(None) => {
                             if let Some(weight) = self.outer.get(name.as_slice()) {
-                                inside.insert(name.clone(), *weight);
+                                referenced_sizes.insert(name.clone(), *weight);
                             }
                         }
-                        None if first => {
-                            open.push(name);
-                            wait = true;
+                        None if is_first_visit => {
+                            stack.push(name);
+                            has_pending_dependency = true;
                         }
                         None => (),
                     },
                     None => {
                         if let Some(weight) = self.outer.get(name) {
-                            inside.insert(name.clone(), *weight);
+                            referenced_sizes.insert(name.clone(), *weight);
                         }
                     }
                 }
             }
-            if !wait {
+            if !has_pending_dependency {
                 // A reference may also mean the view that this definition shadows.
-                let hidden = self.outer.get(top).copied().unwrap_or(0);
-                let weight = text.expanded(&inside).saturating_add(hidden);
+                let shadowed_size = self.outer.get(top).copied().unwrap_or(0);
+                let weight = text.expanded(&referenced_sizes).saturating_add(shadowed_size);
                 self.known.insert(top, Some(weight));
-                open.pop();
+                stack.pop();
             }
         }
         self.known.get(name).copied().flatten()
@@ -203,21 +203,21 @@ impl<'a> ExpandedSizes<'a> {
 /// The CTE that a parenthesis after these tokens defines: `name [(columns)] AS [[NOT] MATERIALIZED] (…`.
 pub(super) fn defines<'a>(
     before: &'a [Token<'_>],
-    opened: &BTreeMap<usize, usize>,
+    opening_positions: &BTreeMap<usize, usize>,
 ) -> Option<&'a [u8]> {
     let mut before = before;
-    for (word, needed) in [
+    for (word, is_required) in [
         (b"materialized".as_slice(), false),
         (b"not", false),
         (b"as", true),
     ] {
         match before.split_last() {
             Some((last, rest)) if last.is(word) => before = rest,
-            _ if needed => return None,
+            _ if is_required => return None,
             _ => (),
         }
     }
-    if let Some(from) = opened.get(&before.len().checked_sub(1)?) {
+    if let Some(from) = opening_positions.get(&before.len().checked_sub(1)?) {
         before = &before[..*from];
     }
     before.last()?.name()

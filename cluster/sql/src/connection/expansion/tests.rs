@@ -6,8 +6,8 @@ mod random;
 use super::*;
 
 fn views(texts: &[(&str, &str)]) -> Views {
-    let own = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
-    Views::new(&texts.iter().map(own).collect::<Vec<_>>())
+    let to_owned = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
+    Views::new(&texts.iter().map(to_owned).collect::<Vec<_>>())
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn each_view_reference_adds_its_text_length() {
 }
 
 /// How often a statement names the view `v`.
-fn times(sql: &str) -> usize {
+fn view_references(sql: &str) -> usize {
     let view = "CREATE VIEW v AS SELECT 1";
     let known = views(&[("v", view)]);
     (known.expanded(sql) as usize - sql.len()) / view.len()
@@ -92,7 +92,7 @@ fn names_count_in_every_table_position() {
             ("SELECT 1 FROM a, x'2c', {}", 1),
         ] {
             let sql = sql.replace("{}", name);
-            assert_eq!(times(&sql), expected, "{sql}");
+            assert_eq!(view_references(&sql), expected, "{sql}");
         }
     }
 }
@@ -110,7 +110,7 @@ fn string_values_are_not_view_references() {
         "WITH c(a, b) AS (VALUES ('v', 'v')) SELECT 1 FROM t WHERE (a, b) = ('v', 'v')",
         "SELECT x'00', :v, @v, $v, $a::b(v)",
     ] {
-        assert_eq!(times(sql), 0, "{sql}");
+        assert_eq!(view_references(sql), 0, "{sql}");
     }
 }
 
@@ -123,13 +123,13 @@ fn definitions_end_where_sqlite_ends_them() {
         "SELECT @a::b((,() x",
         "SELECT '(' || \"(\" || [(] || `(` x",
     ] {
-        for begins in [
+        for opening in [
             "c AS (",
             "'c' AS \x0b(",
             "\u{feff} [c] AS NOT MATERIALIZED \u{feff}(",
         ] {
             let long = "+ 1".repeat(1000);
-            let sql = format!("WITH {begins}{body}{long}) SELECT 1 FROM c, c a, 'c', (`c`)");
+            let sql = format!("WITH {opening}{body}{long}) SELECT 1 FROM c, c a, 'c', (`c`)");
             let expanded = Views::default().expanded(&sql) as usize;
             assert!(expanded > sql.len() + 4 * long.len(), "{sql}");
         }
@@ -181,10 +181,10 @@ fn exponential_views_and_ctes_exceed_the_limit() {
 
 #[test]
 fn generated_columns_count_where_they_are_named() {
-    for between in ["", "INT", "DECIMAL(10, 2) GENERATED ALWAYS"] {
+    for column_type in ["", "INT", "DECIMAL(10, 2) GENERATED ALWAYS"] {
         let table = |columns: usize| {
             let columns: Vec<String> = (1..columns)
-                .map(|n| format!("g{n} {between} AS (g{} + g{}) STORED", n - 1, n - 1))
+                .map(|n| format!("g{n} {column_type} AS (g{} + g{}) STORED", n - 1, n - 1))
                 .collect();
             format!(
                 "CREATE TABLE t (g0 INT CHECK (g0 > 1), {})",

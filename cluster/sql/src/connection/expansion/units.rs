@@ -105,46 +105,46 @@ fn trailing_name_list(tokens: &[Token<'_>]) -> Vec<Name> {
 impl Units {
     pub(super) fn new(sql: &[u8]) -> Self {
         let tokens: Vec<Token<'_>> = Tokens(sql).collect();
-        let mut opened = BTreeMap::new();
+        let mut opening_positions = BTreeMap::new();
         let mut open = Vec::new();
         for (at, token) in tokens.iter().enumerate() {
             match token {
                 Token::Other(b'(') => open.push(at),
-                Token::Other(b')') => drop(open.pop().map(|from| opened.insert(at, from))),
+                Token::Other(b')') => drop(open.pop().map(|from| opening_positions.insert(at, from))),
                 _ => (),
             }
         }
-        Self::from_tokens(&tokens, &opened)
+        Self::from_tokens(&tokens, &opening_positions)
     }
-    /// `opened` maps each closing parenthesis to its opening parenthesis.
-    fn from_tokens(tokens: &[Token<'_>], opened: &BTreeMap<usize, usize>) -> Self {
-        let mut all = Self::default();
+    /// `opening_positions` maps each closing parenthesis to its opening parenthesis.
+    fn from_tokens(tokens: &[Token<'_>], opening_positions: &BTreeMap<usize, usize>) -> Self {
+        let mut parsed = Self::default();
         // CREATE VIEW v(a, b) AS SELECT
-        let view = tokens
+        let select_start = tokens
             .iter()
             .position(|token| token.is(b"select") || token.is(b"with"));
         let named = match tokens.first() {
-            Some(first) if first.is(b"create") => view
+            Some(first) if first.is(b"create") => select_start
                 .and_then(|at| tokens[..at].split_last())
                 .map_or(Vec::new(), |(_, before)| trailing_name_list(before)),
             _ => Vec::new(),
         };
-        all.units.push(Unit::new(None, 0, named, 0));
-        let (mut at_unit, mut level) = (0, 0_usize);
+        parsed.units.push(Unit::new(None, 0, named, 0));
+        let (mut current_unit, mut level) = (0, 0_usize);
         let mut context = TableContext::default();
         let mut brackets: Vec<(usize, usize, TableContext)> = Vec::new();
         for (at, token) in tokens.iter().enumerate() {
             let before = at.checked_sub(1).and_then(|before| tokens.get(before));
             context.pass(token);
-            let opens = matches!(token, Token::Other(b'('))
+            let opens_subquery = matches!(token, Token::Other(b'('))
                 && tokens
                     .get(at + 1)
                     .is_some_and(|next| next.among(&[b"select", b"with", b"values"]));
-            if opens {
-                let id = all.units.len();
-                let depth = all.units[at_unit].depth + 1;
-                all.unbounded |= depth > DEPTH_MAX;
-                let definition = defines(&tokens[..at], opened);
+            if opens_subquery {
+                let id = parsed.units.len();
+                let depth = parsed.units[current_unit].depth + 1;
+                parsed.unbounded |= depth > DEPTH_MAX;
+                let definition = defines(&tokens[..at], opening_positions);
                 let named = match definition {
                     Some(_) => {
                         let words: [&[u8]; 3] = [b"materialized", b"not", b"as"];
@@ -153,11 +153,11 @@ impl Units {
                     }
                     None => Vec::new(),
                 };
-                let unit = &mut all.units[at_unit];
+                let unit = &mut parsed.units[current_unit];
                 if let Some(name) = definition {
-                    let same = all.defined.entry(name.to_vec()).or_default();
-                    same.push(id);
-                    all.unbounded |= same.len() > SAME_NAME_MAX;
+                    let definitions = parsed.defined.entry(name.to_vec()).or_default();
+                    definitions.push(id);
+                    parsed.unbounded |= definitions.len() > SAME_NAME_MAX;
                 } else if context.inside(before).list {
                     if let Some(part) = unit.part() {
                         part.from.push(id);
@@ -168,31 +168,31 @@ impl Units {
                 if let Some(item) = unit.item() {
                     item.add_token(token, before, None);
                 }
-                brackets.push((at_unit, level, context));
-                all.units.push(Unit::new(Some(at_unit), depth, named, at));
-                (at_unit, level, context) = (id, 0, context.inside(before));
+                brackets.push((current_unit, level, context));
+                parsed.units.push(Unit::new(Some(current_unit), depth, named, at));
+                (current_unit, level, context) = (id, 0, context.inside(before));
                 continue;
             }
             match token {
                 Token::Other(b'(') => {
-                    brackets.push((at_unit, level, context));
+                    brackets.push((current_unit, level, context));
                     level += 1;
                     context = context.inside(before);
                 }
                 Token::Other(b')') => {
-                    if let Some(around) = brackets.pop() {
-                        if around.0 != at_unit {
-                            all.units[at_unit].to = at;
+                    if let Some(outer) = brackets.pop() {
+                        if outer.0 != current_unit {
+                            parsed.units[current_unit].to = at;
                         }
-                        (at_unit, level, context) = around;
+                        (current_unit, level, context) = outer;
                     }
                 }
                 _ => (),
             }
             if let Some(name) = token.name() {
-                all.positions.entry(name.to_vec()).or_default().push(at);
+                parsed.positions.entry(name.to_vec()).or_default().push(at);
             }
-            let unit = &mut all.units[at_unit];
+            let unit = &mut parsed.units[current_unit];
             if level == 0 && unit.starts_item(token, before) {
                 continue;
             }
@@ -208,14 +208,14 @@ impl Units {
                 item.add_token(token, before, next);
             }
         }
-        all
+        parsed
     }
 }
 
 impl Unit {
     /// Whether a token begins another part, column or clause.
     fn starts_item(&mut self, token: &Token<'_>, before: Option<&Token<'_>>) -> bool {
-        const ENDS: [&[u8]; 9] = [
+        const COLUMN_LIST_ENDS: [&[u8]; 9] = [
             b"where",
             b"group",
             b"having",
@@ -230,9 +230,9 @@ impl Unit {
             self.parts.push(Part::default());
             self.in_column_list = true;
         } else if !self.in_column_list || !matches!(token, Token::Other(b',')) {
-            let distinct = before.is_some_and(|before| before.is(b"distinct"));
-            if token.among(&ENDS)
-                || (token.is(b"from") && !distinct)
+            let follows_distinct = before.is_some_and(|before| before.is(b"distinct"));
+            if token.among(&COLUMN_LIST_ENDS)
+                || (token.is(b"from") && !follows_distinct)
                 || matches!(token, Token::Other(b';'))
             {
                 self.in_column_list = false;
@@ -258,13 +258,13 @@ impl Item {
         self.tokens += 1;
         self.star = matches!(token, Token::Other(b'*'));
         self.last = token.name().map(<[u8]>::to_vec);
-        let column = match token {
+        let is_column = match token {
             Token::Word(_) | Token::Quoted(_) => !is_dot(next),
             Token::Text(_) => is_dot(before),
             Token::Other(_) => false,
         };
-        self.alias = column && self.tokens > 2 && before.is_some_and(|before| before.is(b"as"));
-        if column && let Some(name) = &self.last {
+        self.alias = is_column && self.tokens > 2 && before.is_some_and(|before| before.is(b"as"));
+        if is_column && let Some(name) = &self.last {
             let times = self.names.entry(name.clone()).or_default();
             *times = times.saturating_add(1);
         }

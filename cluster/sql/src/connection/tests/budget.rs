@@ -36,7 +36,7 @@ fn the_budget_is_exact_and_the_same_on_a_fresh_and_a_warm_connection() {
         .unwrap();
     }
     let fresh = ticks(&db.writer(), 4, COUNT);
-    assert!(fresh > 10, "{fresh} ticks measure little");
+    assert!(fresh > 10, "{fresh} ticks are too few to compare");
 
     let warm = db.writer();
     for number in 5..10 {
@@ -75,15 +75,15 @@ fn view_expansion_costs_the_same_when_cached() {
     let db = TestFile::new();
     let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
-    let mut made = 0;
+    let mut depth = 0;
     entry(&conn, 2, "CREATE VIEW v0 AS SELECT a FROM t").unwrap();
-    while made < 9 {
+    while depth < 9 {
         let sql = format!(
-            "CREATE VIEW v{} AS SELECT a FROM v{made} UNION ALL SELECT a FROM v{made}",
-            made + 1
+            "CREATE VIEW v{} AS SELECT a FROM v{depth} UNION ALL SELECT a FROM v{depth}",
+            depth + 1
         );
         entry(&conn, 3, &sql).unwrap();
-        made += 1;
+        depth += 1;
     }
     let expensive = "INSERT INTO t SELECT 1 FROM v9 LIMIT 0";
     let first = ticks(&db.writer(), 4, expensive);
@@ -94,13 +94,13 @@ fn view_expansion_costs_the_same_when_cached() {
     }
     let fresh = db.writer();
     for conn in [&warm, &fresh, &fresh] {
-        let begin = Instant::now();
-        let all: [(&str, &[Value]); 100] = [(expensive, &[]); 100];
-        let error = rejected(entry_with(conn, 9, &LIMITS, &all));
+        let started_at = Instant::now();
+        let statements: [(&str, &[Value]); 100] = [(expensive, &[]); 100];
+        let error = rejected(entry_with(conn, 9, &LIMITS, &statements));
         assert_eq!(error.code, SqlCode::DeadlineExceeded);
         assert!(error.message.contains("20000000 steps"), "{error}");
-        assert!(begin.elapsed() < Duration::from_secs(20));
-        entry_with(conn, 9, &LIMITS, &all[..3]).unwrap();
+        assert!(started_at.elapsed() < Duration::from_secs(20));
+        entry_with(conn, 9, &LIMITS, &statements[..3]).unwrap();
     }
     // A statement without views has no expansion cost.
     let plain = "INSERT INTO t VALUES (1)";
@@ -128,15 +128,15 @@ fn changed_schema_is_checked_before_the_next_statement() {
     ] {
         entry(&conn, 1, setup).unwrap();
     }
-    let all: [(&str, &[Value]); 3] = [
+    let statements: [(&str, &[Value]); 3] = [
         ("DROP VIEW v", &[]),
         (&long, &[]),
         ("INSERT INTO t VALUES (1)", &[]),
     ];
-    let begin = Instant::now();
-    let error = rejected(entry_with(&conn, 2, &LIMITS, &all));
+    let started_at = Instant::now();
+    let error = rejected(entry_with(&conn, 2, &LIMITS, &statements));
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
-    assert!(begin.elapsed() < Duration::from_secs(10));
+    assert!(started_at.elapsed() < Duration::from_secs(10));
     entry(&conn, 3, "INSERT INTO t VALUES (1)").unwrap();
 }
 
@@ -145,10 +145,10 @@ fn statements_share_the_budget_and_each_entry_has_its_own() {
     let db = TestFile::new();
     let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
-    let one = ticks(&conn, 2, COUNT);
-    let two = entry_with(&conn, 3, &with_ticks(one), &[(COUNT, &[]), (COUNT, &[])]);
-    assert_eq!(code(two), SqlCode::DeadlineExceeded);
-    entry_with(&conn, 4, &with_ticks(one), &[(COUNT, &[])]).unwrap();
+    let ticks_of_one = ticks(&conn, 2, COUNT);
+    let outcome = entry_with(&conn, 3, &with_ticks(ticks_of_one), &[(COUNT, &[]), (COUNT, &[])]);
+    assert_eq!(code(outcome), SqlCode::DeadlineExceeded);
+    entry_with(&conn, 4, &with_ticks(ticks_of_one), &[(COUNT, &[])]).unwrap();
 }
 
 #[test]

@@ -53,7 +53,7 @@ const WORK: &[&str] = &[
 ];
 
 fn dump(conn: &Connection) -> Vec<String> {
-    let all = |sql: &str| -> Vec<String> {
+    let query_rows = |sql: &str| -> Vec<String> {
         let mut statement = conn.sql().prepare(sql).unwrap();
         let columns = statement.column_count();
         let rows = statement.query_map([], |row| {
@@ -71,11 +71,11 @@ fn dump(conn: &Connection) -> Vec<String> {
         .unwrap()
         .map(Result::unwrap)
         .collect();
-    let mut dump = all("SELECT * FROM sqlite_schema");
-    dump.extend(all("PRAGMA page_count"));
+    let mut dump = query_rows("SELECT * FROM sqlite_schema");
+    dump.extend(query_rows("PRAGMA page_count"));
     for table in tables {
         dump.push(table.clone());
-        dump.extend(all(&format!("SELECT * FROM \"{table}\"")));
+        dump.extend(query_rows(&format!("SELECT * FROM \"{table}\"")));
     }
     dump
 }
@@ -85,33 +85,33 @@ type Outcome = (Result<(Vec<Vec<Value>>, u128), String>, u64);
 fn outcome(conn: &Connection, number: u64, sql: &str) -> Outcome {
     let now = [Value::Text("now".into())];
     let args: &[Value] = if sql.contains("?1") { &now } else { &[] };
-    let done = entry_with(conn, number, &LIMITS, &[(sql, args)]);
-    let done = done.map_err(|failure| format!("{failure:?}"));
-    (done, meter::left())
+    let result = entry_with(conn, number, &LIMITS, &[(sql, args)]);
+    let result = result.map_err(|failure| format!("{failure:?}"));
+    (result, meter::left())
 }
 
 #[test]
 fn warm_and_fresh_connections_have_equal_effects() {
-    let (here, there) = (TestFile::new(), TestFile::new());
-    let warm = here.writer();
+    let (warm_file, fresh_file) = (TestFile::new(), TestFile::new());
+    let warm = warm_file.writer();
     let mut number = 0;
     let mut sums = std::collections::HashSet::new();
-    let mut both = |sql: &str| {
+    let mut run_on_both = |sql: &str| {
         number += 1;
         // The thread's clock and SQLite's own generator have moved on meanwhile.
-        let fresh = there.writer();
+        let fresh = fresh_file.writer();
         let (warm, fresh) = (outcome(&warm, number, sql), outcome(&fresh, number, sql));
         assert_eq!(warm, fresh, "{number}: {sql}");
         if let Ok((_, sum)) = warm.0 {
             sums.insert(sum);
         }
     };
-    SCHEMA.iter().for_each(|sql| both(sql));
+    SCHEMA.iter().for_each(|sql| run_on_both(sql));
     for _ in 0..4 {
-        WORK.iter().for_each(|sql| both(sql));
+        WORK.iter().for_each(|sql| run_on_both(sql));
     }
     assert!(sums.len() > 40, "{} different sums", sums.len());
-    assert_eq!(dump(&warm), dump(&there.writer()));
+    assert_eq!(dump(&warm), dump(&fresh_file.writer()));
 
     // Local time is UTC, whatever TZ says, and the clock is the entry's.
     let row = &entry(&warm, 1, "SELECT utc, here, there, s FROM now").unwrap()[0];
@@ -212,7 +212,7 @@ impl RowObserver for Recorder {
 
 /// Rows are seen however they change.
 #[test]
-fn every_changed_row_is_seen() {
+fn observer_receives_every_changed_row() {
     let db = TestFile::new();
     let conn = db.writer();
     conn.sql()
@@ -230,7 +230,7 @@ fn every_changed_row_is_seen() {
     let recorder = Arc::new(Mutex::new(Recorder::default()));
     let observer: Arc<Mutex<dyn RowObserver>> = recorder.clone();
     assert!(observe_rows(conn.sql(), observer));
-    for (sql, seen) in [
+    for (sql, expected) in [
         (
             "INSERT INTO t (id, a, r) VALUES (1, 10, 5)",
             &["I t 1>1 [] [1,10,-,20,5.0]"][..],
@@ -273,6 +273,6 @@ fn every_changed_row_is_seen() {
         ("DELETE FROM p", &["D p 1>1 [1] []", "D c 1>1 [1] []"]),
     ] {
         conn.sql().execute(sql, []).unwrap();
-        assert_eq!(std::mem::take(&mut recorder.lock().0), seen, "{sql}");
+        assert_eq!(std::mem::take(&mut recorder.lock().0), expected, "{sql}");
     }
 }

@@ -7,14 +7,14 @@ use crate::raw::{fail_writes, stop_failing};
 
 const ENOSPC: i32 = 28;
 const EIO: i32 = 5;
-const MANY: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 3000)
+const LARGE_INSERT: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 3000)
      INSERT INTO t (a) SELECT hex(zeroblob(1000)) FROM c";
 
 #[test]
 fn full_or_failing_disk_is_a_replica_fault() {
-    for (errno, full) in [(ENOSPC, true), (EIO, false)] {
+    for (errno, is_disk_full) in [(ENOSPC, true), (EIO, false)] {
         // The cache overflows while the statement runs, or the commit writes all of it.
-        for sql in [MANY, "INSERT INTO t (a) VALUES (1)"] {
+        for sql in [LARGE_INSERT, "INSERT INTO t (a) VALUES (1)"] {
             let db = TestFile::new();
             let conn = db.writer();
             entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
@@ -22,8 +22,8 @@ fn full_or_failing_disk_is_a_replica_fault() {
             let outcome = entry(&conn, 2, sql);
             stop_failing();
             match outcome.unwrap_err() {
-                Failure::Fault(EngineFault::Full) => assert!(full, "{sql}"),
-                Failure::Fault(EngineFault::Io(_)) => assert!(!full, "{sql}"),
+                Failure::Fault(EngineFault::Full) => assert!(is_disk_full, "{sql}"),
+                Failure::Fault(EngineFault::Io(_)) => assert!(!is_disk_full, "{sql}"),
                 other => panic!("{other:?}"),
             }
             drop(conn);
@@ -40,22 +40,22 @@ fn full_or_failing_disk_is_a_replica_fault() {
 fn exceeding_the_quota_fails_only_the_statement() {
     let db = TestFile::new();
     let conn = db.writer();
-    let small = SqlLimits {
+    let small_quota = SqlLimits {
         pages: 20,
         ..LIMITS
     };
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     for conn in [&conn, &db.writer()] {
-        let error = rejected(entry_with(conn, 2, &small, &[(MANY, &[])]));
+        let error = rejected(entry_with(conn, 2, &small_quota, &[(LARGE_INSERT, &[])]));
         assert_eq!(error.code, SqlCode::StorageQuotaExceeded);
         assert!(error.message.contains("81920"), "{error}");
         // Reading and deleting still work, and so does writing when there is more room again.
-        entry_with(conn, 3, &small, &[("DELETE FROM t", &[])]).unwrap();
+        entry_with(conn, 3, &small_quota, &[("DELETE FROM t", &[])]).unwrap();
     }
-    entry(&conn, 4, MANY).unwrap();
+    entry(&conn, 4, LARGE_INSERT).unwrap();
     // A database over its quota rejects growth, but that is not a fault.
     assert_eq!(
-        code(entry_with(&conn, 5, &small, &[(MANY, &[])])),
+        code(entry_with(&conn, 5, &small_quota, &[(LARGE_INSERT, &[])])),
         SqlCode::StorageQuotaExceeded
     );
 }
@@ -66,7 +66,7 @@ fn a_damaged_file_is_recognised() {
     {
         let conn = db.writer();
         entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
-        entry(&conn, 2, MANY).unwrap();
+        entry(&conn, 2, LARGE_INSERT).unwrap();
         conn.sql()
             .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
             .unwrap();

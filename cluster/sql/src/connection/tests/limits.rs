@@ -16,15 +16,15 @@ fn sort(rows: usize) -> String {
 fn scratch_limit_is_deterministic() {
     let db = TestFile::new();
     let warm = db.writer();
-    let earlier = |conn: &Connection, rows| {
+    let sort_under_old_rules = |conn: &Connection, rows| {
         let sql = sort(rows);
         entry_under(conn, 1, SqlRules::EventCounts, &LIMITS, &[(&sql, &[])])
     };
     let (mut enough, mut too_many) = (1, 300);
-    earlier(&warm, enough).unwrap();
+    sort_under_old_rules(&warm, enough).unwrap();
     while too_many - enough > 1 {
         let middle = usize::midpoint(enough, too_many);
-        match earlier(&warm, middle) {
+        match sort_under_old_rules(&warm, middle) {
             Ok(_) => enough = middle,
             Err(Failure::Statement(error)) => {
                 assert_eq!(error.code, SqlCode::PayloadTooLarge);
@@ -34,9 +34,9 @@ fn scratch_limit_is_deterministic() {
         }
     }
     assert!((20..200).contains(&enough), "{enough} rows of 500 kB");
-    earlier(&db.writer(), enough).unwrap();
+    sort_under_old_rules(&db.writer(), enough).unwrap();
     assert_eq!(
-        code(earlier(&db.writer(), too_many)),
+        code(sort_under_old_rules(&db.writer(), too_many)),
         SqlCode::PayloadTooLarge
     );
 }
@@ -68,8 +68,8 @@ fn large_sorts_go_to_the_disk() {
     reader.end_read();
     let files = std::fs::read_dir(db.dir.path()).unwrap();
     let names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
-    let left = |name: &std::ffi::OsString| name.to_string_lossy().contains("scratch");
-    assert!(!names.iter().any(left), "{names:?}");
+    let is_scratch_file = |name: &std::ffi::OsString| name.to_string_lossy().contains("scratch");
+    assert!(!names.iter().any(is_scratch_file), "{names:?}");
     let runaway = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)
          SELECT x, zeroblob(500000) AS b FROM c ORDER BY x % 7";
     assert_eq!(code(read(&reader, runaway)), SqlCode::PayloadTooLarge);
@@ -109,13 +109,13 @@ fn rollback_journal_is_bounded() {
 fn values_arguments_and_depths_are_bounded() {
     let db = TestFile::new();
     let conn = db.writer();
-    let big = SqlCode::PayloadTooLarge;
+    let too_large = SqlCode::PayloadTooLarge;
     for sql in [
         "SELECT zeroblob(2000000) || ''",
         "SELECT randomblob(2000000)",
         "SELECT replace(hex(zeroblob(500000)), '0', 'xxxx')",
     ] {
-        assert_eq!(code(entry(&conn, 1, sql)), big, "{sql}");
+        assert_eq!(code(entry(&conn, 1, sql)), too_large, "{sql}");
     }
     entry(&conn, 1, "SELECT length(zeroblob(1048576))").unwrap();
     let deep = format!("SELECT {}1{}", "(".repeat(5000), ")".repeat(5000));
@@ -174,24 +174,24 @@ fn reference_limit_is_deterministic() {
 fn exponential_compilation_is_rejected() {
     let db = TestFile::new();
     let conn = db.writer();
-    let begin = Instant::now();
+    let started_at = Instant::now();
     let wide = vec!["1"; 900].join("+");
     let wide = vec![wide.as_str(); 100].join(",");
     entry(&conn, 1, &format!("CREATE VIEW v0 AS SELECT {wide}")).unwrap();
-    let mut made = 0;
+    let mut depth = 0;
     let error = loop {
         let sql = format!(
-            "CREATE VIEW v{} AS SELECT * FROM v{made} UNION ALL SELECT * FROM v{made}",
-            made + 1
+            "CREATE VIEW v{} AS SELECT * FROM v{depth} UNION ALL SELECT * FROM v{depth}",
+            depth + 1
         );
         match entry(&conn, 2, &sql) {
-            Ok(_) => made += 1,
+            Ok(_) => depth += 1,
             outcome => break rejected(outcome),
         }
     };
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
-    assert!((1..10).contains(&made), "{made} views");
-    let union = vec![format!("SELECT * FROM v{made}"); 40].join(" UNION ALL ");
+    assert!((1..10).contains(&depth), "{depth} views");
+    let union = vec![format!("SELECT * FROM v{depth}"); 40].join(" UNION ALL ");
     for outcome in [
         entry(&conn, 3, &union),
         read(&db.reader(), &union),
@@ -244,9 +244,9 @@ fn exponential_compilation_is_rejected() {
     assert_eq!(check.unwrap(), "ok");
     entry(&conn, 12, "INSERT INTO g (a) VALUES (1)").unwrap();
     assert!(
-        begin.elapsed() < Duration::from_secs(120),
+        started_at.elapsed() < Duration::from_secs(120),
         "{:?}",
-        begin.elapsed()
+        started_at.elapsed()
     );
 }
 
@@ -333,7 +333,7 @@ fn large_value_limit_is_deterministic() {
     let error = rejected(read(&reader, &wide(199)));
     assert!(error.message.contains("64 MiB"), "{error}");
     read(&reader, "SELECT 1").unwrap();
-    assert!(raw::read_memory() < 512 << 20, "given back");
+    assert!(raw::read_memory() < 512 << 20, "memory was not released");
 }
 
 /// Large values in ordinary numbers work, and cost steps.
@@ -367,7 +367,7 @@ fn columns_that_double_from_view_to_view_are_rejected() {
     let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (a)").unwrap();
     entry(&conn, 1, "CREATE VIEW v0 AS SELECT a FROM t").unwrap();
-    let begin = Instant::now();
+    let started_at = Instant::now();
     let mut last = 0;
     let error = loop {
         let sql = format!(
@@ -393,5 +393,5 @@ fn columns_that_double_from_view_to_view_are_rejected() {
     });
     let outcome = views.find(Result::is_err).unwrap();
     assert_eq!(code(outcome), SqlCode::PayloadTooLarge);
-    assert!(begin.elapsed() < Duration::from_secs(20));
+    assert!(started_at.elapsed() < Duration::from_secs(20));
 }

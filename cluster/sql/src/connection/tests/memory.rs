@@ -15,9 +15,9 @@ fn values(n: usize) -> String {
 /// Asserts that the statement was rejected and freed its memory.
 fn rejected_cleanly<T: std::fmt::Debug>(outcome: Result<T, Failure>, max: u64) -> SqlError {
     let error = rejected(outcome);
-    let (peak, left) = raw::last_watched();
+    let (peak, leaked) = raw::last_watched();
     assert!(peak <= max, "{peak} bytes");
-    assert_eq!(left, 0, "leaked bytes");
+    assert_eq!(leaked, 0, "leaked bytes");
     error
 }
 
@@ -45,7 +45,7 @@ fn a_row_of_many_large_values_is_rejected() {
                 .map(|at| format!("(a > hex(zeroblob({})))", 40000 + at))
                 .collect::<Vec<_>>()
                 .chunks(50)
-                .map(|some| format!("({})", some.join(" + ")))
+                .map(|chunk| format!("({})", chunk.join(" + ")))
                 .collect::<Vec<_>>()
                 .join(" + ")
         ),
@@ -71,14 +71,14 @@ fn typical_uses_of_large_values_succeed() {
     let db = TestFile::new();
     let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
-    let roomy = SqlLimits {
+    let large_quota = SqlLimits {
         pages: 100_000,
         ..LIMITS
     };
     let blob = [Value::Blob(vec![7; MIB as usize - 4096])];
     for number in 2..52 {
         let insert = ("INSERT INTO t (a) VALUES (?1)", &blob[..]);
-        entry_with(&conn, number, &roomy, &[insert]).unwrap();
+        entry_with(&conn, number, &large_quota, &[insert]).unwrap();
     }
     for (number, sql) in [
         "CREATE TABLE u AS SELECT * FROM t",
@@ -95,8 +95,8 @@ fn typical_uses_of_large_values_succeed() {
     .into_iter()
     .enumerate()
     {
-        let done = entry_with(&conn, 60 + number as u64, &roomy, &[(sql, &[])]);
-        done.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+        let result = entry_with(&conn, 60 + number as u64, &large_quota, &[(sql, &[])]);
+        result.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
         assert_eq!(raw::last_watched().1, 0, "{sql}");
     }
 }
@@ -104,31 +104,31 @@ fn typical_uses_of_large_values_succeed() {
 /// A statement fails at the same allocation and step, regardless of the connection's history.
 #[test]
 fn memory_limit_is_equal_on_fresh_and_warm_connections() {
-    let (here, there) = (TestFile::new(), TestFile::new());
-    let warm = here.writer();
+    let (warm_file, fresh_file) = (TestFile::new(), TestFile::new());
+    let warm = warm_file.writer();
     warm.memory.set(raw::Allowance {
         bytes: u64::MAX,
         read: false,
     });
     let mut number = 0;
-    let mut ends = std::collections::HashSet::new();
-    let mut both = |sql: &str, bytes: u64, steps: u64| {
+    let mut outcomes = std::collections::HashSet::new();
+    let mut run_on_both = |sql: &str, bytes: u64, steps: u64| {
         number += 1;
         let run = |conn: &Connection| {
             let read = false;
             conn.memory.set(raw::Allowance { bytes, read });
             let limits = SqlLimits { steps, ..LIMITS };
-            let done = entry_with(conn, number, &limits, &[(sql, &[])]);
-            let done = done.map_err(|failure| format!("{failure:?}"));
-            (done, meter::left(), raw::last_watched())
+            let result = entry_with(conn, number, &limits, &[(sql, &[])]);
+            let result = result.map_err(|failure| format!("{failure:?}"));
+            (result, meter::left(), raw::last_watched())
         };
         let first = run(&warm);
         assert_eq!(
             first,
-            run(&there.writer()),
+            run(&fresh_file.writer()),
             "{sql} with {bytes} and {steps}"
         );
-        ends.insert((first.0.is_ok(), first.1));
+        outcomes.insert((first.0.is_ok(), first.1));
         first.0.is_ok()
     };
     for sql in [
@@ -138,7 +138,7 @@ fn memory_limit_is_equal_on_fresh_and_warm_connections() {
         "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 40)
          INSERT INTO t SELECT x, hex(randomblob(x * 2000)), hex(randomblob(x * 700)) FROM c",
     ] {
-        assert!(both(sql, MEMORY_WRITE_MAX, LIMITS.steps), "{sql}");
+        assert!(run_on_both(sql, MEMORY_WRITE_MAX, LIMITS.steps), "{sql}");
     }
     // How a buffer grows depends on how it began.
     let printf = format!(
@@ -174,17 +174,17 @@ fn memory_limit_is_equal_on_fresh_and_warm_connections() {
             entry(&warm, 1_000_000, &other).unwrap();
         }
         for bytes in (0..8).map(|power| (9 << 10) * 3_u64.pow(power)) {
-            both(sql, bytes, LIMITS.steps);
+            run_on_both(sql, bytes, LIMITS.steps);
         }
         for steps in (0..8).map(|power| 300 * 5_u64.pow(power)) {
-            both(sql, MEMORY_WRITE_MAX, steps);
+            run_on_both(sql, MEMORY_WRITE_MAX, steps);
         }
-        both(sql, MEMORY_WRITE_MAX, LIMITS.steps);
+        run_on_both(sql, MEMORY_WRITE_MAX, LIMITS.steps);
     }
-    assert!(ends.len() > 80, "{} ends show little", ends.len());
+    assert!(outcomes.len() > 80, "only {} distinct outcomes", outcomes.len());
     assert_eq!(
-        read(&here.reader(), "SELECT count(*), sum(length(a)) FROM t").unwrap(),
-        read(&there.reader(), "SELECT count(*), sum(length(a)) FROM t").unwrap(),
+        read(&warm_file.reader(), "SELECT count(*), sum(length(a)) FROM t").unwrap(),
+        read(&fresh_file.reader(), "SELECT count(*), sum(length(a)) FROM t").unwrap(),
     );
 }
 
@@ -215,11 +215,11 @@ fn allocated_bytes_cost_steps() {
     let ten = [("SELECT hex(zeroblob(50000))", &[][..]); 10];
     entry_with(&conn, 6, &LIMITS, &ten).unwrap();
     assert_eq!(LIMITS.steps - meter::left(), 10 * one);
-    let nine = SqlLimits {
+    let one_step_short = SqlLimits {
         steps: 10 * one - 1,
         ..LIMITS
     };
-    let error = rejected(entry_with(&conn, 7, &nine, &ten));
+    let error = rejected(entry_with(&conn, 7, &one_step_short, &ten));
     assert_eq!(error.code, SqlCode::DeadlineExceeded);
 }
 
@@ -260,15 +260,15 @@ fn host_out_of_memory_is_a_replica_fault() {
         "{fault:?}"
     );
     // No allocation failed, so this is SQLite's own limit.
-    let own = conn.failure(no_memory());
-    assert!(matches!(own, Failure::Statement(_)), "{own:?}");
+    let sqlite_limit = conn.failure(no_memory());
+    assert!(matches!(sqlite_limit, Failure::Statement(_)), "{sqlite_limit:?}");
     conn.denied.set(Some(raw::Denied::Statement));
     let rejected = conn.failure(no_memory());
     assert!(matches!(rejected, Failure::Statement(_)), "{rejected:?}");
     let again = conn.failure(after_a_failed_allocation());
     assert!(
         matches!(again, Failure::Fault(_)),
-        "it counts once: {again:?}"
+        "a denial applies to only one error: {again:?}"
     );
     // Corruption takes precedence over a denial.
     conn.denied.set(Some(raw::Denied::Statement));

@@ -41,9 +41,9 @@ impl Changes {
         transaction: &SqlTransaction,
         outcome: Option<&SqlOutcome>,
     ) -> bool {
-        let done = match outcome {
+        let op_results = match outcome {
             Some(SqlOutcome::RolledBack { .. }) => return false,
-            Some(SqlOutcome::Committed(done)) => Some(done),
+            Some(SqlOutcome::Committed(op_results)) => Some(op_results),
             None => None,
         };
         let listed = |position, kind, sweeping, rows_affected, statement| ListedChange {
@@ -60,11 +60,11 @@ impl Changes {
             let text = restore_text(transaction);
             return self.add(listed(0, ChangeKind::Restore, true, 0, text));
         }
-        let (mut position, mut any) = (0, false);
+        let (mut position, mut any_listed) = (0, false);
         // A statement that is repeated with other arguments counts as one.
         for ops in transaction.ops.chunk_by(|a, b| a.sql == b.sql) {
-            let rows = done.map(|done| {
-                let results = done.iter().skip(position).take(ops.len());
+            let rows = op_results.map(|op_results| {
+                let results = op_results.iter().skip(position).take(ops.len());
                 results.map(|op| op.rows_affected).sum::<u64>()
             });
             let sql = SessionState::of(RowFormat::of(&ops[0].sql).1).1;
@@ -73,11 +73,11 @@ impl Changes {
             {
                 let rows = rows.unwrap_or(0);
                 let text = without_quoted_strings(&without_values(sql));
-                any |= self.add(listed(position, kind, sweeping, rows, text));
+                any_listed |= self.add(listed(position, kind, sweeping, rows, text));
             }
             position += ops.len();
         }
-        any
+        any_listed
     }
 
     fn add(&mut self, new: ListedChange) -> bool {
@@ -85,18 +85,18 @@ impl Changes {
         if self.0.last().is_some_and(|last| last.origin >= new.origin) {
             return false;
         }
-        let same = |old: &ListedChange| old.change.statement == new.change.statement;
-        let repeated = self.0.iter().filter(|old| same(old)).count() >= REPEATS_MAX;
-        if repeated || self.0.len() >= CHANGES_MAX {
+        let has_same_text = |old: &ListedChange| old.change.statement == new.change.statement;
+        let is_at_repeat_limit = self.0.iter().filter(|old| has_same_text(old)).count() >= REPEATS_MAX;
+        if is_at_repeat_limit || self.0.len() >= CHANGES_MAX {
             let candidates = self.0.iter().enumerate();
             // A tie evicts the oldest change.
-            let least = candidates
-                .filter(|(_, old)| !repeated || same(old))
+            let smallest = candidates
+                .filter(|(_, old)| !is_at_repeat_limit || has_same_text(old))
                 .min_by_key(|(_, old)| match old.sweeping {
                     true => old.change.rows_affected.max(SWEEPING_ROWS),
                     false => old.change.rows_affected,
                 });
-            if let Some((position, _)) = least {
+            if let Some((position, _)) = smallest {
                 self.0.remove(position);
             }
         }
@@ -131,18 +131,18 @@ fn restore_text(transaction: &SqlTransaction) -> String {
 fn classify(sql: &str, rows: Option<u64>) -> Option<(ChangeKind, bool)> {
     // SQLite skips empty statements at the start.
     let word = first_word(sql.trim_start_matches([';', ' ', '\n']));
-    let among = |words: &[&str]| words.iter().any(|w| w.eq_ignore_ascii_case(word));
-    if among(&["create", "alter", "drop"]) {
+    let is_one_of = |words: &[&str]| words.iter().any(|w| w.eq_ignore_ascii_case(word));
+    if is_one_of(&["create", "alter", "drop"]) {
         return Some((ChangeKind::Schema, true));
     }
     if rows == Some(0) {
         return None;
     }
     let sweeping =
-        among(&["update", "delete"]) && !Tokens(sql.as_bytes()).any(|token| token.is(b"where"));
-    let least = match among(&["insert"]) {
+        is_one_of(&["update", "delete"]) && !Tokens(sql.as_bytes()).any(|token| token.is(b"where"));
+    let min_rows = match is_one_of(&["insert"]) {
         true => INSERTED_ROWS_MIN,
         false => 2,
     };
-    (sweeping || rows >= Some(least)).then_some((ChangeKind::Rows, sweeping))
+    (sweeping || rows >= Some(min_rows)).then_some((ChangeKind::Rows, sweeping))
 }

@@ -75,7 +75,7 @@ pub(super) struct HistoryState {
     /// How many base copies of the node may wait to be written. Each holds a connection.
     pins_max: usize,
     /// Whether there may be directories that belong to no database.
-    unswept: AtomicBool,
+    needs_sweep: AtomicBool,
     bytes: Share,
 }
 
@@ -86,7 +86,7 @@ impl HistoryState {
             dir: dir.to_owned(),
             space: Arc::clone(&options.history_space),
             pins_max: options.node.readers_max.div_ceil(2),
-            unswept: AtomicBool::new(true),
+            needs_sweep: AtomicBool::new(true),
             bytes: Share::new(&metrics.history_bytes),
         }
     }
@@ -239,13 +239,13 @@ impl Histories<'_> {
             };
             let staged = layout::staged(&self.state.dir);
             disk::make_dir(&staged)?;
-            let part = staged.join(layout::staged_name());
+            let temp_path = staged.join(layout::staged_name());
             let space = &self.state.space;
-            let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&part));
+            let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&temp_path));
             let written = written.map(|(bytes, sum)| {
-                self.with_store(slot, |store| store.place_base(index, &part, bytes, sum));
+                self.with_store(slot, |store| store.place_base(index, &temp_path, bytes, sum));
             });
-            files::remove(&part)?;
+            files::remove(&temp_path)?;
             written?;
         }
     }
@@ -269,7 +269,7 @@ impl Histories<'_> {
             });
             let bytes = self.store(&slot).bytes();
             total += bytes;
-            if bytes > largest.as_ref().map_or(0, |(most, _)| *most) {
+            if bytes > largest.as_ref().map_or(0, |(size, _)| *size) {
                 largest = Some((bytes, slot));
             }
         }
@@ -277,7 +277,7 @@ impl Histories<'_> {
         bytes.set(usize::try_from(total).unwrap_or(usize::MAX));
         let usage = Usage {
             total,
-            largest: largest.as_ref().map_or(0, |(most, _)| *most),
+            largest: largest.as_ref().map_or(0, |(size, _)| *size),
         };
         if space.must_shrink(&self.state.dir, usage, now)
             && let Some((_, slot)) = largest
@@ -303,28 +303,28 @@ impl Histories<'_> {
         let empty = Store::new(self.history_dir(slot), 0, Timestamp::now());
         let mut store = slot.history.store.lock();
         if store.insert(Box::new(empty)).clear().is_err() {
-            self.state.unswept.store(true, Ordering::Release);
+            self.state.needs_sweep.store(true, Ordering::Release);
         }
     }
 
     /// Deletes the directories of databases that were dropped or replaced, or all if history is off.
     pub(super) fn sweep(&self) {
-        if !self.state.unswept.swap(false, Ordering::AcqRel) {
+        if !self.state.needs_sweep.swap(false, Ordering::AcqRel) {
             return;
         }
         let dir = layout::history(&self.state.dir);
         // Listed before the slots, so that a database that is created meanwhile keeps its directory.
         let swept = layout::names(&dir).and_then(|names| {
             let slots = self.databases.table.all().into_iter();
-            let kept: BTreeSet<_> = slots
+            let live_names: BTreeSet<_> = slots
                 .filter(|slot| self.is_enabled(&slot.id))
                 .map(|slot| layout::history_name(&slot.id, slot.generation))
                 .collect();
-            let mut orphans = names.iter().filter(|name| !kept.contains(*name));
+            let mut orphans = names.iter().filter(|name| !live_names.contains(*name));
             orphans.try_for_each(|name| fs::remove_dir_all(dir.join(name)))
         });
         if let Err(error) = swept {
-            self.state.unswept.store(true, Ordering::Release);
+            self.state.needs_sweep.store(true, Ordering::Release);
             tracing::debug!(%error, "cannot delete the history of a former database; will retry");
         }
     }

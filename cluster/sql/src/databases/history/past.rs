@@ -159,22 +159,22 @@ impl Histories<'_> {
             }
         }
         let mut writer = Writer::open(to, false)?;
-        let mut reached = false;
+        let mut reached_target = false;
         for path in &replay.segments {
             let bytes = fs::read(path)?;
             let mut rest = &bytes[..];
             let mut records: Vec<Record<'_>> =
                 std::iter::from_fn(|| segment::read(&mut rest)).collect();
-            let before = records.partition_point(|record| record.at < at);
-            let next = records.drain(before..).next();
-            let plain = |record: &Record<'_>| !restores(&record.transaction);
-            let runs = records.chunk_by(|a, b| plain(a) && plain(b));
+            let replay_count = records.partition_point(|record| record.at < at);
+            let next = records.drain(replay_count..).next();
+            let is_replayable = |record: &Record<'_>| !restores(&record.transaction);
+            let runs = records.chunk_by(|a, b| is_replayable(a) && is_replayable(b));
             for batch in runs.flat_map(|run| run.chunks(BATCH)) {
                 if cancelled.load(Ordering::Relaxed) {
                     return Err(PastError::Cancelled);
                 }
                 match batch {
-                    [restore] if !plain(restore) => writer = skip_failed(writer, restore, to)?,
+                    [restore] if !is_replayable(restore) => writer = skip_failed(writer, restore, to)?,
                     _ => apply_checked(&mut writer, batch)?,
                 }
                 if files::sizes(to).1 >= LOG_BYTES {
@@ -185,12 +185,12 @@ impl Histories<'_> {
                 }
             }
             if let Some(next) = next {
-                reached = next.previous == writer.mark().applied;
+                reached_target = next.previous == writer.mark().applied;
                 break;
             }
         }
         let mark = writer.mark();
-        if !reached && mark.applied < replay.last {
+        if !reached_target && mark.applied < replay.last {
             return Err(gap().into());
         }
         drop(writer);
@@ -202,8 +202,8 @@ impl Histories<'_> {
 /// Skips a rolled-back restore, whose past copy no longer exists. A successful restore is never replayed, because a
 /// base is taken right after it.
 fn skip_failed(writer: Writer, restore: &Record<'_>, path: &Path) -> Result<Writer, PastError> {
-    let follows = restore.previous == writer.mark().applied;
-    let hash = restore.hash.filter(|_| restore.failed && follows);
+    let is_next_entry = restore.previous == writer.mark().applied;
+    let hash = restore.hash.filter(|_| restore.failed && is_next_entry);
     let hash = hash.ok_or_else(gap)?.to_be_bytes();
     drop(writer);
     let sql = "UPDATE _orama_state SET applied = ?1, hash = ?2 WHERE id = 1";

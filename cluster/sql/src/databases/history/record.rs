@@ -44,14 +44,14 @@ impl Histories<'_> {
             return writer.apply(items);
         }
         // Split the batch where a base copy may be needed: after replayed entries, a restore or a scrub.
-        let replayed = writer.mark().applied;
-        let together = |a: &Item<'_>, b: &Item<'_>| {
-            (a.index <= replayed) == (b.index <= replayed)
+        let applied_index = writer.mark().applied;
+        let share_batch = |a: &Item<'_>, b: &Item<'_>| {
+            (a.index <= applied_index) == (b.index <= applied_index)
                 && !restores(a.transaction)
                 && !scrubs(a.transaction)
         };
-        let mut all = Vec::new();
-        for items in items.chunk_by(together) {
+        let mut results = Vec::new();
+        for items in items.chunk_by(share_batch) {
             let (first, last) = (&items[0], &items[items.len() - 1]);
             let before = writer.mark();
             self.with_store(slot, |store| self.prepare(slot, store, before, first));
@@ -62,7 +62,7 @@ impl Histories<'_> {
                 self.with_store(slot, |store| store.forget(last.index));
             } else if restores(last.transaction) {
                 points::reached("restore applied");
-                let outcome = applied.last().and_then(|done| done.outcome.as_ref());
+                let outcome = applied.last().and_then(|entry| entry.outcome.as_ref());
                 if mark.applied == last.index
                     && !matches!(outcome, Some(SqlOutcome::RolledBack { .. }))
                 {
@@ -70,12 +70,12 @@ impl Histories<'_> {
                 }
                 self.sync(slot);
             }
-            match all.is_empty() {
-                true => all = applied,
-                false => all.extend(applied),
+            match results.is_empty() {
+                true => results = applied,
+                false => results.extend(applied),
             }
         }
-        Ok(all)
+        Ok(results)
     }
 
     /// Takes a base copy before `next` is applied to a database at `mark`, if one is needed or due.

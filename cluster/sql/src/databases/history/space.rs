@@ -59,8 +59,8 @@ impl Space {
         bytes: u64,
         write: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<T> {
-        let others = self.copying.fetch_add(bytes, Ordering::Relaxed);
-        let written = match self.fits(dir, others + bytes) {
+        let bytes_in_progress = self.copying.fetch_add(bytes, Ordering::Relaxed);
+        let written = match self.fits(dir, bytes_in_progress + bytes) {
             true => write(),
             false => Err(no_space()),
         };

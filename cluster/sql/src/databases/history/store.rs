@@ -99,13 +99,13 @@ pub(super) struct Store {
     pins: Vec<(u64, Pin)>,
     buffer: Vec<u8>,
     /// The entry before those in the buffer.
-    written: u64,
+    last_written: u64,
     changes_unwritten: bool,
     /// When the newest base was taken, and how long the entries since then took.
-    based_at: Timestamp,
+    last_base_at: Timestamp,
     replay_time: Duration,
     /// Whether files remain that could not be deleted.
-    uncleared: bool,
+    has_leftover_files: bool,
 }
 
 impl Store {
@@ -175,12 +175,12 @@ impl Store {
         for segment in self.segments.extract_if(.., |s| s.after < first) {
             files::remove_one(&segment.path(&self.dir))?;
         }
-        let reached = self.bases.partition_point(|base| base.index <= last);
-        for base in self.bases.drain(reached..) {
+        let valid_bases = self.bases.partition_point(|base| base.index <= last);
+        for base in self.bases.drain(valid_bases..) {
             files::remove_one(&base.path(&self.dir))?;
         }
-        (self.last, self.written, self.next_at) = (last, last, next_at);
-        self.based_at = self.bases.last().map_or(next_at, |base| base.since);
+        (self.last, self.last_written, self.next_at) = (last, last, next_at);
+        self.last_base_at = self.bases.last().map_or(next_at, |base| base.since);
         let changes = fs::read(self.dir.join(CHANGES)).unwrap_or_default();
         self.changes = segment::read(&mut &changes[..]).unwrap_or_default();
         self.dir_changed();
@@ -281,11 +281,11 @@ impl Store {
             return Err(no_space());
         }
         let base = self.bases.last().map_or(0, |base| base.index);
-        let open = |s: &mut Segment| s.after >= base && s.bytes < SEGMENT_BYTES;
-        let mut segment = self.segments.pop_if(open).unwrap_or_else(|| {
+        let is_appendable = |s: &mut Segment| s.after >= base && s.bytes < SEGMENT_BYTES;
+        let mut segment = self.segments.pop_if(is_appendable).unwrap_or_else(|| {
             self.unsynced.insert(self.dir.clone());
             Segment {
-                after: self.written,
+                after: self.last_written,
                 bytes: 0,
             }
         });
@@ -300,7 +300,7 @@ impl Store {
         self.segments.push(segment);
         self.unsynced.insert(path);
         self.buffer.clear();
-        self.written = self.last;
+        self.last_written = self.last;
         Ok(())
     }
 
@@ -313,11 +313,11 @@ impl Store {
             return false;
         }
         let half = options.max_bytes / 2;
-        let old = now.0.saturating_sub(self.based_at.0) >= options.max_age_micros() / 4;
+        let is_old = now.0.saturating_sub(self.last_base_at.0) >= options.max_age_micros() / 4;
         let fits = || self.bases.len() < BASES_MAX && self.base_bytes() + bytes <= half;
         // Reserve one of the `UNCOUNTED_BASES` for a restore, or for a log that outgrows the limit.
         self.log_bytes_after(newest.index) >= half
-            || ((old || self.replay_time >= REPLAY_TIME)
+            || ((is_old || self.replay_time >= REPLAY_TIME)
                 && (self.bases.len() + 1 < UNCOUNTED_BASES || fits()))
     }
 
@@ -354,8 +354,8 @@ impl Store {
         }
         self.bases.push(base);
         self.dir_changed();
-        (self.written, self.paused_until) = (self.last, None);
-        (self.based_at, self.replay_time) = (now, Duration::ZERO);
+        (self.last_written, self.paused_until) = (self.last, None);
+        (self.last_base_at, self.replay_time) = (now, Duration::ZERO);
         Ok(())
     }
 
@@ -401,9 +401,9 @@ impl Store {
             self.remove_oldest(&mut expired);
         }
         // An idle database needs no history: its present state is the state at every retained time.
-        let useless =
+        let should_clear =
             |store: &Self| store.next_at <= horizon || store.counted_bytes() > options.max_bytes;
-        if self.uncleared || (self.is_recording() && useless(self)) {
+        if self.has_leftover_files || (self.is_recording() && should_clear(self)) {
             return self.clear().map(|()| Vec::new());
         }
         self.changes_unwritten |= self.changes.expire(self.since().max(horizon));
@@ -452,7 +452,7 @@ impl Store {
         *self = Self {
             paused_until: self.paused_until,
             unsynced: std::mem::take(&mut self.unsynced),
-            uncleared: true,
+            has_leftover_files: true,
             ..Self::new(std::mem::take(&mut self.dir), self.last, self.next_at)
         };
         match fs::remove_dir_all(&self.dir) {
@@ -460,7 +460,7 @@ impl Store {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
-        self.uncleared = false;
+        self.has_leftover_files = false;
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use super::*;
 
 #[test]
-fn writers_are_closed_while_others_read_and_nothing_is_lost() {
+fn evicting_writers_during_reads_loses_no_writes() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open_with(&dir.path().join("g"), 2, 3);
     let names: Vec<DatabaseId> = (0..6).map(|n| id(&format!("n{n}"))).collect();
@@ -79,21 +79,21 @@ fn writers_are_closed_while_others_read_and_nothing_is_lost() {
         &metrics.databases,
         &metrics.bytes,
     ];
-    assert_eq!(gauges.map(prometheus::IntGauge::get), [0; 4], "given back");
+    assert_eq!(gauges.map(prometheus::IntGauge::get), [0; 4], "gauges are reset on close");
 }
 
 #[test]
 fn waiting_for_a_connection_times_out() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open_with(&dir.path().join("g"), 2, 1);
-    let one = id("aa");
-    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
-    let slot = databases.table.get(&one).unwrap();
+    let db_id = id("aa");
+    write_ok(&databases, &db_id, 1, &["CREATE TABLE t (n)"]);
+    let slot = databases.table.get(&db_id).unwrap();
     let later = Instant::now() + Duration::from_secs(60);
-    let no = AtomicBool::new(false);
+    let not_cancelled = AtomicBool::new(false);
     let pooled = databases
         .readers
-        .checkout(Some(&slot), later, &no)
+        .checkout(Some(&slot), later, &not_cancelled)
         .ok()
         .unwrap();
     let query = Query {
@@ -105,7 +105,7 @@ fn waiting_for_a_connection_times_out() {
     let read = |cancelled: bool, deadline| {
         let cancelled = Arc::new(AtomicBool::new(cancelled));
         let results = databases.read(
-            &one,
+            &db_id,
             std::slice::from_ref(&query),
             1,
             100,
@@ -119,7 +119,7 @@ fn waiting_for_a_connection_times_out() {
     assert_eq!(read(true, later), code, "the read was cancelled");
     pooled.release();
     assert_eq!(
-        run_read(&databases, &one, "SELECT 1 AS n").unwrap(),
+        run_read(&databases, &db_id, "SELECT 1 AS n").unwrap(),
         "[{\"n\":1}]"
     );
     assert_eq!(
@@ -131,7 +131,7 @@ fn waiting_for_a_connection_times_out() {
             .unwrap_err()
             .contains("no such table")
     );
-    assert_eq!(databases.list().len(), 1, "a read makes nothing");
+    assert_eq!(databases.list().len(), 1, "a read creates no database");
 }
 
 #[test]
@@ -139,9 +139,9 @@ fn long_wal_is_truncated_once_readers_finish() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
-    let one = id("aa");
-    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
-    let path = databases.table.get(&one).unwrap().path.clone();
+    let db_id = id("aa");
+    write_ok(&databases, &db_id, 1, &["CREATE TABLE t (n)"]);
+    let path = databases.table.get(&db_id).unwrap().path.clone();
     // A reader holds a snapshot.
     let reader = files::open(&path, false).unwrap();
     reader.execute_batch("BEGIN").unwrap();
@@ -155,7 +155,7 @@ fn long_wal_is_truncated_once_readers_finish() {
         index += 1;
         write_ok(
             &databases,
-            &one,
+            &db_id,
             index,
             &["INSERT INTO t VALUES (zeroblob(900000))"],
         );
@@ -165,7 +165,7 @@ fn long_wal_is_truncated_once_readers_finish() {
     assert!(files::sizes(&path).1 >= durability::LOG_BYTES);
     // The reader blocks neither durability nor writes.
     databases.raise_floor(&floor(index)).unwrap();
-    write_ok(&databases, &one, index + 1, &["INSERT INTO t VALUES (1)"]);
+    write_ok(&databases, &db_id, index + 1, &["INSERT INTO t VALUES (1)"]);
     assert_eq!(count(&reader), 0);
     drop(reader);
     databases.checkpoint().unwrap();
@@ -173,7 +173,7 @@ fn long_wal_is_truncated_once_readers_finish() {
     assert_eq!(databases.metrics.log_bytes.get(), 0);
     let rows = format!("[{{\"n\":{index}}}]");
     assert_eq!(
-        run_read(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &db_id, "SELECT count(*) AS n FROM t").unwrap(),
         rows
     );
 }
@@ -182,23 +182,23 @@ fn long_wal_is_truncated_once_readers_finish() {
 fn hashes_of_recent_entries_are_remembered() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(dir.path());
-    let one = id("aa");
+    let db_id = id("aa");
     let mut hashes = Vec::new();
     for index in 1..=100 {
-        write_ok(&databases, &one, index * 2, &["SELECT 1"]);
+        write_ok(&databases, &db_id, index * 2, &["SELECT 1"]);
         hashes.push(databases.list()[0].mark.hash);
     }
-    assert_eq!(databases.hash_at(&one, 200), Some(hashes[99]));
-    assert_eq!(databases.hash_at(&one, 120), Some(hashes[59]));
+    assert_eq!(databases.hash_at(&db_id, 200), Some(hashes[99]));
+    assert_eq!(databases.hash_at(&db_id, 120), Some(hashes[59]));
     for unknown in [0, 2, 121, 202] {
-        assert_eq!(databases.hash_at(&one, unknown), None, "{unknown}");
+        assert_eq!(databases.hash_at(&db_id, unknown), None, "{unknown}");
     }
     assert_eq!(databases.hash_at(&id("bb"), 2), None);
-    let done = write(&databases, &one, 120, &["SELECT 1"])
+    let done = write(&databases, &db_id, 120, &["SELECT 1"])
         .unwrap()
         .unwrap();
     assert_eq!(done[0].outcome, None);
-    assert_eq!(databases.hash_at(&one, 120), Some(hashes[59]));
+    assert_eq!(databases.hash_at(&db_id, 120), Some(hashes[59]));
 }
 
 #[test]
@@ -219,12 +219,12 @@ fn group_hash_tracks_writes_and_removals() {
     databases
         .set_registers(5, &[("a".into(), "2".into()), ("b".into(), "1".into())])
         .unwrap();
-    let with = databases.hash();
-    assert_ne!(with, first);
+    let with_registers = databases.hash();
+    assert_ne!(with_registers, first);
     databases.close();
     drop(databases);
     let databases = open(dir.path());
-    assert_eq!(databases.hash(), with);
+    assert_eq!(databases.hash(), with_registers);
     assert_eq!(
         (databases.registers(), databases.registers_applied()),
         (2, 5)
@@ -236,7 +236,7 @@ fn group_hash_tracks_writes_and_removals() {
     databases.close();
     assert!(
         write(&databases, &id("aa"), 10, &["SELECT 1"]).is_err(),
-        "it is closed"
+        "writes fail after close"
     );
     assert!(databases.raise_floor(&floor(9)).is_err());
 }
@@ -279,37 +279,37 @@ fn two_thousand_databases_are_opened_when_they_are_needed() {
         .collect();
     GroupDb::create(&live, &State::new(), &changes).unwrap();
 
-    let began = Instant::now();
+    let started_at = Instant::now();
     let databases = open_with(&live, 16, 16);
-    println!("2,000 databases: open in {:?}", began.elapsed());
+    println!("2,000 databases: open in {:?}", started_at.elapsed());
     assert_eq!(
         (databases.handles.count(), databases.readers.count()),
         (0, 0)
     );
     assert_eq!(databases.list().len(), 2000);
     let hash = databases.hash();
-    let began = Instant::now();
+    let started_at = Instant::now();
     for id in &names {
         let done = write(&databases, id, 1, &["CREATE TABLE t (n)"]);
         assert_eq!(done.unwrap().unwrap()[0].outcome, None);
     }
     println!(
-        "an entry that each of them has skipped in {:?}",
-        began.elapsed()
+        "skipped an applied entry in each database in {:?}",
+        started_at.elapsed()
     );
     assert_eq!((databases.hash(), databases.handles.count()), (hash, 16));
-    let began = Instant::now();
+    let started_at = Instant::now();
     for id in &names {
         assert!(run_read(&databases, id, "SELECT * FROM t").is_ok());
     }
-    println!("a read of each in {:?}", began.elapsed());
+    println!("a read of each in {:?}", started_at.elapsed());
     assert!(databases.readers.count() <= 16);
-    let began = Instant::now();
+    let started_at = Instant::now();
     for (n, id) in names.iter().enumerate().take(200) {
         write_ok(&databases, id, n as u64 + 2, &["INSERT INTO t VALUES (1)"]);
     }
-    println!("a write to each of 200 in {:?}", began.elapsed());
-    let began = Instant::now();
+    println!("a write to each of 200 in {:?}", started_at.elapsed());
+    let started_at = Instant::now();
     databases.raise_floor(&floor(201)).unwrap();
-    println!("those made safe in {:?}", began.elapsed());
+    println!("checkpointed 200 databases in {:?}", started_at.elapsed());
 }

@@ -36,7 +36,7 @@ fn live_files(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_damaged_or_missing_file_fences_its_database_alone() {
+fn damaged_or_missing_file_fences_only_its_database() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     drop(create_group(&live, true));
@@ -50,7 +50,7 @@ fn a_damaged_or_missing_file_fences_its_database_alone() {
         .unwrap_err()
         .why;
     assert!(why.contains("missing"), "{why}");
-    assert!(!files[1].exists(), "nothing is made in its place");
+    assert!(!files[1].exists(), "the missing file is not recreated");
     assert!(run_read(&databases, &id("cc"), "SELECT count(*) FROM t").is_ok());
     let fenced: Vec<_> = databases
         .list()
@@ -101,15 +101,15 @@ fn file_behind_the_floor_is_fenced() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
-    let one = id("aa");
-    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    let db_id = id("aa");
+    write_ok(&databases, &db_id, 1, &["CREATE TABLE t (n)"]);
     databases.raise_floor(&floor(1)).unwrap();
     let early = dir.path().join("early");
     copy_dir(&live, &early);
     for index in 2..=5 {
         write_ok(
             &databases,
-            &one,
+            &db_id,
             index,
             &["INSERT INTO t VALUES (zeroblob(9000))"],
         );
@@ -125,7 +125,7 @@ fn file_behind_the_floor_is_fenced() {
         fs::copy(&name, to).unwrap();
     }
     let databases = open(&late);
-    let why = write(&databases, &one, 6, &["SELECT 1"])
+    let why = write(&databases, &db_id, 6, &["SELECT 1"])
         .unwrap()
         .unwrap_err()
         .why;
@@ -139,7 +139,7 @@ fn any_flipped_byte_of_group_db_is_noticed_or_harmless() {
     drop(create_group(&live, true));
     let bytes = fs::metadata(live.join("group.db")).unwrap().len() as usize;
     let databases = open(&live);
-    let wanted = (
+    let original = (
         databases.hash(),
         databases.list(),
         databases.floor(),
@@ -162,7 +162,7 @@ fn any_flipped_byte_of_group_db_is_noticed_or_harmless() {
                     databases.floor(),
                     databases.register("k"),
                 );
-                assert_eq!(found, wanted, "byte {at}");
+                assert_eq!(found, original, "byte {at}");
                 harmless += 1;
             }
             Ok(Err(why)) => {
@@ -181,7 +181,7 @@ fn a_group_db_that_is_lost_is_rebuilt_from_a_manifest() {
     let live = dir.path().join("g");
     let databases = create_group(&live, false);
     let manifest = databases.save().unwrap();
-    let wanted = (databases.hash(), databases.list().len());
+    let original = (databases.hash(), databases.list().len());
     write_ok(&databases, &id("aa"), 5, &["DROP TABLE t"]);
     databases.close();
     drop(databases);
@@ -200,7 +200,7 @@ fn a_group_db_that_is_lost_is_rebuilt_from_a_manifest() {
     flip(&backup, 5000);
     Databases::reset_dir(&live, &manifest, Some(&floor(4))).unwrap();
     let databases = open(&live);
-    assert_eq!((databases.hash(), databases.list().len()), wanted);
+    assert_eq!((databases.hash(), databases.list().len()), original);
     assert_eq!(databases.floor(), Some(floor(4)));
     assert_eq!(databases.register("k").as_deref(), Some("v"));
     assert_eq!(
@@ -238,17 +238,17 @@ fn lost_new_database_is_recreated_after_two_restarts() {
     let live = dir.path().join("g");
     let databases = open(&live);
     write_ok(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
-    let cut = dir.path().join("cut");
-    copy_dir(&live, &cut);
-    let file = live_files(&cut).remove(0);
+    let crashed = dir.path().join("cut");
+    copy_dir(&live, &crashed);
+    let file = live_files(&crashed).remove(0);
     fs::remove_file(files::sidecar(&file, "-wal")).unwrap();
     fs::write(&file, vec![0x11; 5000]).unwrap();
     // Shut down cleanly before replay reaches the database.
-    let databases = open(&cut);
+    let databases = open(&crashed);
     assert!(databases.unclean);
     databases.close();
     drop(databases);
-    let databases = open(&cut);
+    let databases = open(&crashed);
     assert!(!databases.unclean);
     write_ok(&databases, &id("aa"), 1, &["CREATE TABLE t (n)"]);
     assert!(run_read(&databases, &id("aa"), "SELECT * FROM t").is_ok());

@@ -26,10 +26,10 @@ fn closing_the_last_connection_does_not_checkpoint() {
     databases.raise_floor(&floor(2)).unwrap();
     assert!(!wal.exists());
     let path = databases.table.get(&other).unwrap().path.clone();
-    assert!(files::sidecar(&path, "-wal").exists(), "it is in use");
+    assert!(files::sidecar(&path, "-wal").exists(), "an open database keeps its WAL");
     databases.close();
-    let there = layout::names(&layout::live(&dir.path().join("g"))).unwrap();
-    assert_eq!(there.len(), 2, "an orderly end leaves no logs: {there:?}");
+    let file_names = layout::names(&layout::live(&dir.path().join("g"))).unwrap();
+    assert_eq!(file_names.len(), 2, "a clean shutdown leaves no WAL files: {file_names:?}");
     assert!(!dir.path().join("g/group.db-wal").exists());
 }
 
@@ -37,22 +37,22 @@ fn closing_the_last_connection_does_not_checkpoint() {
 fn removing_a_database_closes_its_readers() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open_with(&dir.path().join("g"), 2, 4);
-    let one = id("aa");
+    let db_id = id("aa");
     let running = AtomicBool::new(true);
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
                 while running.load(Ordering::Relaxed) {
                     assert_eq!(
-                        run_read(&databases, &one, "SELECT 1 AS n").unwrap(),
+                        run_read(&databases, &db_id, "SELECT 1 AS n").unwrap(),
                         "[{\"n\":1}]"
                     );
                 }
             });
         }
         for round in 0..60 {
-            write_ok(&databases, &one, 2 * round + 1, &["CREATE TABLE t (n)"]);
-            databases.remove(&one, 2 * round + 2).unwrap();
+            write_ok(&databases, &db_id, 2 * round + 1, &["CREATE TABLE t (n)"]);
+            databases.remove(&db_id, 2 * round + 2).unwrap();
         }
         running.store(false, Ordering::Relaxed);
     });
@@ -113,18 +113,18 @@ fn descriptor_exhaustion_closes_idle_connections_and_retries() {
         databases.handles.close(&mut slot.work.lock());
         databases.readers.forget(&slot);
     };
-    let open = || (databases.handles.count(), databases.readers.count());
+    let open_counts = || (databases.handles.count(), databases.readers.count());
 
     // A writer, a reader and maintenance each succeed after idle connections are closed.
     close();
-    assert_eq!(open(), (2, 2));
+    assert_eq!(open_counts(), (2, 2));
     raw::fail_opens(&path, 1);
     write_ok(&databases, &names[2], 4, &["INSERT INTO t VALUES (1)"]);
-    assert_eq!(open(), (1, 0));
+    assert_eq!(open_counts(), (1, 0));
     run_read(&databases, &names[0], "SELECT 1").unwrap();
     raw::fail_opens(&path, 1);
     let rows = run_read(&databases, &names[2], "SELECT n FROM t").unwrap();
-    assert_eq!((rows.as_str(), open()), ("[{\"n\":1}]", (0, 1)));
+    assert_eq!((rows.as_str(), open_counts()), ("[{\"n\":1}]", (0, 1)));
     // The log's file, and not only the database's.
     close();
     raw::fail_opens(&format!("{path}-wal"), 1);

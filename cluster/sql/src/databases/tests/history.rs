@@ -129,10 +129,10 @@ impl Fixture {
 
     /// Continues with the files as a kill leaves them, after `damage` has changed them, and replays the log.
     fn kill(&mut self, damage: impl FnOnce(&Self)) {
-        let left = self.dir.with_extension(self.log.len().to_string());
-        assert_ne!(left, self.dir);
-        copy_dir(&self.dir, &left);
-        self.dir = left;
+        let crashed_dir = self.dir.with_extension(self.log.len().to_string());
+        assert_ne!(crashed_dir, self.dir);
+        copy_dir(&self.dir, &crashed_dir);
+        self.dir = crashed_dir;
         damage(self);
         self.databases = open_keeping(&self.dir, self.options, &self.metrics);
         self.apply_after(self.databases.floor().map_or(0, |f| f.index as usize));
@@ -152,8 +152,8 @@ impl Fixture {
     }
 
     fn mentions(&self, text: &str) -> bool {
-        let has = |path| memchr::memmem::find(&fs::read(path).unwrap(), text.as_bytes()).is_some();
-        self.files("").into_iter().any(has)
+        let contains_text = |path| memchr::memmem::find(&fs::read(path).unwrap(), text.as_bytes()).is_some();
+        self.files("").into_iter().any(contains_text)
     }
 
     fn since(&self) -> Option<Timestamp> {
@@ -188,7 +188,7 @@ fn after(at: Timestamp) -> Timestamp {
 }
 
 #[test]
-fn every_moment_matches_the_model_through_kills_and_torn_tails() {
+fn past_states_match_the_model_after_crashes_and_torn_writes() {
     for seed in 1..=3_u64 {
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut next = move |n: u64| {
@@ -232,10 +232,10 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
                     fixture.kill(|fixture| {
                         for path in fixture.files(".log") {
                             let known = synced.iter().find(|s| s.1.file_name() == path.file_name());
-                            let kept = known.map_or(0, |s| s.0);
+                            let synced_bytes = known.map_or(0, |s| s.0);
                             let file = fs::OpenOptions::new().write(true).open(path).unwrap();
-                            let unsynced = file.metadata().unwrap().len() - kept;
-                            file.set_len(kept + next(unsynced + 1)).unwrap();
+                            let unsynced = file.metadata().unwrap().len() - synced_bytes;
+                            file.set_len(synced_bytes + next(unsynced + 1)).unwrap();
                         }
                     });
                 }
@@ -254,17 +254,17 @@ fn every_moment_matches_the_model_through_kills_and_torn_tails() {
 }
 
 #[test]
-fn the_first_mistake_after_an_upgrade_or_a_snapshot_can_be_undone() {
-    for how in ["copied", "linked", "installed"] {
+fn first_write_after_an_upgrade_or_a_snapshot_can_be_undone() {
+    for base_source in ["copied", "linked", "installed"] {
         let mut fixture = Fixture::new(limited(0));
         let filled = fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a'), (2, 'b')"]);
         let before = fixture.now();
-        let manifest = (how != "copied").then(|| fixture.databases.save().unwrap());
+        let manifest = (base_source != "copied").then(|| fixture.databases.save().unwrap());
         fixture.restart(HistoryOptions::default());
         // An idle database has no history files, and all its past states equal the current one.
         assert_eq!(fixture.at(fixture.since().unwrap()).unwrap(), before);
         assert!(fixture.files("").is_empty() && fixture.is_before(filled));
-        if let (Some(manifest), "installed") = (&manifest, how) {
+        if let (Some(manifest), "installed") = (&manifest, base_source) {
             fixture.write(&["DELETE FROM t WHERE n = 1"]);
             fixture.databases.reset(manifest, Some(&floor(1))).unwrap();
             assert!(fixture.files("").is_empty());
@@ -272,11 +272,11 @@ fn the_first_mistake_after_an_upgrade_or_a_snapshot_can_be_undone() {
         }
         let mistake = fixture.write(&["DELETE FROM t"]);
         fixture.write(&["INSERT INTO t VALUES (3, 'c')"]);
-        assert_eq!(fixture.files(".base").is_empty(), how == "copied");
-        assert_eq!(fixture.at(mistake).unwrap(), before, "{how}");
+        assert_eq!(fixture.files(".base").is_empty(), base_source == "copied");
+        assert_eq!(fixture.at(mistake).unwrap(), before, "{base_source}");
         assert_eq!(fixture.at(after(mistake)).unwrap(), "0:0.0:");
         let links = fixture.files(".base")[0].metadata().unwrap().nlink();
-        assert_eq!(links, if how == "copied" { 1 } else { 2 });
+        assert_eq!(links, if base_source == "copied" { 1 } else { 2 });
         fixture.databases.remove(&fixture.id, 9).unwrap();
         assert!(files_ending(&layout::history(&fixture.dir), "").is_empty());
     }
@@ -308,12 +308,12 @@ fn history_failures_do_not_fail_writes() {
     let last = fixture.write(&["INSERT INTO t VALUES (2, 'b')"]);
     fixture.raise();
     for path in [&fixture.files(".base")[0], &fixture.files(".log")[0]] {
-        let whole = fs::read(path).unwrap();
-        let mut damaged = whole.clone();
-        damaged[whole.len() - 1] ^= 1;
+        let intact = fs::read(path).unwrap();
+        let mut damaged = intact.clone();
+        damaged[intact.len() - 1] ^= 1;
         fs::write(path, damaged).unwrap();
         assert!(matches!(fixture.at(after(last)), Err(PastError::Io(_))));
-        fs::write(path, whole).unwrap();
+        fs::write(path, intact).unwrap();
     }
 
     fs::remove_file(&fixture.files(".log")[0]).unwrap();
@@ -326,18 +326,18 @@ fn history_failures_do_not_fail_writes() {
 }
 
 #[test]
-fn a_replay_with_another_effect_is_rejected() {
+fn diverging_replay_is_rejected() {
     let mut fixture = Fixture::new(HistoryOptions::default());
     fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
     let live = fixture.databases.table.get(&fixture.id).unwrap();
-    let behind = files::open(&live.path, true).unwrap();
-    behind.execute("UPDATE t SET n = 5", []).unwrap();
+    let direct_conn = files::open(&live.path, true).unwrap();
+    direct_conn.execute("UPDATE t SET n = 5", []).unwrap();
     let at = fixture.write(&["UPDATE t SET n = n + 1"]);
     assert!(matches!(fixture.at(after(at)), Err(PastError::Diverged(2))));
 }
 
 #[test]
-fn deleted_rows_expire_and_can_be_forgotten() {
+fn deleted_rows_leave_the_history_on_expiry_or_scrub() {
     let mut fixture = Fixture::new(HistoryOptions::default());
     fixture.write(&[CREATE]);
     fixture.write(&["INSERT INTO t VALUES (1, 'secret')"]);
@@ -390,7 +390,7 @@ fn a_database_over_the_size_limit_keeps_its_recent_history() {
 }
 
 #[test]
-fn mistakes_stay_listed_among_routine_statements() {
+fn routine_statements_do_not_evict_a_whole_table_change() {
     let mut fixture = Fixture::new(HistoryOptions::default());
     fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a'), (2, 'b')"]);
     fixture.write(&["UPDATE t SET v = 'c' WHERE n = 1"]);
@@ -469,7 +469,7 @@ fn a_restore_can_be_undone_and_a_scrub_cannot() {
 #[test]
 fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
     const ENOSPC: i32 = 28;
-    let proposed = || {
+    let with_pending_restore = || {
         let mut fixture = Fixture::new(HistoryOptions::default());
         fixture.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
         let mistake = fixture.write(&["DELETE FROM t"]);
@@ -478,25 +478,25 @@ fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
         let at = fixture.propose_op(restore);
         (fixture, at)
     };
-    let recovers = |fixture: &mut Fixture, at: Timestamp| {
+    let assert_recovers = |fixture: &mut Fixture, at: Timestamp| {
         fixture.kill(|_| {});
         assert_eq!(fixture.now(), "1:1.0:a");
         assert_eq!(fixture.at(at).unwrap(), "0:0.0:");
         assert_eq!(fixture.at(after(at)).unwrap(), "1:1.0:a");
     };
 
-    let (mut fixture, at) = proposed();
+    let (mut fixture, at) = with_pending_restore();
     let (from, root) = (fixture.dir.clone(), fixture.root.path().to_owned());
     points::watch(move |name| copy_dir(&from, &root.join(name)));
     fixture.apply_after(2);
     points::ignore();
     for name in ["restore claimed", "restore applied"] {
         fixture.dir = fixture.root.path().join(name);
-        recovers(&mut fixture, at);
+        assert_recovers(&mut fixture, at);
     }
 
     for writes in (0..).step_by(3) {
-        let (mut fixture, at) = proposed();
+        let (mut fixture, at) = with_pending_restore();
         crate::raw::fail_writes(fixture.dir.to_str().unwrap(), writes, ENOSPC);
         let applied = fixture.try_apply_after(2);
         crate::raw::stop_failing();
@@ -510,7 +510,7 @@ fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
         let contents = fixture.now();
         let applied = files::begin_read(&live.path).unwrap().1.applied;
         assert!([(2, "0:0.0:"), (3, "1:1.0:a")].contains(&(applied, contents.as_str())));
-        recovers(&mut fixture, at);
+        assert_recovers(&mut fixture, at);
     }
 }
 
@@ -532,8 +532,8 @@ fn largest_history_shrinks_when_the_disk_fills_up() {
         fixture
     });
     let now = Timestamp::now().0;
-    let maintain = |benches: [&Fixture; 2], seconds: u64| {
-        benches.map(|fixture| {
+    let maintain = |fixtures: [&Fixture; 2], seconds: u64| {
+        fixtures.map(|fixture| {
             let databases = &fixture.databases;
             databases
                 .histories()

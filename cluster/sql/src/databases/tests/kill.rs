@@ -34,8 +34,8 @@ fn a_kill_at_any_moment_loses_nothing() {
         names: BTreeSet::new(),
     }));
     let databases = open_with(&live, 2, 2);
-    let watching = Rc::clone(&copies);
-    points::watch(move |name| watching.borrow_mut().take(name));
+    let hook_copies = Rc::clone(&copies);
+    points::watch(move |name| hook_copies.borrow_mut().take(name));
     for (n, entry) in log.iter().enumerate() {
         let index = n as u64 + 1;
         apply_entry(&databases, index, entry);
@@ -53,15 +53,15 @@ fn a_kill_at_any_moment_loses_nothing() {
                 databases.fence(&id, "for once").unwrap();
                 points::ignore();
                 databases.replace(&id, Some(&copy)).unwrap();
-                let watching = Rc::clone(&copies);
-                points::watch(move |name| watching.borrow_mut().take(name));
+                let hook_copies = Rc::clone(&copies);
+                points::watch(move |name| hook_copies.borrow_mut().take(name));
             }
             _ => {}
         }
     }
     points::ignore();
-    let wanted = expected(&log, 48);
-    assert_eq!(replica_state(&databases), wanted);
+    let expected_state = expected(&log, 48);
+    assert_eq!(replica_state(&databases), expected_state);
     let copies = copies.borrow();
     for name in [
         "file made",
@@ -75,17 +75,17 @@ fn a_kill_at_any_moment_loses_nothing() {
     for n in 0..copies.count {
         let databases = open(&copies.to.join(n.to_string()));
         replay(&databases, &log, 48);
-        assert_eq!(replica_state(&databases), wanted, "copy {n}");
+        assert_eq!(replica_state(&databases), expected_state, "copy {n}");
         databases.raise_floor(&floor(48)).unwrap();
         databases.close();
     }
     // After a clean shutdown, the state is known without opening any database.
     let databases = open(&copies.to.join("0"));
     assert!(!databases.unclean);
-    assert_eq!(databases.hash(), wanted.hash);
+    assert_eq!(databases.hash(), expected_state.hash);
     assert_eq!(databases.handles.count(), 0);
     assert_eq!(databases.floor(), Some(floor(48)));
-    assert_eq!(replica_state(&databases), wanted);
+    assert_eq!(replica_state(&databases), expected_state);
 }
 
 /// Cuts the end of a file off, or fills it with zeros.
@@ -113,19 +113,19 @@ fn power_loss_loses_only_entries_after_the_floor() {
     for index in 31..=60 {
         apply_entry(&databases, index, &log[index as usize - 1]);
     }
-    let wanted = expected(&log, 60);
-    assert_eq!(replica_state(&databases), wanted);
+    let expected_state = expected(&log, 60);
+    assert_eq!(replica_state(&databases), expected_state);
     for cut in 0..24_u64 {
         // Each file keeps its synced bytes and a random part of the rest.
-        let left = dir.path().join(format!("cut{cut}"));
-        copy_dir(&live, &left);
+        let crashed_dir = dir.path().join(format!("cut{cut}"));
+        copy_dir(&live, &crashed_dir);
         let size = |path: &Path| fs::metadata(path).map_or(0, |m| m.len());
         tear(
-            &left.join("group.db-wal"),
+            &crashed_dir.join("group.db-wal"),
             size(&synced.join("group.db-wal")),
             cut.wrapping_mul(7919),
         );
-        for (n, path) in files_ending(&left.join("live"), "").into_iter().enumerate() {
+        for (n, path) in files_ending(&crashed_dir.join("live"), "").into_iter().enumerate() {
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             let before = synced.join("live").join(&name);
             let pick = (cut + 3).wrapping_mul(104_729 + n as u64 * 31);
@@ -140,12 +140,12 @@ fn power_loss_loses_only_entries_after_the_floor() {
         }
         // Files that were deleted since may be there again.
         for path in files_ending(&synced.join("live"), "") {
-            let back = left.join("live").join(path.file_name().unwrap());
-            if cut.is_multiple_of(2) && !back.exists() {
-                fs::copy(&path, back).unwrap();
+            let revived = crashed_dir.join("live").join(path.file_name().unwrap());
+            if cut.is_multiple_of(2) && !revived.exists() {
+                fs::copy(&path, revived).unwrap();
             }
         }
-        let databases = match Databases::open(&left, GROUP, DatabasesOptions::default(), &metrics())
+        let databases = match Databases::open(&crashed_dir, GROUP, DatabasesOptions::default(), &metrics())
         {
             Ok(Ok(databases)) => databases,
             other => panic!("cut {cut}: {:?}", other.map(|o| o.err())),
@@ -166,7 +166,7 @@ fn power_loss_loses_only_entries_after_the_floor() {
                 entry => apply_entry(&databases, index, entry),
             }
         }
-        assert_eq!(replica_state(&databases), wanted, "cut {cut}");
+        assert_eq!(replica_state(&databases), expected_state, "cut {cut}");
     }
 }
 
@@ -175,55 +175,55 @@ fn interrupted_rebuild_leaves_the_database_fenced() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let databases = open(&live);
-    let one = id("aa");
-    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    let db_id = id("aa");
+    write_ok(&databases, &db_id, 1, &["CREATE TABLE t (n)"]);
     let copy = dir.path().join("copy.db");
-    databases.backup(&one, &copy).unwrap().unwrap();
+    databases.backup(&db_id, &copy).unwrap().unwrap();
     for index in 2..=9 {
-        write_ok(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, &db_id, index, &["INSERT INTO t VALUES (1)"]);
     }
-    databases.fence(&one, "it differs").unwrap();
-    let fenced = write(&databases, &one, 10, &["INSERT INTO t VALUES (1)"]).unwrap();
+    databases.fence(&db_id, "it differs").unwrap();
+    let fenced = write(&databases, &db_id, 10, &["INSERT INTO t VALUES (1)"]).unwrap();
     assert_eq!(fenced.unwrap_err().why, "it differs");
     databases.raise_floor(&floor(10)).unwrap();
-    assert_eq!(databases.replace(&one, Some(&copy)).unwrap().applied, 1);
+    assert_eq!(databases.replace(&db_id, Some(&copy)).unwrap().applied, 1);
     for index in 2..=6 {
-        write_ok(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, &db_id, index, &["INSERT INTO t VALUES (1)"]);
     }
     // The floor rises meanwhile, so the missing entries will not be replayed.
     databases.raise_floor(&floor(12)).unwrap();
     let manifest = databases.save().unwrap();
-    let error = databases.saved(&manifest, &one).unwrap_err().to_string();
+    let error = databases.saved(&manifest, &db_id).unwrap_err().to_string();
     assert!(error.contains("being rebuilt"), "{error}");
-    let half = dir.path().join("half");
-    copy_dir(&live, &half);
+    let half_rebuilt = dir.path().join("half");
+    copy_dir(&live, &half_rebuilt);
     for index in 7..=10 {
-        write_ok(&databases, &one, index, &["INSERT INTO t VALUES (1)"]);
+        write_ok(&databases, &db_id, index, &["INSERT INTO t VALUES (1)"]);
     }
-    let done = dir.path().join("done");
-    copy_dir(&live, &done);
+    let rebuilt = dir.path().join("done");
+    copy_dir(&live, &rebuilt);
 
-    let databases = open(&half);
-    let why = run_read(&databases, &one, "SELECT 1").unwrap_err();
+    let databases = open(&half_rebuilt);
+    let why = run_read(&databases, &db_id, "SELECT 1").unwrap_err();
     assert!(why.contains("at entry 6, and was at 10"), "{why}");
     // Rebuild from scratch with the full log.
-    assert_eq!(databases.replace(&one, None).unwrap(), Mark::default());
+    assert_eq!(databases.replace(&db_id, None).unwrap(), Mark::default());
     for sql in ["CREATE TABLE t (n)"]
         .into_iter()
         .chain(["INSERT INTO t VALUES (1)"; 9])
     {
         let index = databases.list()[0].mark.applied + 1;
-        write_ok(&databases, &one, index, &[sql]);
+        write_ok(&databases, &db_id, index, &[sql]);
     }
     assert_eq!(
-        run_read(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &db_id, "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":9}]"
     );
-    assert_eq!(layout::quarantined_count(&half), 2);
+    assert_eq!(layout::quarantined_count(&half_rebuilt), 2);
 
-    let databases = open(&done);
+    let databases = open(&rebuilt);
     assert_eq!(
-        run_read(&databases, &one, "SELECT count(*) AS n FROM t").unwrap(),
+        run_read(&databases, &db_id, "SELECT count(*) AS n FROM t").unwrap(),
         "[{\"n\":9}]"
     );
 }

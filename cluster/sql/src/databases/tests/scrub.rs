@@ -33,9 +33,9 @@ fn old_pages_are_erased_after_a_kill_and_without_waiting_for_other_databases() {
     assert!(has_marker(&killed));
 
     let begin_read = |id| files::begin_read(&databases.table.get(id).unwrap().path).unwrap();
-    let (_other, own) = (begin_read(&busy), begin_read(&shop));
+    let (_busy_read, shop_read) = (begin_read(&busy), begin_read(&shop));
     assert!(databases.truncate_scrubbed_logs().is_err());
-    drop(own);
+    drop(shop_read);
     databases.truncate_scrubbed_logs().unwrap();
     assert!(!has_marker(dir.path()));
 

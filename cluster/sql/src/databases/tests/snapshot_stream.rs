@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::databases::manifest::Pairs;
 
-fn full(dir: &Path) -> (Databases, Pairs) {
+fn saved_group(dir: &Path) -> (Databases, Pairs) {
     let databases = open(dir);
     for (n, name) in ["aa", "bb"].into_iter().enumerate() {
         write_ok(
@@ -31,7 +31,7 @@ fn body(databases: &Databases, manifest: &[manifest::Pair]) -> Vec<u8> {
 #[test]
 fn snapshot_round_trips_to_another_replica() {
     let dir = tempfile::tempdir().unwrap();
-    let (databases, mut manifest) = full(&dir.path().join("a"));
+    let (databases, mut manifest) = saved_group(&dir.path().join("a"));
     databases.fence(&id("bb"), "it differs").unwrap();
     manifest = {
         assert_eq!(
@@ -51,8 +51,8 @@ fn snapshot_round_trips_to_another_replica() {
         "[{\"n\":0}]"
     );
     // A local save in between keeps the unpacked files.
-    let own = other.save().unwrap();
-    other.keep(&[own]).unwrap();
+    let local_manifest = other.save().unwrap();
+    other.keep(&[local_manifest]).unwrap();
     other.reset(&unpacked, Some(&floor(3))).unwrap();
     assert_eq!(
         run_read(&other, &id("aa"), "SELECT count(*) AS n FROM t").unwrap(),
@@ -79,7 +79,7 @@ fn snapshot_round_trips_to_another_replica() {
 fn a_damaged_backup_is_named_and_not_sent() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("a");
-    let (databases, manifest) = full(&live);
+    let (databases, manifest) = saved_group(&live);
     let path = files_ending(&layout::backups(&live), ".db").remove(1);
     let name = path.file_name().unwrap().to_string_lossy().into_owned();
     let intact = fs::read(&path).unwrap();
@@ -109,7 +109,7 @@ fn a_damaged_backup_is_named_and_not_sent() {
         .write_body(&manifest, &mut Vec::new())
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
-    assert_eq!(databases.list().len(), 2, "the live ones stay");
+    assert_eq!(databases.list().len(), 2, "the live databases are unaffected");
     assert!(run_read(&databases, &id("bb"), "SELECT * FROM t").is_ok());
 }
 
@@ -118,7 +118,7 @@ fn a_damaged_backup_is_named_and_not_sent() {
 fn damaged_backup_is_replaced_by_the_next_save() {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("a");
-    let (databases, manifest) = full(&live);
+    let (databases, manifest) = saved_group(&live);
     let path = files_ending(&layout::backups(&live), ".db").remove(1);
     fs::write(&path, b"rotten").unwrap();
     assert!(databases.write_body(&manifest, &mut Vec::new()).is_err());
@@ -130,7 +130,7 @@ fn damaged_backup_is_replaced_by_the_next_save() {
 #[test]
 fn snapshot_includes_long_registers() {
     let dir = tempfile::tempdir().unwrap();
-    let (databases, _) = full(&dir.path().join("a"));
+    let (databases, _) = saved_group(&dir.path().join("a"));
     let long = "d".repeat(100 << 10);
     databases
         .set_registers(4, &[("long".into(), long.clone())])
@@ -155,7 +155,7 @@ fn rejected(databases: &Databases, live: &Path, body: &[u8]) -> String {
 #[test]
 fn hostile_bodies_are_rejected_and_leave_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let (databases, manifest) = full(&dir.path().join("a"));
+    let (databases, manifest) = saved_group(&dir.path().join("a"));
     let good = body(&databases, &manifest);
     let live = dir.path().join("b");
     let other = open(&live);
@@ -175,14 +175,14 @@ fn hostile_bodies_are_rejected_and_leave_nothing() {
     changed[at] ^= 1;
     assert!(rejected(&other, &live, &changed).contains("arrived damaged"));
     // A file of more bytes than any disk has.
-    let theirs = group_db::Saved {
+    let oversized = group_db::Saved {
         serial: 1,
         applied: 5,
         hash: 1,
         bytes: u64::MAX,
         sum: 1,
     };
-    let record = (id("aa"), manifest::Entry::Saved(theirs));
+    let record = (id("aa"), manifest::Entry::Saved(oversized));
     let record = orama_proto::record::encode(1, &record).unwrap();
     let mut endless = [&b"ORAMASQL\x01"[..], &[0; 8], &[0; 4], &1_u32.to_be_bytes()].concat();
     endless.extend((record.len() as u32).to_be_bytes());
@@ -199,19 +199,19 @@ proptest! {
     fn random_or_corrupt_streams_are_rejected(
         noise in proptest::collection::vec(any::<u8>(), 0..2000),
         flips in proptest::collection::vec((0.0..1.0_f64, 1..=255_u8), 0..4),
-        begin in any::<bool>(),
+        has_signature in any::<bool>(),
     ) {
         thread_local! {
             static GOOD: (tempfile::TempDir, Vec<u8>, Databases) = {
                 let dir = tempfile::tempdir().unwrap();
-                let (databases, manifest) = full(&dir.path().join("a"));
+                let (databases, manifest) = saved_group(&dir.path().join("a"));
                 let good = body(&databases, &manifest);
                 let other = open(&dir.path().join("b"));
                 (dir, good, other)
             };
         }
         GOOD.with(|(_, good, other)| {
-            let mut hostile = if begin { b"ORAMASQL\x01".to_vec() } else { Vec::new() };
+            let mut hostile = if has_signature { b"ORAMASQL\x01".to_vec() } else { Vec::new() };
             hostile.extend(&noise);
             assert!(other.unpack(&mut &hostile[..]).is_err());
             let mut flipped = good.clone();

@@ -8,10 +8,10 @@ use super::*;
 fn save_during_writes_is_current_and_consistent() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("g"));
-    let one = id("aa");
+    let db_id = id("aa");
     write_ok(
         &databases,
-        &one,
+        &db_id,
         1,
         &["CREATE TABLE t (n)", "INSERT INTO t VALUES (1)"],
     );
@@ -24,7 +24,7 @@ fn save_during_writes_is_current_and_consistent() {
                 // Each entry replaces the only row with its index, so a copy with a partial entry would be detected.
                 write_ok(
                     &databases,
-                    &one,
+                    &db_id,
                     index,
                     &["DELETE FROM t", &format!("INSERT INTO t VALUES ({index})")],
                 );
@@ -34,7 +34,7 @@ fn save_during_writes_is_current_and_consistent() {
         for _ in 0..10 {
             let before = at.load(Ordering::Acquire);
             let manifest = databases.save().unwrap();
-            let saved = databases.saved(&manifest, &one).unwrap().unwrap();
+            let saved = databases.saved(&manifest, &db_id).unwrap().unwrap();
             assert!(saved.mark.applied >= before);
             let copy = files::open(&saved.path, false).unwrap();
             let (n, applied): (i64, i64) = copy
@@ -121,14 +121,14 @@ fn reset_is_atomic() {
     points::ignore();
     assert_eq!(replica_state(&databases), saved);
     assert_eq!(databases.floor(), Some(floor(20)));
-    for (name, wanted) in [("copies placed", &before), ("copies named", &saved)] {
+    for (name, expected_state) in [("copies placed", &before), ("copies named", &saved)] {
         let databases = open(&copies.join(name));
-        assert_eq!(&replica_state(&databases), wanted, "{name}");
-        let named = databases.list().len();
+        assert_eq!(&replica_state(&databases), expected_state, "{name}");
+        let database_count = databases.list().len();
         assert_eq!(
             files_ending(&layout::live(&copies.join(name)), ".db").len(),
-            named,
-            "swept"
+            database_count,
+            "unreferenced files are deleted"
         );
     }
     // Applying continues from there, even after a kill.
@@ -149,10 +149,10 @@ fn reset_is_atomic() {
 fn a_replaced_file_is_not_read_any_more() {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("g"));
-    let one = id("aa");
-    write_ok(&databases, &one, 1, &["CREATE TABLE t (n)"]);
+    let db_id = id("aa");
+    write_ok(&databases, &db_id, 1, &["CREATE TABLE t (n)"]);
     let copy = dir.path().join("copy.db");
-    let backup = databases.backup(&one, &copy).unwrap().unwrap();
+    let backup = databases.backup(&db_id, &copy).unwrap().unwrap();
     assert_eq!((backup.bytes, backup.sum), files::sum(&copy).unwrap());
     assert!(
         databases
@@ -160,23 +160,23 @@ fn a_replaced_file_is_not_read_any_more() {
             .unwrap()
             .is_none()
     );
-    write_ok(&databases, &one, 2, &["INSERT INTO t VALUES (1)"]);
-    let count = || run_read(&databases, &one, "SELECT count(*) AS n FROM t");
+    write_ok(&databases, &db_id, 2, &["INSERT INTO t VALUES (1)"]);
+    let count = || run_read(&databases, &db_id, "SELECT count(*) AS n FROM t");
     assert_eq!(count().unwrap(), "[{\"n\":1}]");
-    databases.fence(&one, "it differs").unwrap();
+    databases.fence(&db_id, "it differs").unwrap();
     assert!(count().unwrap_err().contains("it differs"));
-    assert!(databases.backup(&one, &dir.path().join("no")).is_err());
-    assert_eq!(databases.replace(&one, Some(&copy)).unwrap(), backup.mark);
+    assert!(databases.backup(&db_id, &dir.path().join("no")).is_err());
+    assert_eq!(databases.replace(&db_id, Some(&copy)).unwrap(), backup.mark);
     // The copy is stale, so it cannot be read until it has caught up.
     assert!(count().unwrap_err().contains("rebuilt"));
-    assert!(databases.backup(&one, &dir.path().join("no")).is_err());
-    write_ok(&databases, &one, 2, &["DELETE FROM t"]);
+    assert!(databases.backup(&db_id, &dir.path().join("no")).is_err());
+    write_ok(&databases, &db_id, 2, &["DELETE FROM t"]);
     assert_eq!(count().unwrap(), "[{\"n\":0}]");
     assert_eq!(databases.metrics.replaced.get(), 1);
     assert_eq!(databases.metrics.quarantined.get(), 1);
     // A copy that is no database changes nothing.
     fs::write(&copy, vec![7; 8192]).unwrap();
-    assert!(databases.replace(&one, Some(&copy)).is_err());
+    assert!(databases.replace(&db_id, Some(&copy)).is_err());
     assert_eq!(count().unwrap(), "[{\"n\":0}]");
 }
 
@@ -184,30 +184,30 @@ fn a_replaced_file_is_not_read_any_more() {
 fn reads_use_the_new_files_once_a_reset_commits() {
     let dir = tempfile::tempdir().unwrap();
     let databases = Arc::new(open(&dir.path().join("g")));
-    let one = id("aa");
+    let db_id = id("aa");
     write_ok(
         &databases,
-        &one,
+        &db_id,
         1,
         &["CREATE TABLE t (n)", "INSERT INTO t VALUES (1)"],
     );
     let manifest = databases.save().unwrap();
-    write_ok(&databases, &one, 2, &["UPDATE t SET n = 2"]);
+    write_ok(&databases, &db_id, 2, &["UPDATE t SET n = 2"]);
     let sql = "SELECT n FROM t";
     // A connection to the old file is idle.
-    assert_eq!(run_read(&databases, &one, sql).unwrap(), "[{\"n\":2}]");
-    let old = databases.table.get(&one).unwrap();
-    let seen = Arc::new(AtomicBool::new(false));
-    let (looked, looking) = (Arc::clone(&seen), Arc::clone(&databases));
+    assert_eq!(run_read(&databases, &db_id, sql).unwrap(), "[{\"n\":2}]");
+    let old = databases.table.get(&db_id).unwrap();
+    let hook_ran = Arc::new(AtomicBool::new(false));
+    let (hook_flag, hook_databases) = (Arc::clone(&hook_ran), Arc::clone(&databases));
     points::watch(move |name| {
         if name == "copies named" {
             assert!(old.retired());
-            assert_eq!(run_read(&looking, &id("aa"), sql).unwrap(), "[{\"n\":1}]");
-            looked.store(true, Ordering::Relaxed);
+            assert_eq!(run_read(&hook_databases, &id("aa"), sql).unwrap(), "[{\"n\":1}]");
+            hook_flag.store(true, Ordering::Relaxed);
         }
     });
     databases.reset(&manifest, None).unwrap();
     points::ignore();
-    assert!(seen.load(Ordering::Relaxed));
-    assert_eq!(run_read(&databases, &one, sql).unwrap(), "[{\"n\":1}]");
+    assert!(hook_ran.load(Ordering::Relaxed));
+    assert_eq!(run_read(&databases, &db_id, sql).unwrap(), "[{\"n\":1}]");
 }

@@ -90,7 +90,7 @@ fn import(path: &Path, ops: Vec<SqlOp>) {
     }
 }
 
-fn shown(value: ValueRef<'_>) -> String {
+fn describe_value(value: ValueRef<'_>) -> String {
     match value {
         ValueRef::Null => "null".into(),
         ValueRef::Integer(i) => format!("i{i}"),
@@ -107,7 +107,7 @@ fn rows(conn: &Connection, sql: &str) -> Vec<String> {
     let mut all = Vec::new();
     while let Some(row) = rows.next().unwrap() {
         let row: Vec<String> = (0..columns)
-            .map(|at| shown(row.get_ref(at).unwrap()))
+            .map(|at| describe_value(row.get_ref(at).unwrap()))
             .collect();
         all.push(row.join(", "));
     }
@@ -150,7 +150,7 @@ fn contents(path: &Path) -> BTreeMap<String, Vec<String>> {
     all
 }
 
-fn check(conn: Connection, path: &Path) {
+fn assert_round_trips(conn: Connection, path: &Path) {
     drop(conn);
     let dir = tempfile::tempdir().unwrap();
     let before = contents(path);
@@ -158,7 +158,7 @@ fn check(conn: Connection, path: &Path) {
 
     let by_ops = dir.path().join("ops.db");
     import(&by_ops, all.iter().map(|s| s.clone().into_op()).collect());
-    same(&contents(&by_ops), &before);
+    assert_same_contents(&contents(&by_ops), &before);
 
     let text: String = all.iter().map(|s| s.to_sql() + ";\n").collect();
     let by_text = dir.path().join("text.db");
@@ -166,7 +166,7 @@ fn check(conn: Connection, path: &Path) {
         &by_text,
         sql_statements(&text).map(|piece| exec(piece.sql)).collect(),
     );
-    same(&contents(&by_text), &before);
+    assert_same_contents(&contents(&by_text), &before);
 
     // As SQLite's own shell does, in a file of its own.
     let by_sqlite = dir.path().join("sqlite.db");
@@ -174,7 +174,7 @@ fn check(conn: Connection, path: &Path) {
     conn.execute_batch(&format!("{OFF};BEGIN;{text}COMMIT;"))
         .unwrap();
     drop(conn);
-    same(&contents(&by_sqlite), &before);
+    assert_same_contents(&contents(&by_sqlite), &before);
     // And the same statements come out again.
     let sorted = |all| -> Vec<String> {
         let all = in_any_order(all).into_iter();
@@ -184,10 +184,10 @@ fn check(conn: Connection, path: &Path) {
 }
 
 /// Asserts equality, and reports only the part that differs.
-fn same(after: &BTreeMap<String, Vec<String>>, before: &BTreeMap<String, Vec<String>>) {
+fn assert_same_contents(after: &BTreeMap<String, Vec<String>>, before: &BTreeMap<String, Vec<String>>) {
     assert!(after.keys().eq(before.keys()));
-    for (what, rows) in before {
-        assert_eq!(after[what], *rows, "{what}");
+    for (section, rows) in before {
+        assert_eq!(after[section], *rows, "{section}");
     }
 }
 
@@ -255,7 +255,7 @@ fn all_schema_objects_and_values_round_trip() {
         "#,
     )
     .unwrap();
-    check(conn, &path);
+    assert_round_trips(conn, &path);
 }
 
 #[test]
@@ -304,7 +304,7 @@ fn megabyte_rows_round_trip() {
     let values = vec!["randomblob(1000)"; 900].join(", ");
     conn.execute_batch(&format!("INSERT INTO wide VALUES({values})"))
         .unwrap();
-    check(conn, &path);
+    assert_round_trips(conn, &path);
 }
 
 #[test]
@@ -386,6 +386,6 @@ proptest! {
             // Ignore keys of the wrong type and rows too long for an index.
             let _ = statement.execute(rusqlite::params_from_iter(&args[..count]));
         }
-        check(conn, &path);
+        assert_round_trips(conn, &path);
     }
 }

@@ -28,13 +28,13 @@ fn free(block: *mut c_void) {
 #[test]
 fn large_blocks_are_counted_until_they_are_freed() {
     meter::begin(u64::MAX);
-    let before = { super::super::register().map(|()| malloc(64 * KIB)).unwrap() };
-    let (kept, denied) = watched(WRITE, || {
+    let older_block = { super::super::register().map(|()| malloc(64 * KIB)).unwrap() };
+    let (unfreed, denied) = watched(WRITE, || {
         let blocks: Vec<_> = (0..5).map(|_| malloc(20 * KIB)).collect();
         assert!(blocks.iter().all(|block| !block.is_null()));
         // Neither a small block nor an older block is counted.
         free(malloc(7 * KIB));
-        free(before);
+        free(older_block);
         for block in &blocks[1..] {
             free(*block);
         }
@@ -42,7 +42,7 @@ fn large_blocks_are_counted_until_they_are_freed() {
     });
     assert_eq!(denied, None);
     assert_eq!(last_watched(), (100 << 10, 20 << 10));
-    let ((), denied) = watched(WRITE, || free(kept));
+    let ((), denied) = watched(WRITE, || free(unfreed));
     assert_eq!((denied, last_watched()), (None, (0, 0)));
 }
 
@@ -53,7 +53,7 @@ fn large_allocations_fail_after_the_first_denial() {
         let one = malloc(60 * KIB);
         assert!(malloc(60 * KIB).is_null());
         assert!(malloc(20 * KIB).is_null());
-        assert!(realloc(one, 61 * KIB).is_null(), "the old one stays");
+        assert!(realloc(one, 61 * KIB).is_null(), "realloc is denied too");
         let small = malloc(KIB);
         assert!(!small.is_null());
         free(small);
@@ -83,12 +83,12 @@ fn realloc_is_counted_at_the_current_size() {
 #[test]
 fn allocation_beyond_the_step_budget_is_denied() {
     let steps = u64::from(20_u32 << 10) / meter::BYTES_PER_STEP;
-    for (steps, given) in [(steps, true), (steps - 1, false)] {
+    for (steps, is_granted) in [(steps, true), (steps - 1, false)] {
         meter::begin(steps);
         let (block, denied) = watched(WRITE, || malloc(20 * KIB));
-        assert_eq!(!block.is_null(), given);
-        assert_eq!(denied, (!given).then_some(Denied::Steps));
-        assert_eq!(meter::charge(0), given);
+        assert_eq!(!block.is_null(), is_granted);
+        assert_eq!(denied, (!is_granted).then_some(Denied::Steps));
+        assert_eq!(meter::charge(0), is_granted);
         free(block);
     }
     meter::begin(0);
@@ -97,7 +97,7 @@ fn allocation_beyond_the_step_budget_is_denied() {
         ..WRITE
     };
     let (block, denied) = watched(read, || malloc(20 * KIB));
-    assert!(!block.is_null() && denied.is_none(), "a read has no steps");
+    assert!(!block.is_null() && denied.is_none(), "a read has no step budget");
     free(block);
 }
 

@@ -5,16 +5,16 @@ use rusqlite::types::Value as Any;
 use super::*;
 
 /// SQLite as it comes, and with our functions.
-fn both() -> (Connection, Connection) {
+fn stock_and_metered() -> (Connection, Connection) {
     crate::raw::register().unwrap();
-    let theirs = Connection::open_in_memory().unwrap();
-    let ours = Connection::open_in_memory().unwrap();
-    for conn in [&theirs, &ours] {
+    let stock = Connection::open_in_memory().unwrap();
+    let metered = Connection::open_in_memory().unwrap();
+    for conn in [&stock, &metered] {
         conn.set_limit(rusqlite::limits::Limit::SQLITE_LIMIT_LENGTH, 4096)
             .unwrap();
     }
-    assert!(install(&ours));
-    (theirs, ours)
+    assert!(install(&metered));
+    (stock, metered)
 }
 
 const CALLS: [&str; 4] = [
@@ -73,13 +73,13 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(byte, 0..12)
 }
 
-fn whole() -> impl Strategy<Value = Vec<u8>> {
+fn valid_utf8() -> impl Strategy<Value = Vec<u8>> {
     "[abA%_ ä€😀]{0,10}".prop_map(String::into_bytes)
 }
 
 fn argument() -> impl Strategy<Value = Argument> {
     prop_oneof![
-        6 => whole().prop_map(Argument::Text),
+        6 => valid_utf8().prop_map(Argument::Text),
         4 => bytes().prop_map(Argument::Text),
         2 => bytes().prop_map(Argument::Blob),
         1 => (-20i64..2000).prop_map(Argument::Number),
@@ -90,7 +90,7 @@ fn argument() -> impl Strategy<Value = Argument> {
 
 #[test]
 fn like_and_glob_match_sqlite() {
-    let (theirs, ours) = both();
+    let (stock, metered) = stock_and_metered();
     let mut runner = proptest::test_runner::TestRunner::new(ProptestConfig {
         failure_persistence: None,
         ..ProptestConfig::with_cases(3000)
@@ -98,8 +98,8 @@ fn like_and_glob_match_sqlite() {
     runner
         .run(&[argument(), argument(), argument()], |args| {
             for expression in CALLS {
-                let expected = call(&theirs, expression, &args);
-                let found = call(&ours, expression, &args);
+                let expected = call(&stock, expression, &args);
+                let found = call(&metered, expression, &args);
                 match &found {
                     // The documented exceptions.
                     Err(why) if why.contains("UTF-8") || why.contains("% or _") => continue,
@@ -110,7 +110,7 @@ fn like_and_glob_match_sqlite() {
         })
         .unwrap();
     let args = ["Abc", "a%C", ""].map(|text| Argument::Text(text.into()));
-    assert_eq!(call(&ours, CALLS[0], &args).unwrap(), "integer:31");
+    assert_eq!(call(&metered, CALLS[0], &args).unwrap(), "integer:31");
 }
 
 /// Pathological patterns cost many steps, and ordinary patterns few.

@@ -49,7 +49,7 @@ impl Content {
 
     /// Grows the file to at least `end` bytes, within the limits. The error is an SQLite code.
     pub(super) fn grow(&mut self, end: u64) -> Result<(), c_int> {
-        let Some(more) = end.checked_sub(self.len()).filter(|more| *more > 0) else {
+        let Some(extra_bytes) = end.checked_sub(self.len()).filter(|extra_bytes| *extra_bytes > 0) else {
             return Ok(());
         };
         // Check a journal against the current entry's journal limit. Each entry reuses the file from the start, so
@@ -62,34 +62,34 @@ impl Content {
             return self.lengthen(end);
         }
         let scratch = Arc::clone(&self.scratch);
-        let used = scratch.used.fetch_add(more, Ordering::Relaxed);
-        let grown = if used.saturating_add(more) > scratch.limits.all {
+        let used = scratch.used.fetch_add(extra_bytes, Ordering::Relaxed);
+        let result = if used.saturating_add(extra_bytes) > scratch.limits.all {
             Err(scratch.deny(Denied::Statement))
         } else {
-            self.grow_by(&scratch, more, end)
+            self.grow_by(&scratch, extra_bytes, end)
         };
-        if grown.is_err() {
-            scratch.used.fetch_sub(more, Ordering::Relaxed);
+        if result.is_err() {
+            scratch.used.fetch_sub(extra_bytes, Ordering::Relaxed);
         }
-        grown
+        result
     }
 
-    fn grow_by(&mut self, scratch: &Scratch, more: u64, end: u64) -> Result<(), c_int> {
+    fn grow_by(&mut self, scratch: &Scratch, extra_bytes: u64, end: u64) -> Result<(), c_int> {
         if matches!(self.bytes, Bytes::Memory(_)) {
-            match scratch.take_memory(more) {
+            match scratch.take_memory(extra_bytes) {
                 Ok(()) => {
-                    let grown = self.lengthen(end);
-                    if grown.is_err() {
-                        scratch.release_memory(more);
+                    let result = self.lengthen(end);
+                    if result.is_err() {
+                        scratch.release_memory(extra_bytes);
                     }
-                    return grown;
+                    return result;
                 }
                 Err(why) => self.move_to_disk(scratch, why)?,
             }
         }
         if let Bytes::Disk(_, len) = &mut self.bytes {
             scratch
-                .take_disk(more, end)
+                .take_disk(extra_bytes, end)
                 .map_err(|why| scratch.deny(why))?;
             *len = end;
         }
@@ -105,8 +105,8 @@ impl Content {
             return Err(ffi::SQLITE_FULL);
         };
         // Reserve an eighth extra, where a `Vec` would double.
-        let more = end.saturating_sub(bytes.len()) + (end / 8).max(SLACK);
-        if end > bytes.capacity() && !reserve(bytes, more) {
+        let extra_bytes = end.saturating_sub(bytes.len()) + (end / 8).max(SLACK);
+        if end > bytes.capacity() && !reserve(bytes, extra_bytes) {
             alloc::note_failed_allocation();
             return Err(ffi::SQLITE_IOERR_NOMEM);
         }
@@ -141,7 +141,7 @@ impl Content {
     }
 
     pub(super) fn shorten(&mut self, to: u64) -> io::Result<()> {
-        let Some(less) = self.len().checked_sub(to) else {
+        let Some(freed_bytes) = self.len().checked_sub(to) else {
             return Ok(());
         };
         match &mut self.bytes {
@@ -149,17 +149,17 @@ impl Content {
                 bytes.truncate(usize::try_from(to).unwrap_or(usize::MAX));
                 bytes.shrink_to_fit();
                 if !self.journal {
-                    self.scratch.release_memory(less);
+                    self.scratch.release_memory(freed_bytes);
                 }
             }
             Bytes::Disk(file, len) => {
                 file.set_len(to)?;
                 *len = to;
-                ON_DISK.credit(less);
+                ON_DISK.credit(freed_bytes);
             }
         }
         if !self.journal {
-            self.scratch.used.fetch_sub(less, Ordering::Relaxed);
+            self.scratch.used.fetch_sub(freed_bytes, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -202,7 +202,7 @@ impl Content {
                 while read < length {
                     match file.read_at(to.get_mut(read..).unwrap_or_default(), at + read as u64)? {
                         0 => break,
-                        more => read += more,
+                        count => read += count,
                     }
                 }
             }
@@ -242,12 +242,12 @@ fn error_code(scratch: &Scratch, error: &io::Error) -> c_int {
     }
 }
 
-fn reserve(bytes: &mut Vec<u8>, more: usize) -> bool {
+fn reserve(bytes: &mut Vec<u8>, extra_bytes: usize) -> bool {
     #[cfg(test)]
     if NO_MEMORY.get() {
         return false;
     }
-    bytes.try_reserve_exact(more).is_ok()
+    bytes.try_reserve_exact(extra_bytes).is_ok()
 }
 
 #[cfg(test)]

@@ -77,9 +77,9 @@ fn any_transaction() -> impl Strategy<Value = SqlTransaction> {
         let kind = if n == 8 { OpKind::Query } else { OpKind::Exec };
         op(kind, &STATEMENTS[at].replace('#', &n.to_string()), vec![])
     });
-    let unchecked = proptest::bool::weighted(0.2);
-    (proptest::collection::vec(op, 1..5), unchecked).prop_map(|(mut ops, unchecked)| {
-        if unchecked {
+    let has_keys_off = proptest::bool::weighted(0.2);
+    (proptest::collection::vec(op, 1..5), has_keys_off).prop_map(|(mut ops, has_keys_off)| {
+        if has_keys_off {
             ops.insert(0, exec("PRAGMA foreign_keys = OFF"));
         }
         let mut transaction = transaction(ops);
@@ -89,25 +89,25 @@ fn any_transaction() -> impl Strategy<Value = SqlTransaction> {
     })
 }
 
-/// Applies all entries, cycling through the batch sizes in `cuts`. A zero reopens the file and replays the previous
+/// Applies all entries, cycling through `batch_sizes`. A zero reopens the file and replays the previous
 /// entry.
-fn apply(entries: &[SqlTransaction], cuts: &[usize]) -> (Vec<Applied>, Mark, Vec<String>) {
+fn apply(entries: &[SqlTransaction], batch_sizes: &[usize]) -> (Vec<Applied>, Mark, Vec<String>) {
     let mut db = Db::new();
     let items: Vec<_> = (1..).zip(entries).map(|(i, t)| item(i, t)).collect();
     let mut all = Vec::new();
     let mut at = 0;
-    let mut cuts = cuts.iter().cycle();
+    let mut batch_sizes = batch_sizes.iter().cycle();
     while at < items.len() {
-        let cut = *cuts.next().unwrap();
+        let batch_size = *batch_sizes.next().unwrap();
         let mut from = at;
-        if cut == 0 {
+        if batch_size == 0 {
             let path = db.path();
             drop(db.writer);
             db.writer = Writer::open(&path, true).unwrap();
             assert_eq!(db.writer.mark().applied, at as u64);
             from = at.saturating_sub(1);
         }
-        let to = (at + cut.max(1)).min(items.len());
+        let to = (at + batch_size.max(1)).min(items.len());
         let applied = db.writer.apply(&items[from..to]).unwrap();
         assert_eq!(applied.len(), to - from);
         all.extend(applied.into_iter().filter(|a| a.outcome.is_some()));
@@ -128,14 +128,14 @@ proptest! {
     #[test]
     fn batching_does_not_affect_results(
         entries in proptest::collection::vec(any_transaction(), 1..40),
-        cuts in proptest::collection::vec(0..12usize, 1..6),
+        batch_sizes in proptest::collection::vec(0..12usize, 1..6),
     ) {
         let mut all = vec![setup()];
         all.extend(entries);
         let (outcomes, mark, contents) = apply(&all, &[1]);
         prop_assert!(matches!(outcomes[0].outcome, Some(SqlOutcome::Committed(_))));
-        for cuts in [&cuts[..], &[usize::MAX / 2]] {
-            let (other, other_mark, other_contents) = apply(&all, cuts);
+        for batch_sizes in [&batch_sizes[..], &[usize::MAX / 2]] {
+            let (other, other_mark, other_contents) = apply(&all, batch_sizes);
             for (a, b) in outcomes.iter().zip(&other) {
                 prop_assert_eq!(a, b, "{:?}", &all[a.index as usize - 1].ops
                     .iter().map(|op| &op.sql).collect::<Vec<_>>());
@@ -181,7 +181,7 @@ fn sample_statements_reach_every_outcome() {
 /// Effects show in the hash even where outcomes are equal.
 #[test]
 fn the_hash_tells_different_effects_apart() {
-    for by in [
+    for prefix in [
         "INSERT INTO t SELECT",
         "CREATE TABLE \"a \"\" b\" AS SELECT",
         "CREATE TABLE IF NOT EXISTS main.u AS WITH w AS (SELECT 1) SELECT",
@@ -189,19 +189,19 @@ fn the_hash_tells_different_effects_apart() {
         let hash = |values: &str, seed: u8| {
             let mut db = Db::new();
             db.done(vec![exec("CREATE TABLE t(a, b)")]);
-            let tx = transaction(vec![exec(&format!("{by} {values}"))]);
+            let tx = transaction(vec![exec(&format!("{prefix} {values}"))]);
             let mut item = item(2, &tx);
             item.stamp.seed = [seed; 16];
             let applied = db.writer.apply(&[item]).unwrap().remove(0);
             assert!(
                 matches!(applied.outcome, Some(SqlOutcome::Committed(_))),
-                "{by}"
+                "{prefix}"
             );
             applied.hash
         };
-        assert_eq!(hash("1, random()", 1), hash("1, random()", 1), "{by}");
-        assert_ne!(hash("1, random()", 1), hash("1, random()", 2), "{by}");
-        assert_eq!(hash("1, 2", 1), hash("1, 2", 2), "{by}");
+        assert_eq!(hash("1, random()", 1), hash("1, random()", 1), "{prefix}");
+        assert_ne!(hash("1, random()", 1), hash("1, random()", 2), "{prefix}");
+        assert_eq!(hash("1, 2", 1), hash("1, 2", 2), "{prefix}");
     }
 }
 
@@ -219,8 +219,8 @@ fn rows_without_a_caller_are_discarded() {
         };
         (done[0].rows.is_some(), applied.hash)
     };
-    let (kept, hash) = run(true);
-    assert!(kept);
+    let (has_rows, hash) = run(true);
+    assert!(has_rows);
     assert_eq!(run(false), (false, hash));
 }
 
@@ -245,7 +245,7 @@ fn reapplied_entries_ignore_rolled_back_statistics() {
         transaction(vec![exec(&rows("x % 1000", "1")), exec("ANALYZE")]),
         transaction(vec![exec("UPDATE t SET a = 1, b = 1 WHERE id % 3 = 0")]),
     ];
-    let together = [
+    let batched = [
         transaction(vec![exec(
             "INSERT INTO u(c) SELECT c FROM t WHERE a = 1 AND b = 1",
         )]),
@@ -258,12 +258,12 @@ fn reapplied_entries_ignore_rolled_back_statistics() {
             "INSERT INTO u(c) SELECT c FROM t WHERE a = 1 AND b = 1",
         )]),
     ];
-    let run = |cut: usize| {
+    let run = |batch_size: usize| {
         let mut db = Db::new();
         let mut index = 0;
-        let all: Vec<&SqlTransaction> = before.iter().chain(&together).collect();
+        let all: Vec<&SqlTransaction> = before.iter().chain(&batched).collect();
         let (first, rest) = all.split_at(before.len());
-        for batch in first.chunks(1).chain(rest.chunks(cut)) {
+        for batch in first.chunks(1).chain(rest.chunks(batch_size)) {
             let items: Vec<Item<'_>> = batch
                 .iter()
                 .map(|transaction| {
@@ -281,9 +281,9 @@ fn reapplied_entries_ignore_rolled_back_statistics() {
         let rows: Vec<i64> = rows.map(Result::unwrap).collect();
         (hash, rows)
     };
-    let apart = run(1);
-    assert!(apart.1.len() > 100);
-    for cut in [2, 3, 4] {
-        assert_eq!(run(cut), apart, "{cut} at a time");
+    let unbatched = run(1);
+    assert!(unbatched.1.len() > 100);
+    for batch_size in [2, 3, 4] {
+        assert_eq!(run(batch_size), unbatched, "{batch_size} at a time");
     }
 }

@@ -27,37 +27,37 @@ fn compaction_frees_space_and_keeps_rowids() {
             exec("INSERT INTO u VALUES (random())"),
         ],
     ];
-    let all: Vec<SqlTransaction> = steps.into_iter().map(transaction).collect();
-    let mut one = Db::new();
-    let mut before = 0;
-    for transaction in &all {
-        before = before.max(pages(&one));
-        let outcome = one.apply(transaction).unwrap();
+    let entries: Vec<SqlTransaction> = steps.into_iter().map(transaction).collect();
+    let mut db = Db::new();
+    let mut peak_pages = 0;
+    for transaction in &entries {
+        peak_pages = peak_pages.max(pages(&db));
+        let outcome = db.apply(transaction).unwrap();
         assert!(matches!(outcome, SqlOutcome::Committed(_)), "{outcome:?}");
     }
     assert!(
-        before > 300 && pages(&one) < 10,
-        "{before}, {}",
-        pages(&one)
+        peak_pages > 300 && pages(&db) < 10,
+        "{peak_pages}, {}",
+        pages(&db)
     );
     assert_eq!(
-        one.json("SELECT rowid, a FROM kept"),
+        db.json("SELECT rowid, a FROM kept"),
         "[{\"rowid\":1,\"a\":1},{\"rowid\":3,\"a\":3}]"
     );
     // Another replica gets the same entries in one batch.
     let mut other = Db::new();
-    let items = all
+    let items = entries
         .iter()
         .zip(1..)
         .map(|(transaction, at)| item(at, transaction));
     let applied = other.writer.apply(&items.collect::<Vec<_>>()).unwrap();
-    assert_eq!(applied.len(), all.len());
-    other.next = one.next - 1;
+    assert_eq!(applied.len(), entries.len());
+    other.next = db.next - 1;
     let read = "SELECT rowid, a FROM kept";
-    assert_eq!(other.json(read), one.json(read).as_str());
-    assert_eq!(pages(&other), pages(&one));
-    assert_eq!(dump(&other.path()), dump(&one.path()));
-    let files = std::fs::read_dir(one.dir.path()).unwrap();
+    assert_eq!(other.json(read), db.json(read).as_str());
+    assert_eq!(pages(&other), pages(&db));
+    assert_eq!(dump(&other.path()), dump(&db.path()));
+    let files = std::fs::read_dir(db.dir.path()).unwrap();
     let names: Vec<_> = files.map(|f| f.unwrap().file_name()).collect();
     assert!(
         !names
@@ -66,8 +66,8 @@ fn compaction_frees_space_and_keeps_rowids() {
         "{names:?}"
     );
     // The mark survives reopening.
-    let (path, last) = (one.path(), one.next - 1);
-    drop(one.writer);
-    let again = Writer::open(&path, true).unwrap();
-    assert_eq!(again.mark().applied, last);
+    let (path, last) = (db.path(), db.next - 1);
+    drop(db.writer);
+    let reopened = Writer::open(&path, true).unwrap();
+    assert_eq!(reopened.mark().applied, last);
 }

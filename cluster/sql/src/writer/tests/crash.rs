@@ -38,19 +38,19 @@ fn every_wal_prefix_is_a_consistent_state() {
     let mut log_path = db.path().into_os_string();
     log_path.push("-wal");
     let log = std::fs::read(log_path).unwrap();
-    let whole = dump(&db.path());
+    let final_dump = dump(&db.path());
     assert!(log.len() > 50_000);
 
     let mut states = std::collections::BTreeSet::new();
     // Frames are 4120 bytes after a head of 32: cuts fall everywhere in them.
     for cut in (0..log.len()).step_by(2_939).chain([log.len()]) {
         for garbage in [0, 5_000] {
-            let mut left = log[..cut].to_vec();
-            left.resize(cut + garbage, 0x5a);
+            let mut torn_log = log[..cut].to_vec();
+            torn_log.resize(cut + garbage, 0x5a);
             let dir = tempfile::tempdir().unwrap();
             let path = dir.path().join("a.db");
             std::fs::write(&path, &file).unwrap();
-            std::fs::write(dir.path().join("a.db-wal"), left).unwrap();
+            std::fs::write(dir.path().join("a.db-wal"), torn_log).unwrap();
 
             let mut writer = Writer::open(&path, true).unwrap();
             let mark = writer.mark();
@@ -66,7 +66,7 @@ fn every_wal_prefix_is_a_consistent_state() {
                 mark.applied
             );
             assert_eq!(writer.mark(), db.writer.mark());
-            assert_eq!(dump(&path), whole);
+            assert_eq!(dump(&path), final_dump);
         }
     }
     assert!(states.len() > 10, "{states:?}");

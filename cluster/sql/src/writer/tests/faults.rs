@@ -21,7 +21,7 @@ fn disk_failure_rolls_back_the_batch() {
 
     let mut undisturbed = Db::new();
     undisturbed.writer.apply(&items).unwrap();
-    let whole = dump(&undisturbed.path());
+    let final_dump = dump(&undisturbed.path());
 
     for errno in [ENOSPC, EIO] {
         let mut faults = 0;
@@ -43,13 +43,13 @@ fn disk_failure_rolls_back_the_batch() {
                 assert_eq!(db.writer.mark(), mark);
                 assert_eq!(dump(&db.path()), before);
                 // Another process would see the same.
-                let again = Writer::open(&db.path(), true).unwrap();
-                assert_eq!(again.mark(), mark);
-                drop(again);
+                let reopened = Writer::open(&db.path(), true).unwrap();
+                assert_eq!(reopened.mark(), mark);
+                drop(reopened);
                 db.writer.apply(&items[2..]).unwrap();
             }
             assert_eq!(db.writer.mark(), undisturbed.writer.mark());
-            assert_eq!(dump(&db.path()), whole);
+            assert_eq!(dump(&db.path()), final_dump);
         }
         assert!(faults > 3, "{faults}");
     }

@@ -23,23 +23,23 @@ fn entries(all: &[&[&str]]) -> Vec<SqlTransaction> {
 /// The failed op and error code of each entry. Asserts that batching and reopening do not change them.
 fn failures(all: &[&[&str]]) -> Vec<Option<(u32, SqlCode)>> {
     let entries = entries(all);
-    let mut seen: Vec<(Vec<Applied>, Mark)> = Vec::new();
-    for (together, reopened) in [(entries.len(), false), (1, false), (1, true), (2, false)] {
+    let mut runs: Vec<(Vec<Applied>, Mark)> = Vec::new();
+    for (batch_size, reopened) in [(entries.len(), false), (1, false), (1, true), (2, false)] {
         let mut db = Db::new();
         let items: Vec<_> = (1..).zip(&entries).map(|(i, t)| item(i, t)).collect();
         let mut applied = Vec::new();
-        for batch in items.chunks(together) {
+        for batch in items.chunks(batch_size) {
             applied.extend(db.writer.apply(batch).unwrap());
             if reopened {
                 db.writer = Writer::open(&db.path(), true).unwrap();
             }
         }
-        seen.push((applied, db.writer.mark()));
+        runs.push((applied, db.writer.mark()));
     }
-    for other in &seen[1..] {
-        assert_eq!(other, &seen[0]);
+    for other in &runs[1..] {
+        assert_eq!(other, &runs[0]);
     }
-    let (applied, _) = seen.remove(0);
+    let (applied, _) = runs.remove(0);
     let failures = applied
         .into_iter()
         .skip(1)

@@ -20,7 +20,7 @@ fn log() -> Vec<SqlTransaction> {
     let endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)";
     let too_wide = format!("INSERT INTO t(a) {}", wide(200));
     let read = wide(200);
-    let moves =
+    let endless_copy =
         format!("INSERT INTO t(a) {endless} SELECT length(hex(zeroblob(400000)) || x) FROM c");
     vec![
         large(vec![
@@ -32,7 +32,7 @@ fn log() -> Vec<SqlTransaction> {
         large(vec![insert()]),
         large(vec![insert(), query(&read), insert()]),
         large(vec![exec("UPDATE t SET a = a || random()"), insert()]),
-        large(vec![insert(), exec(&moves)]),
+        large(vec![insert(), exec(&endless_copy)]),
         large(vec![
             exec("CREATE TABLE u AS SELECT * FROM t"),
             exec(&too_wide),
@@ -54,8 +54,8 @@ fn memory_limits_do_not_depend_on_batching() {
     let items: Vec<Item<'_>> = log.iter().zip(1..).map(|(tx, at)| item(at, tx)).collect();
     let mut alone = Db::new();
     let mut expected = Vec::new();
-    for one in &items {
-        expected.extend(alone.writer.apply(&[*one]).unwrap());
+    for entry in &items {
+        expected.extend(alone.writer.apply(&[*entry]).unwrap());
         alone.writer = Writer::open(&alone.path(), false).unwrap();
     }
     for size in [2, 3, 5, items.len()] {
@@ -96,9 +96,9 @@ fn budgets_are_exact_in_every_batch() {
     let mut alone = Db::new();
     for tx in &mut log {
         let outcome = alone.apply(tx).unwrap();
-        let took = tx.limits.steps - crate::meter::left();
+        let steps_used = tx.limits.steps - crate::meter::left();
         if matches!(outcome, SqlOutcome::Committed(_)) {
-            tx.limits.steps = took;
+            tx.limits.steps = steps_used;
         }
     }
     let alone = alone.writer.mark();
@@ -146,7 +146,7 @@ fn cached_views_cost_the_same_steps() {
         exec("CREATE VIEW wider AS SELECT * FROM wide"),
         exec("CREATE VIEW widest AS SELECT * FROM wider"),
     ]);
-    let knows = large(vec![query("SELECT count(*) AS n FROM widest")]);
+    let warm_up = large(vec![query("SELECT count(*) AS n FROM widest")]);
     for alter in [
         "ALTER TABLE x RENAME COLUMN a TO a9",
         "ALTER TABLE x RENAME TO x9",
@@ -154,27 +154,27 @@ fn cached_views_cost_the_same_steps() {
         "ALTER TABLE x ADD COLUMN e CHECK (e < 3)",
     ] {
         let mut last = large(vec![query("SELECT count(*) AS n FROM widest"), exec(alter)]);
-        let mut took = None;
-        for enough in [true, false] {
+        let mut steps_used = None;
+        for has_enough_steps in [true, false] {
             let mut marks = Vec::new();
             for cold in [false, true] {
                 let mut db = Db::new();
                 db.apply(&schema).unwrap();
-                db.apply(&knows).unwrap();
+                db.apply(&warm_up).unwrap();
                 if cold {
                     db.writer = Writer::open(&db.path(), false).unwrap();
                 }
                 let outcome = db.apply(&last).unwrap();
                 let committed = matches!(outcome, SqlOutcome::Committed(_));
-                assert_eq!(committed, enough, "{alter}: {outcome:?}");
-                if enough {
+                assert_eq!(committed, has_enough_steps, "{alter}: {outcome:?}");
+                if has_enough_steps {
                     let steps = last.limits.steps - crate::meter::left();
-                    assert_eq!(*took.get_or_insert(steps), steps, "{alter}");
+                    assert_eq!(*steps_used.get_or_insert(steps), steps, "{alter}");
                 }
                 marks.push(db.writer.mark());
             }
             assert_eq!(marks[0], marks[1], "{alter}");
-            last.limits.steps = took.unwrap() - 1;
+            last.limits.steps = steps_used.unwrap() - 1;
         }
     }
 }
@@ -215,7 +215,7 @@ fn ephemeral_tables_share_one_limit() {
             .collect();
         let sums: Vec<String> = parts
             .chunks(50)
-            .map(|some| format!("({})", some.join(" + ")))
+            .map(|chunk| format!("({})", chunk.join(" + ")))
             .collect();
         large(vec![query(&format!("SELECT {} AS n", sums.join(" + ")))])
     };
@@ -285,12 +285,12 @@ fn rollback_limit_does_not_depend_on_earlier_entries() {
     let items: Vec<Item<'_>> = log.iter().zip(1..).map(|(tx, at)| item(at, tx)).collect();
     let mut apart = Db::new();
     let mut together = Db::new();
-    for one in &items {
-        apart.writer.apply(&[*one]).unwrap();
+    for entry in &items {
+        apart.writer.apply(&[*entry]).unwrap();
     }
     let (first, last) = items.split_at(3);
-    for one in first {
-        together.writer.apply(&[*one]).unwrap();
+    for entry in first {
+        together.writer.apply(&[*entry]).unwrap();
     }
     let applied = together.writer.apply(last).unwrap();
     assert!(matches!(applied[1].outcome, Some(SqlOutcome::Committed(_))));
@@ -298,7 +298,7 @@ fn rollback_limit_does_not_depend_on_earlier_entries() {
 }
 
 #[test]
-fn the_budget_may_end_while_a_zeroblob_is_hashed() {
+fn running_out_of_steps_while_hashing_a_zeroblob_rolls_back() {
     for options in ["", "WITHOUT ROWID"] {
         let mut db = Db::new();
         let create = format!("CREATE TABLE t(id INTEGER PRIMARY KEY, a) {options}");

@@ -41,10 +41,10 @@ fn platform_tables_are_created_on_demand_and_count_events() {
 
 #[test]
 fn tenants_cannot_use_platform_tables_or_their_names() {
-    for there in [false, true] {
+    for tables_exist in [false, true] {
         let mut db = Db::new();
         db.done(vec![exec("CREATE TABLE t(id INTEGER PRIMARY KEY, a)")]);
-        if there {
+        if tables_exist {
             db.done(vec![add("a")]);
         }
         for sql in [
@@ -82,7 +82,7 @@ fn entry_fails_if_platform_tables_exceed_the_quota() {
     db.apply(&small).unwrap();
     small.ops = vec![add("a")];
     let SqlOutcome::RolledBack { failed, error, .. } = db.apply(&small).unwrap() else {
-        panic!("it had room");
+        panic!("the tables fit into the quota");
     };
     assert_eq!((failed, error.code), (0, SqlCode::StorageQuotaExceeded));
     assert_eq!(db.json("SELECT count(*) AS n FROM t"), "[{\"n\":0}]");
@@ -117,7 +117,7 @@ fn platform_tables_do_not_depend_on_batching() {
 }
 
 /// Applies a transaction under these rules.
-fn under(db: &mut Db, rules: SqlRules, ops: Vec<SqlOp>) -> SqlOutcome {
+fn apply_under(db: &mut Db, rules: SqlRules, ops: Vec<SqlOp>) -> SqlOutcome {
     let entry = transaction(ops);
     let mut item = item(db.next, &entry);
     item.stamp.rules = rules;
@@ -132,13 +132,13 @@ fn duplicate_push_token_keeps_the_latest_registration() {
     let devices = "INSERT INTO _orama_devices (id, user, device, provider, token, created_at, updated_at) \
         VALUES ('1', 'ada', 'd', 'expo', 't', 1, 1), ('2', 'bob', 'd', 'expo', 't', 2, 2), \
         ('3', 'eve', 'd', 'ntfy', 't', 0, 0), ('4', 'ada', 'e', 'expo', 'u', 1, 1)";
-    let left = own("SELECT group_concat(id, '') AS ids FROM _orama_devices");
+    let select_ids = own("SELECT group_concat(id, '') AS ids FROM _orama_devices");
     for (rules, ids) in [(SqlRules::Files, "1234"), (SqlRules::PushTokens, "234")] {
         let ops = match rules {
-            SqlRules::Files => vec![own(devices), left.clone()],
-            _ => vec![left.clone()],
+            SqlRules::Files => vec![own(devices), select_ids.clone()],
+            _ => vec![select_ids.clone()],
         };
-        let SqlOutcome::Committed(done) = under(&mut db, rules, ops) else {
+        let SqlOutcome::Committed(done) = apply_under(&mut db, rules, ops) else {
             panic!("{rules:?}");
         };
         let rows = &done.last().unwrap().rows.as_ref().unwrap().json;
@@ -153,11 +153,11 @@ fn duplicate_push_token_keeps_the_latest_registration() {
 fn newer_rules_add_their_platform_tables() {
     let mut db = Db::new();
     let file = "INSERT INTO _orama_files VALUES ('c', 'n', 5, 1, NULL, '')";
-    let before = under(&mut db, SqlRules::OwnTables, vec![add("a")]);
+    let before = apply_under(&mut db, SqlRules::OwnTables, vec![add("a")]);
     assert!(matches!(before, SqlOutcome::Committed(_)), "{before:?}");
-    let early = under(&mut db, SqlRules::OwnTables, vec![own(file)]);
+    let early = apply_under(&mut db, SqlRules::OwnTables, vec![own(file)]);
     assert!(matches!(early, SqlOutcome::RolledBack { .. }), "{early:?}");
-    let after = under(&mut db, SqlRules::Files, vec![own(file)]);
+    let after = apply_under(&mut db, SqlRules::Files, vec![own(file)]);
     assert!(matches!(after, SqlOutcome::Committed(_)), "{after:?}");
     let total = db.done(vec![own("SELECT bytes FROM _orama_files_total")]);
     assert_eq!(total[0].rows.as_ref().unwrap().json, b"[{\"bytes\":5}]");
@@ -168,12 +168,12 @@ fn newer_rules_add_their_platform_tables() {
 fn event_counts_include_rows_of_earlier_releases() {
     let mut db = Db::new();
     let letter = "INSERT INTO _orama_dead_letters VALUES (1, 'd', 'f', 2, 'cron', 't', '', 1, 0, '', 1, 1, 2, 'no', x'00')";
-    let earlier = under(&mut db, SqlRules::PushTokens, vec![add("abc"), own(letter)]);
+    let earlier = apply_under(&mut db, SqlRules::PushTokens, vec![add("abc"), own(letter)]);
     assert!(matches!(earlier, SqlOutcome::Committed(_)), "{earlier:?}");
     let mut counts = |ops: Vec<SqlOp>| {
         let read = own("SELECT waiting, waiting_bytes, dead, dead_bytes FROM _orama_event_counts");
         let ops = ops.into_iter().chain([read]).collect();
-        let SqlOutcome::Committed(done) = under(&mut db, SqlRules::EventCounts, ops) else {
+        let SqlOutcome::Committed(done) = apply_under(&mut db, SqlRules::EventCounts, ops) else {
             panic!("it was rolled back");
         };
         String::from_utf8(done.last().unwrap().rows.clone().unwrap().json).unwrap()
@@ -185,8 +185,8 @@ fn event_counts_include_rows_of_earlier_releases() {
     };
     assert_eq!(counts(vec![]), rows(1, 259, 1, 259));
     assert_eq!(counts(vec![add("d")]), rows(2, 516, 1, 259));
-    let gone = ["_orama_events", "_orama_dead_letters"].map(|of| own(&format!("DELETE FROM {of}")));
-    assert_eq!(counts(gone.into()), rows(0, 0, 0, 0));
+    let deletes = ["_orama_events", "_orama_dead_letters"].map(|table| own(&format!("DELETE FROM {table}")));
+    assert_eq!(counts(deletes.into()), rows(0, 0, 0, 0));
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn usage_of_asynchronous_invocations_includes_rows_of_earlier_releases() {
     };
     let letter = "INSERT INTO _orama_dead_letters \
         VALUES (1, 'd', 'f', 0, 'function', '', '', 0, 0, '\"Anonymous\"', 1, 1, 2, 'no', x'00')";
-    let earlier = under(
+    let earlier = apply_under(
         &mut db,
         SqlRules::EventCounts,
         vec![call("old"), own(letter)],
@@ -208,7 +208,7 @@ fn usage_of_asynchronous_invocations_includes_rows_of_earlier_releases() {
     let mut usage = |ops: Vec<SqlOp>| {
         let read = own("SELECT group_concat(bytes, ' ') AS bytes FROM _orama_call_usage");
         let ops = ops.into_iter().chain([read]).collect();
-        let SqlOutcome::Committed(done) = under(&mut db, SqlRules::CallUsage, ops) else {
+        let SqlOutcome::Committed(done) = apply_under(&mut db, SqlRules::CallUsage, ops) else {
             panic!("it was rolled back");
         };
         String::from_utf8(done.last().unwrap().rows.clone().unwrap().json).unwrap()
@@ -218,8 +218,8 @@ fn usage_of_asynchronous_invocations_includes_rows_of_earlier_releases() {
     assert_eq!(usage(vec![mark, call("new")]), r#"[{"bytes":"258 515"}]"#);
     let failed = own("UPDATE _orama_calls SET output = NULL, error = 'abc'");
     assert_eq!(usage(vec![failed]), r#"[{"bytes":"259 516"}]"#);
-    let gone = ["_orama_calls", "_orama_dead_letters"].map(|of| own(&format!("DELETE FROM {of}")));
-    assert_eq!(usage(gone.into()), r#"[{"bytes":"0 0"}]"#);
+    let deletes = ["_orama_calls", "_orama_dead_letters"].map(|table| own(&format!("DELETE FROM {table}")));
+    assert_eq!(usage(deletes.into()), r#"[{"bytes":"0 0"}]"#);
 }
 
 #[test]
@@ -230,13 +230,13 @@ fn array_rows_are_rejected_under_older_rules() {
         exec("\0PRAGMA foreign_keys = OFF"),
         exec("\0INSERT INTO t VALUES (x'00') RETURNING a, 1"),
     ];
-    let old = under(&mut db, SqlRules::CallUsage, ops.clone());
+    let old = apply_under(&mut db, SqlRules::CallUsage, ops.clone());
     let SqlOutcome::RolledBack { failed, error, .. } = old else {
-        panic!("an older replica rejects it");
+        panic!("older rules accepted array rows");
     };
     assert_eq!((failed, error.code), (0, SqlCode::InvalidArgument));
-    let SqlOutcome::Committed(done) = under(&mut db, SqlRules::ArrayRows, ops) else {
-        panic!("it is rejected");
+    let SqlOutcome::Committed(done) = apply_under(&mut db, SqlRules::ArrayRows, ops) else {
+        panic!("array rows were rejected");
     };
     let rows = done[1].rows.as_ref().unwrap();
     assert_eq!(rows.json, br#"[[{"blob":"AA=="},1]]"#);

@@ -25,35 +25,35 @@ fn a_scrub_erases_what_a_compaction_keeps() {
         let insert = format!("INSERT INTO t VALUES ('kept'), ('{MARKER}')");
         let delete = format!("DELETE FROM t WHERE a = '{MARKER}'");
         let steps = schema.into_iter().chain([&*insert, "ANALYZE", &*delete]);
-        let mut all: Vec<_> = steps.map(|sql| transaction(vec![exec(sql)])).collect();
-        all.push(transaction(vec![op(OpKind::Own, COMPACT, vec![])]));
-        let mut one = Db::new();
-        for transaction in &all {
-            one.done(transaction.ops.clone());
+        let mut entries: Vec<_> = steps.map(|sql| transaction(vec![exec(sql)])).collect();
+        entries.push(transaction(vec![op(OpKind::Own, COMPACT, vec![])]));
+        let mut db = Db::new();
+        for transaction in &entries {
+            db.done(transaction.ops.clone());
         }
-        assert!(has_marker(&one), "{schema:?}");
+        assert!(has_marker(&db), "{schema:?}");
         for next in [
             op(OpKind::Own, SCRUB, vec![]),
             exec("INSERT INTO t VALUES ('new')"),
         ] {
-            all.push(transaction(vec![next.clone()]));
-            one.done(vec![next]);
+            entries.push(transaction(vec![next.clone()]));
+            db.done(vec![next]);
         }
-        assert!(!has_marker(&one), "{schema:?}");
+        assert!(!has_marker(&db), "{schema:?}");
 
         let mut other = Db::new();
-        let items = all.iter().zip(1..).map(|(entry, at)| item(at, entry));
+        let items = entries.iter().zip(1..).map(|(entry, at)| item(at, entry));
         other.writer.apply(&items.collect::<Vec<_>>()).unwrap();
-        assert_eq!(other.writer.mark(), one.writer.mark());
+        assert_eq!(other.writer.mark(), db.writer.mark());
         assert_eq!(
-            one.json("SELECT a FROM t ORDER BY a"),
+            db.json("SELECT a FROM t ORDER BY a"),
             r#"[{"a":"kept"},{"a":"new"}]"#
         );
         if schema == search {
-            assert_eq!(one.json("SELECT rowid FROM t('kept')"), r#"[{"rowid":1}]"#);
+            assert_eq!(db.json("SELECT rowid FROM t('kept')"), r#"[{"rowid":1}]"#);
         }
         // The database, its log and the log's index.
-        assert_eq!(std::fs::read_dir(one.dir.path()).unwrap().count(), 3);
+        assert_eq!(std::fs::read_dir(db.dir.path()).unwrap().count(), 3);
     }
 }
 

@@ -80,7 +80,7 @@ fn an_open_reader_ranks_and_sees_every_write() {
 }
 
 #[test]
-fn writes_may_match_and_count_their_own_changes() {
+fn writes_can_use_match_and_report_affected_rows() {
     let mut db = database();
     let done = db.done(execs(&[
         "UPDATE own SET b = 'x' WHERE own MATCH 'red'",
@@ -140,7 +140,7 @@ fn rejected_search_statements_change_nothing() {
 }
 
 #[test]
-fn older_rules_create_no_table_but_keep_one_up_to_date() {
+fn older_rules_reject_new_search_tables_but_update_existing_indexes() {
     let mut db = database();
     let mut apply = |sql| {
         let transaction = transaction(vec![exec(sql)]);
@@ -193,7 +193,7 @@ fn inconsistent_index_is_not_file_corruption() {
 }
 
 #[test]
-fn tokens_cost_steps_and_reach_the_hash() {
+fn indexed_tokens_cost_steps_and_affect_the_hash() {
     let insert = |text: &str| {
         let mut db = database();
         let sql = "INSERT INTO erasable VALUES (?)";
@@ -235,7 +235,7 @@ fn work_within_a_step_uses_up_the_budget() {
 }
 
 #[test]
-fn a_content_view_counts_wherever_its_index_is_named() {
+fn content_view_counts_toward_the_expansion_limit() {
     let mut db = database();
     let padding = " ".repeat(20_000);
     let view = format!("CREATE VIEW \"1\" AS SELECT id, {padding} body FROM notes");

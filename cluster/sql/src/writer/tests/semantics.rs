@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn counts_rows_and_ids() {
+fn ops_report_affected_rows_and_last_insert_id() {
     let mut db = Db::new();
     let done = db.done(vec![
         exec("CREATE TABLE t(id INTEGER PRIMARY KEY, a UNIQUE)"),
@@ -111,7 +111,7 @@ fn a_query_must_not_write() {
 fn arguments_must_be_as_many_as_parameters() {
     let mut db = Db::new();
     let one = || SqlValue::Integer(1);
-    for (sql, args, says) in [
+    for (sql, args, message) in [
         (
             "SELECT ?, ?, ?",
             vec![one(), one()],
@@ -134,7 +134,7 @@ fn arguments_must_be_as_many_as_parameters() {
         ),
     ] {
         let (_, error) = db.fails(vec![op(OpKind::Query, sql, args)]);
-        assert_eq!(error, SqlError::invalid(says));
+        assert_eq!(error, SqlError::invalid(message));
     }
 }
 
@@ -180,7 +180,7 @@ fn values_round_trip() {
 }
 
 #[test]
-fn a_deferred_foreign_key_counts_for_its_own_entry() {
+fn deferred_foreign_key_violation_fails_only_its_entry() {
     let mut db = Db::new();
     db.done(vec![
         exec("CREATE TABLE p(id INTEGER PRIMARY KEY)"),
@@ -247,11 +247,11 @@ fn applied_entries_are_skipped() {
     let path = db.path();
     drop(db.writer);
     db.writer = Writer::open(&path, true).unwrap();
-    let again = db.writer.apply(&items).unwrap();
-    assert_eq!(again[0].outcome, None);
-    assert_eq!(again[1].outcome, None);
-    assert_eq!(again[1].hash, first[1].hash);
-    assert!(again[2].outcome.is_some());
+    let replayed = db.writer.apply(&items).unwrap();
+    assert_eq!(replayed[0].outcome, None);
+    assert_eq!(replayed[1].outcome, None);
+    assert_eq!(replayed[1].hash, first[1].hash);
+    assert!(replayed[2].outcome.is_some());
     assert_eq!(db.writer.mark().applied, 7);
     assert_eq!(dump(&db.path()).len(), 3);
 }
@@ -295,10 +295,10 @@ fn a_dump_can_be_applied() {
 #[test]
 fn random_column_names_are_rejected() {
     let mut db = Db::new();
-    let equal = "SELECT 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a";
-    let (failed, error) = db.fails(vec![exec(&format!("CREATE TABLE t AS {equal}"))]);
+    let duplicate_columns = "SELECT 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a";
+    let (failed, error) = db.fails(vec![exec(&format!("CREATE TABLE t AS {duplicate_columns}"))]);
     assert!(failed == 0 && error.message.contains("AS"), "{error}");
-    let (_, error) = db.fails(vec![query(&format!("SELECT * FROM ({equal})"))]);
+    let (_, error) = db.fails(vec![query(&format!("SELECT * FROM ({duplicate_columns})"))]);
     assert!(error.message.contains("AS"), "{error}");
     // A few duplicates and similar-looking names are allowed.
     db.done(vec![

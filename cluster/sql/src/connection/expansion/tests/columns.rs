@@ -73,7 +73,7 @@ fn exponential_columns_exceed_the_limit() {
     assert!(weight(&[], &nested(8)) < EXPANDED_MAX / 100);
     assert!(weight(&[], &nested(25)) > EXPANDED_MAX);
     assert!(weight(&[], &nested(DEEP)) > EXPANDED_MAX);
-    let with = |levels: usize| {
+    let cte_chain = |levels: usize| {
         let links: Vec<String> = (1..levels)
             .map(|n| format!("c{n} AS (SELECT a + a AS a FROM c{})", n - 1))
             .collect();
@@ -83,8 +83,8 @@ fn exponential_columns_exceed_the_limit() {
             levels - 1
         )
     };
-    assert!(weight(&[], &with(8)) < EXPANDED_MAX / 100);
-    assert!(weight(&[], &with(25)) > EXPANDED_MAX);
+    assert!(weight(&[], &cte_chain(8)) < EXPANDED_MAX / 100);
+    assert!(weight(&[], &cte_chain(25)) > EXPANDED_MAX);
 }
 
 const DEEP: usize = 5000;
@@ -158,7 +158,7 @@ fn report_with_subqueries_is_not_overestimated() {
         from scored s order by s.month";
     let weight = weight(&[], report);
     assert!(weight < 64 << 10, "{weight}");
-    for (inner, bomb) in [
+    for (inner, is_exponential) in [
         ("SELECT a + a AS a", true),
         ("SELECT a + a AS b ORDER BY b + b", true),
         ("SELECT a AS b WHERE (SELECT b + b)", true),
@@ -170,6 +170,6 @@ fn report_with_subqueries_is_not_overestimated() {
         let text = format!(" AS SELECT ({inner}) AS a FROM {{p}}");
         let views = chain(24, " AS SELECT a FROM t", &text);
         let weight = views.expanded("SELECT a FROM v24");
-        assert_eq!(weight > EXPANDED_MAX, bomb, "{inner}: {weight}");
+        assert_eq!(weight > EXPANDED_MAX, is_exponential, "{inner}: {weight}");
     }
 }

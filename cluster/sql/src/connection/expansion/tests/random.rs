@@ -1,6 +1,6 @@
 //! The scanner finds every view reference that SQLite finds in random statements.
 
-use super::times;
+use super::view_references;
 use crate::connection::Connection;
 
 /// The placeholder for a table name in generated statements.
@@ -137,12 +137,12 @@ fn no_name_that_sqlite_sees_is_missed() {
     let conn = Connection::writer(&db.path().join("t.db")).unwrap();
     conn.sql().execute_batch("CREATE TABLE a(x)").unwrap();
     let mut random = Random(7);
-    let mut seen = 0;
+    let mut with_reference = 0;
     for _ in 0..20_000 {
-        let shape = random.statement();
-        let view = random.below(shape.matches(TABLE).count().max(1));
+        let template = random.statement();
+        let view = random.below(template.matches(TABLE).count().max(1));
         let mut sql = String::new();
-        for (n, part) in shape.split(TABLE).enumerate() {
+        for (n, part) in template.split(TABLE).enumerate() {
             if n > 0 {
                 let names = match n - 1 == view {
                     true => ["v", "'v'", "\"V\"", "[v]", "`v`", "'V'"],
@@ -156,9 +156,9 @@ fn no_name_that_sqlite_sees_is_missed() {
         if let Err(error) = conn.sql().prepare(&sql)
             && error.to_string().contains("no such table: ")
         {
-            seen += 1;
-            assert!(times(&sql) >= 1, "{sql}");
+            with_reference += 1;
+            assert!(view_references(&sql) >= 1, "{sql}");
         }
     }
-    assert!(seen > 5_000, "{seen} name the view");
+    assert!(with_reference > 5_000, "only {with_reference} statements reference the view");
 }

@@ -31,7 +31,7 @@ fn a_users_text_is_never_taken_for_a_token_list() {
     let mut db = indexed_by_trigger();
     let insert =
         |table: &str, id: u32| format!("INSERT INTO {table}(rowid, a) VALUES ({id}, {LOOKALIKE})");
-    let of_function = orama_proto::sql::SessionState::default().prefix();
+    let session_prefix = orama_proto::sql::SessionState::default().prefix();
     db.done(execs(&[
         "CREATE VIRTUAL TABLE bare USING fts5(a, content='')",
         "CREATE VIRTUAL TABLE parts USING fts5(a, content='', tokenize=trigram)",
@@ -44,7 +44,7 @@ fn a_users_text_is_never_taken_for_a_token_list() {
         "INSERT INTO f(f) VALUES ('rebuild')".into(),
         insert("notes", 3),
         "INSERT INTO bare(rowid, a) SELECT 2, a FROM notes LIMIT 1".into(),
-        of_function + &insert("bare", 3),
+        session_prefix + &insert("bare", 3),
     ]));
     let mut copy = Db::new();
     copy.done(imported(&dump(&db.path())));
@@ -146,8 +146,8 @@ fn every_kind_of_table_is_dumped_with_its_index() {
         "ALTER TABLE f11 RENAME TO moved",
         "DROP TABLE moved",
     ]));
-    let left = "SELECT name FROM sqlite_schema WHERE name GLOB 'f11*' OR name GLOB 'moved*'";
-    assert_eq!(copy.json(left), "[]");
+    let leftovers = "SELECT name FROM sqlite_schema WHERE name GLOB 'f11*' OR name GLOB 'moved*'";
+    assert_eq!(copy.json(leftovers), "[]");
     // The original text still deletes a document that came as a token list.
     for n in [6, 7, 9, 10] {
         let delete =
