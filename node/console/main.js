@@ -34,10 +34,10 @@ async function render(signInReason) {
     app.ariaBusy = null;
     return app.querySelector("input")?.focus();
   }
-  const home = credential("key") ? ROUTES.find((one) => can(...one.needs))?.path : "cluster";
+  const home = credential("key") ? ROUTES.find((entry) => can(...entry.needs))?.path : "cluster";
   if (!path && home) return navigate(link(home), true);
 
-  const route = ROUTES.find((one) => one.path === (path || "overview"));
+  const route = ROUTES.find((entry) => entry.path === (path || "overview"));
   drawSidebar(route);
   if (!frame.isConnected) app.replaceChildren(frame);
   app.ariaBusy = "true";
@@ -70,7 +70,7 @@ async function page(route, view) {
     imported.add(route);
     return module.default(view);
   }
-  const needs = route.needs.map((one) => (one === "operator" ? "the admin token" : `an API key with the scope ${one}`));
+  const needs = route.needs.map((need) => (need === "operator" ? "the admin token" : `an API key with the scope ${need}`));
   const signIn = h("a.button", { href: link("sign-in") }, "Sign in");
   return [header(route.title), empty("You do not have access", `This page needs ${needs.join(", or ")}.`, signIn)];
 }

@@ -13,7 +13,7 @@ use crate::config::{Config, LogFormat};
 /// Lowers the level of noisy libraries; the user's filter takes precedence. openraft logs errors for unreachable peers
 /// and at shutdown, and our Raft groups log the relevant cases themselves. actix-http logs an error when a function
 /// fails in the middle of its response, which the function's log already records.
-const QUIET: &str = "openraft=off,actix_http::h1::dispatcher=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
+const LIBRARY_FILTER: &str = "openraft=off,actix_http::h1::dispatcher=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
 
 /// Drops the error that actix-server logs when a client connects just as its workers stop. This hides no crash, because
 /// a worker that dies logs a different error.
@@ -33,7 +33,7 @@ impl<S: Subscriber> Layer<S> for WithoutShutdownRace {
 
 /// Starts logging, and returns the log format. Call once.
 pub fn start(config: &Config) -> anyhow::Result<LogFormat> {
-    let filter = EnvFilter::try_new(format!("{QUIET},{}", config.settings.log)).map_err(|e| {
+    let filter = EnvFilter::try_new(format!("{LIBRARY_FILTER},{}", config.settings.log)).map_err(|e| {
         anyhow::anyhow!(
             "--log: {:?} is not a tracing filter: {e}",
             config.settings.log
@@ -69,7 +69,7 @@ pub fn start(config: &Config) -> anyhow::Result<LogFormat> {
 /// Starts logging only warnings, for offline commands such as `orama node recover`.
 pub fn start_quiet() {
     let started = tracing_subscriber::fmt()
-        .with_env_filter(EnvFilter::new(format!("warn,{QUIET}")))
+        .with_env_filter(EnvFilter::new(format!("warn,{LIBRARY_FILTER}")))
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .try_init();

@@ -38,8 +38,8 @@ pub fn run(options: Options) -> anyhow::Result<String> {
         return force_new_cluster(dir, &options.others, &options.lost_groups);
     }
     let dirs = std::iter::once(dir).chain(options.others);
-    let all: Result<Vec<DirectoryReport>, _> = dirs.map(|dir| recovery::inspect(&dir)).collect();
-    Ok(compare(&all.map_err(without_source)?)?)
+    let reports: Result<Vec<DirectoryReport>, _> = dirs.map(|dir| recovery::inspect(&dir)).collect();
+    Ok(compare(&reports.map_err(without_source)?)?)
 }
 
 fn without_source(error: recovery::RecoveryError) -> anyhow::Error {
@@ -53,10 +53,10 @@ fn finish(dir: PathBuf) -> anyhow::Result<String> {
     })
 }
 
-fn force_new_cluster(dir: PathBuf, others: &[PathBuf], lose: &[String]) -> anyhow::Result<String> {
-    let lose = lose.iter().map(|name| group(name));
-    let lose = lose.collect::<anyhow::Result<Vec<GroupId>>>()?;
-    let report = boot::runtime()?.block_on(recovery::force_new_cluster(&dir, others, &lose));
+fn force_new_cluster(dir: PathBuf, others: &[PathBuf], lost_groups: &[String]) -> anyhow::Result<String> {
+    let lost_groups = lost_groups.iter().map(|name| group(name));
+    let lost_groups = lost_groups.collect::<anyhow::Result<Vec<GroupId>>>()?;
+    let report = boot::runtime()?.block_on(recovery::force_new_cluster(&dir, others, &lost_groups));
     let report = report.map_err(without_source)?;
     let cluster = report
         .topology
@@ -84,23 +84,23 @@ fn group(name: &str) -> anyhow::Result<GroupId> {
 }
 
 /// Describes each directory, and recommends the directory to recover from.
-fn compare(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
+fn compare(reports: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
-    let best = match recovery::best(all) {
+    let best = match recovery::best(reports) {
         Ok(best) => best,
         Err(error) => return Ok(error.to_string()),
     };
-    for report in all {
-        describe(&mut text, report, all)?;
+    for report in reports {
+        describe(&mut text, report, reports)?;
     }
     let Some(best) = best else { return Ok(text) };
     let dir = best.path.display();
     let mut other_dirs = BTreeSet::new();
-    if all.len() > 1 {
+    if reports.len() > 1 {
         writeln!(text, "Start from {dir}.")?;
         for group in best.groups.iter().map(|g| g.group) {
-            let further = recovery::most_recent(all, group);
-            if let Some(report) = further.filter(|report| !is_as_recent(best, report, group)) {
+            let most_recent = recovery::most_recent(reports, group);
+            if let Some(report) = most_recent.filter(|report| !is_as_recent(best, report, group)) {
                 let other = report.path.display().to_string();
                 writeln!(
                     text,
@@ -111,28 +111,28 @@ fn compare(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
         }
     }
     let other_dirs: String = other_dirs.iter().map(|dir| format!(" {dir}")).collect();
-    let lose = recovery::missing(best, all);
-    let lose: String = lose
+    let lost_groups = recovery::missing(best, reports);
+    let data_loss_flags: String = lost_groups
         .map(|g| format!(" --accept-data-loss {}", g.group))
         .collect();
     writeln!(
         text,
         "Nothing was changed. Only if the quorum is permanently lost, back up the directories, then run:
-  orama node recover --yes --data-dir {dir}{other_dirs}{lose}"
+  orama node recover --yes --data-dir {dir}{other_dirs}{data_loss_flags}"
     )?;
     Ok(text)
 }
 
 fn is_as_recent(one: &DirectoryReport, other: &DirectoryReport, group: GroupId) -> bool {
-    let reached =
+    let progress =
         |report: &DirectoryReport| report.groups.iter().find(|g| g.group == group)?.progress;
-    reached(one) >= reached(other)
+    progress(one) >= progress(other)
 }
 
 fn describe(
     text: &mut String,
     report: &DirectoryReport,
-    all: &[DirectoryReport],
+    reports: &[DirectoryReport],
 ) -> std::fmt::Result {
     let topology = &report.topology;
     let name = topology.nodes.get(&report.node).map_or("?", |m| &m.name);
@@ -145,7 +145,7 @@ fn describe(
     )?;
     for group in &report.groups {
         let name = group.group.to_string();
-        let Some(reached) = group.progress else {
+        let Some(progress) = group.progress else {
             let state = match group.formed {
                 true => format!("NO COPY HERE{}", namespaces(group)),
                 false => "was never initialized".into(),
@@ -153,15 +153,15 @@ fn describe(
             writeln!(text, "  {name:<9} {state}")?;
             continue;
         };
-        let furthest = all.len() > 1
-            && recovery::most_recent(all, group.group)
+        let is_most_recent = reports.len() > 1
+            && recovery::most_recent(reports, group.group)
                 .is_some_and(|best| is_as_recent(report, best, group.group));
-        let mark = if furthest { ", furthest" } else { "" };
-        let at = reached.at.map_or_else(
+        let mark = if is_most_recent { ", furthest" } else { "" };
+        let at = progress.at.map_or_else(
             || "no change in its log".into(),
             |at| format!("newest change {}", Timestamp(at.secs() * 1_000_000)),
         );
-        let (index, term) = (reached.index, reached.term);
+        let (index, term) = (progress.index, progress.term);
         writeln!(
             text,
             "  {name:<9} up to entry {index} of term {term}, {at}{mark}"
@@ -180,8 +180,8 @@ fn namespaces(group: &GroupReport) -> String {
     let names: Vec<&str> = names.collect();
     match group.namespaces.len() {
         0 => ", and it holds no database of a known namespace".into(),
-        all if all > NAMESPACES_LISTED => {
-            let (names, more) = (names.join(", "), all - NAMESPACES_LISTED);
+        count if count > NAMESPACES_LISTED => {
+            let (names, more) = (names.join(", "), count - NAMESPACES_LISTED);
             format!(": the databases of {names} and {more} others")
         }
         _ => format!(": the databases of {}", names.join(", ")),

@@ -27,7 +27,7 @@ export function parseJson(text) {
 
 /** Like `JSON.stringify`, but a `bigint` becomes a number. @param {unknown} value @param {number} [indent] */
 export const toJson = (value, indent) =>
-  JSON.stringify(value, (_, one) => (typeof one === "bigint" ? JSON.rawJSON(String(one)) : one), indent);
+  JSON.stringify(value, (_, item) => (typeof item === "bigint" ? JSON.rawJSON(String(item)) : item), indent);
 
 /**
  * Fills the `{captures}` of a path, and appends the other parameters as a query.
@@ -72,12 +72,12 @@ export async function heartbeat(signal) {
 /**
  * Creates an API client. Reads are cancelled by the signal, and retried after an outage. Writes are never cancelled or
  * retried, so that they run at most once and their result is reported.
- * @param {AbortSignal} signal @param {import("./session.js").Kind} [only] @returns {Api}
+ * @param {AbortSignal} signal @param {import("./session.js").Kind} [credentialKind] @returns {Api}
  */
-export function client(signal, only) {
+export function client(signal, credentialKind) {
   /** @type {Api["send"]} */
   async function send(method, path, options = {}) {
-    const kind = only ?? (path.startsWith("/v1/admin/") ? "admin" : "key");
+    const kind = credentialKind ?? (path.startsWith("/v1/admin/") ? "admin" : "key");
     const secret = credential(kind);
     const isRead = method === "GET" || path === "/v1/rqlite/query" || path === "/v1/rqlite/history/query";
     const headers = { ...options.headers, ...(secret && { authorization: `Bearer ${secret}` }) };
@@ -116,11 +116,11 @@ export function client(signal, only) {
 
   /** @type {Api["socket"]} */
   function socket(path, params) {
-    const opened = new WebSocket(
+    const webSocket = new WebSocket(
       location.origin.replace("http", "ws") + url(path, { ...params, api_key: credential("key") }),
     );
-    signal.addEventListener("abort", () => opened.close());
-    return opened;
+    signal.addEventListener("abort", () => webSocket.close());
+    return webSocket;
   }
 
   return {

@@ -46,13 +46,13 @@ function nodes(child) {
  * @param {E} element @param {Child[]} children
  */
 export function fill(element, ...children) {
-  const stops = () => [...element.querySelectorAll("a, button, input, select, textarea, [tabindex]")];
-  const focused = stops().indexOf(/** @type {Element} */ (document.activeElement));
-  const scrolled = [...element.querySelectorAll(".scroll")].map((one) => one.scrollLeft);
+  const focusable = () => [...element.querySelectorAll("a, button, input, select, textarea, [tabindex]")];
+  const focused = focusable().indexOf(/** @type {Element} */ (document.activeElement));
+  const offsets = [...element.querySelectorAll(".scroll")].map((scroller) => scroller.scrollLeft);
   element.replaceChildren(...nodes(children));
-  /** @type {HTMLElement | undefined} */ (stops()[focused])?.focus({ preventScroll: true });
-  for (const [at, one] of element.querySelectorAll(".scroll").entries())
-    if (scrolled[at]) one.scrollLeft = scrolled[at];
+  /** @type {HTMLElement | undefined} */ (focusable()[focused])?.focus({ preventScroll: true });
+  for (const [at, scroller] of element.querySelectorAll(".scroll").entries())
+    if (offsets[at]) scroller.scrollLeft = offsets[at];
   return element;
 }
 

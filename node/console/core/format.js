@@ -2,15 +2,15 @@
 
 /** @typedef {string | number | Date} Moment */
 
-const digits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
-const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 2 });
-const short = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const roundedFormat = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const fullFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 2 });
+const compactFormat = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
 /** `12,345` @param {number | bigint} value */
-export const number = (value) => whole.format(value);
+export const number = (value) => fullFormat.format(value);
 
 /** `12.3K` @param {number} value */
-export const compact = (value) => short.format(value);
+export const compact = (value) => compactFormat.format(value);
 
 /** `1 row`, `2 rows` @param {number} count @param {string} noun */
 export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
@@ -21,7 +21,7 @@ export const percent = (fraction) => `${Number((fraction * 100).toFixed(fraction
 /** @param {number} value @param {[string, number][]} units each with its size, largest first */
 function scaled(value, units) {
   const [unit, size] = units.find(([, size]) => Math.abs(value) >= size) ?? units[units.length - 1];
-  return `${digits.format(value / size)} ${unit}`;
+  return `${roundedFormat.format(value / size)} ${unit}`;
 }
 
 /** `1.5 MiB` @param {number | bigint} count */

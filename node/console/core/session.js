@@ -19,10 +19,10 @@ export const scopes = () => stored.key?.identity.scopes ?? [];
 
 /**
  * Whether the tab has any of these permissions. The scope `admin` includes the other scopes.
- * @param {Permission[]} any
+ * @param {Permission[]} permissions
  */
-export const can = (...any) =>
-  any.some((one) => (one === "operator" ? stored.admin : scopes().includes(one) || scopes().includes("admin")));
+export const can = (...permissions) =>
+  permissions.some((need) => (need === "operator" ? stored.admin : scopes().includes(need) || scopes().includes("admin")));
 
 /** Checks an API key or the admin token with the node, and keeps it. @param {string} secret */
 export async function signIn(secret) {

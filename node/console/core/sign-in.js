@@ -10,7 +10,7 @@ export function signInPage(done, reason) {
   const secret = input("credential", { type: "password", required: true });
   const hint = "An API key opens its namespace, and the admin token opens the cluster. Both stay in this tab.";
   const submit = () => signIn(secret.value.trim()).then(done);
-  const other = credential("key") ? "the API key" : credential("admin") && "the admin token";
+  const currentCredential = credential("key") ? "the API key" : credential("admin") && "the admin token";
   return h(
     "main.sign-in",
     brand(),
@@ -19,7 +19,7 @@ export function signInPage(done, reason) {
       h("h1", "Sign in to the console"),
       reason && notice("warn", reason),
       form([field("API key or admin token", secret, hint)], "Sign in", submit),
-      other && h("a", { href: "/console/" }, `Continue with ${other}`),
+      currentCredential && h("a", { href: "/console/" }, `Continue with ${currentCredential}`),
     ),
     h("p.muted", "With ", h("code", "orama dev"), ", run ", h("code", "orama console"), " for a sign-in link."),
   );

@@ -55,7 +55,7 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
     const value = (/** @type {Series} */ { values }) => values[at] != null && h("b", unit(values[at]));
     fill(
       legend,
-      series.map((one, nth) => h("span", { class: colour(nth) }, h("bdi", one.name), value(one))),
+      series.map((item, nth) => h("span", { class: colour(nth) }, h("bdi", item.name), value(item))),
       label(at),
     );
   }
@@ -70,7 +70,7 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
     h(
       "div",
       { class: name, "aria-hidden": "true" },
-      labels.map((one) => h("span", one)),
+      labels.map((item) => h("span", item)),
     );
   const axes = [
     axis(

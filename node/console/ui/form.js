@@ -58,8 +58,8 @@ export const textarea = (name, value, attributes) =>
  * @param {Attributes} [attributes]
  */
 export function select(name, options, value, attributes) {
-  const all = Object.entries(options).map(([one, label]) =>
-    h("option", { value: one, selected: one === value }, label),
+  const all = Object.entries(options).map(([option, label]) =>
+    h("option", { value: option, selected: option === value }, label),
   );
   return h("select", { name, ...attributes }, all);
 }
@@ -104,7 +104,7 @@ export function filters(view, fields, changed) {
   const element = h("form.row.filters", { onsubmit: (/** @type {Event} */ event) => event.preventDefault() }, fields);
   for (const [name, value] of view.query) {
     const control = /** @type {HTMLInputElement | null} */ (element.querySelector(`[name="${CSS.escape(name)}"]`));
-    if (control instanceof HTMLSelectElement && ![...control.options].some((one) => one.value === value))
+    if (control instanceof HTMLSelectElement && ![...control.options].some((option) => option.value === value))
       control.add(new Option(value));
     if (control) control.value = value;
   }

@@ -84,7 +84,7 @@ export const notice = (tone, ...content) =>
     icon({ good: "check", info: "info", neutral: "info", warn: "warning", bad: "warning" }[tone]),
     h(
       "div",
-      content.map((one) => (typeof one === "string" ? text(one, 600) : one)),
+      content.map((part) => (typeof part === "string" ? text(part, 600) : part)),
     ),
   );
 

@@ -65,8 +65,8 @@ export function table(view, { label, load, columns, search, refreshMillis, ...op
 
   /** @returns {Child} */
   function local() {
-    const [wanted, sort] = [view.query.get("q")?.toLowerCase() ?? "", view.query.get("sort") ?? ""];
-    const rows = all.filter((row) => !search || search(row).toLowerCase().includes(wanted));
+    const [term, sort] = [view.query.get("q")?.toLowerCase() ?? "", view.query.get("sort") ?? ""];
+    const rows = all.filter((row) => !search || search(row).toLowerCase().includes(term));
     if (!rows.length) return all.length ? empty("Nothing matches", "Change or clear the search.") : nothing();
     const sign = sort.startsWith("-") ? -1 : 1;
     const key = columns

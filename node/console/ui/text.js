@@ -10,7 +10,7 @@ const BLOCK_PARTS = /.{1,20000}(\n|$)|.{1,20000}/gsu;
 
 /** Spells out the control characters that would reorder the surrounding text. @param {string} value */
 const visible = (value) =>
-  value.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => `\\u${one.charCodeAt(0).toString(16)}`);
+  value.replace(/[\u202a-\u202e\u2066-\u2069]/g, (char) => `\\u${char.charCodeAt(0).toString(16)}`);
 
 /**
  * Shows user text with bidirectional isolation. Beyond `max` characters it is truncated, and a button shows the rest.

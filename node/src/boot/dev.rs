@@ -40,9 +40,9 @@ pub(super) fn adjust_settings(settings: &mut Settings) {
 /// Fills in the secrets that are not configured. They are generated on the first run and reused afterwards.
 pub(super) fn fill_secrets(config: &mut Config, dir: &DataDir) -> anyhow::Result<()> {
     // Makes git ignore the directory. It may be inside a project, where `git add` would include the keys.
-    let ignored = dir.path().join(".gitignore");
-    if !ignored.exists() {
-        std::fs::write(&ignored, "*\n").with_context(|| ignored.display().to_string())?;
+    let gitignore = dir.path().join(".gitignore");
+    if !gitignore.exists() {
+        std::fs::write(&gitignore, "*\n").with_context(|| gitignore.display().to_string())?;
     }
     if config.master_key.is_none() {
         let file = dir.path().join("dev-master-key");

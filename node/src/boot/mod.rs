@@ -40,20 +40,20 @@ pub fn run_node(flags: &Flags) -> anyhow::Result<()> {
 }
 
 /// Runs a development node until it receives a stop signal.
-pub fn run_dev(flags: &Flags, watched: Option<PathBuf>) -> anyhow::Result<()> {
+pub fn run_dev(flags: &Flags, watch_dir: Option<PathBuf>) -> anyhow::Result<()> {
     let mut config = Config::for_dev(flags, &environment)?;
     dev::adjust_settings(&mut config.settings);
-    if let Some(dir) = &watched {
+    if let Some(dir) = &watch_dir {
         anyhow::ensure!(
             dir.is_dir(),
             "--watch: {} is not a directory",
             dir.display()
         );
     }
-    run(config, watched)
+    run(config, watch_dir)
 }
 
-fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
+fn run(config: Config, watch_dir: Option<PathBuf>) -> anyhow::Result<()> {
     let log_format = logging::start(&config)?;
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for (variable, similar) in unknown_variables(names) {
@@ -63,14 +63,14 @@ fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     // Control actors run on this thread. Consensus, the mesh and other tasks run on the runtime's worker threads.
     // Functions run on separate threads, which belong to the gateway or serve forwarded invocations.
     let system = actix::System::with_tokio_rt(move || runtime);
-    let ended = system.block_on(node::serve(config, watched));
-    if let Err(error) = &ended
+    let result = system.block_on(node::serve(config, watch_dir));
+    if let Err(error) = &result
         && log_format == LogFormat::Json
     {
         // The CLI prints the same message on exit, but log collectors need it with a time and a level.
         tracing::error!(error = format!("{error:#}"), "the node cannot continue");
     }
-    ended
+    result
 }
 
 /// Builds the tokio runtime, which runs everything except functions.

@@ -38,7 +38,7 @@ const LEAVE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The components of a started node.
 struct Running {
-    began: Instant,
+    started_at: Instant,
     /// Printed to stdout once the node is ready.
     announcement: String,
     /// Becomes true when the node was removed from its cluster.
@@ -73,7 +73,7 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
         }
     };
     let Running {
-        began,
+        started_at,
         announcement,
         mut removed,
         platform,
@@ -97,7 +97,7 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
         platform.deployer().warmed_up().await;
         health.set_ready();
         announce(&announcement);
-        tracing::info!(after = ?began.elapsed(), "ready");
+        tracing::info!(after = ?started_at.elapsed(), "ready");
         if let Some(watch) = development.as_ref().and_then(|dev| dev.watch.as_ref()) {
             watch.run().await;
         }
@@ -107,8 +107,8 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
         never = becomes_ready => match never {},
         signal = signals.next() => Reason::Signal(signal),
         () = until_true(&mut removed) => Reason::Removed,
-        ended = &mut server => {
-            let problem = match ended {
+        result = &mut server => {
+            let problem = match result {
                 Ok(Ok(())) => "it exited unexpectedly".to_owned(),
                 Ok(Err(error)) => error.to_string(),
                 Err(error) => error.to_string(),
@@ -170,8 +170,8 @@ async fn hand_over(
         tokio::time::sleep(drain_delay).await;
         loop {
             let deadline = Instant::now() + LEAVE_TIMEOUT;
-            let left = cluster.leave(&RequestId::random(), &node, deadline).await;
-            if let Err(error) = left {
+            let result = cluster.leave(&RequestId::random(), &node, deadline).await;
+            if let Err(error) = result {
                 tracing::info!(%error, "this node will leave the cluster later");
             }
             tokio::time::sleep(LEAVE_RETRY_DELAY).await;
@@ -226,7 +226,7 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
 }
 
 async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<Running> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let health = Health::starting();
     let registry = Registry::new();
     if config.settings.statefulset.is_some() {
@@ -258,8 +258,8 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         .map_err(without_source)?;
     health.set_waiting("it is opening its storage");
     let topology = cluster.topology();
-    let known = [topology.hashed_groups(), topology.data_groups];
-    if config.has_data_groups && !known.contains(&config.settings.data_groups) {
+    let group_counts = [topology.hashed_groups(), topology.data_groups];
+    if config.has_data_groups && !group_counts.contains(&config.settings.data_groups) {
         tracing::warn!(
             setting = config.settings.data_groups,
             cluster = topology.data_groups,
@@ -354,8 +354,8 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     let console = gateway
         .console
         .map(|addr| format!("console on http://{addr}\n"));
-    let rest = console.unwrap_or_default() + greeting;
-    let announcement = announcement(gateway.addr, metrics.addr, mesh.as_deref(), &rest);
+    let extra_lines = console.unwrap_or_default() + greeting;
+    let announcement = announcement(gateway.addr, metrics.addr, mesh.as_deref(), &extra_lines);
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         node = %node_id,
@@ -371,7 +371,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         "the node has started"
     );
     Ok(Running {
-        began,
+        started_at,
         announcement,
         removed,
         platform,
@@ -401,12 +401,12 @@ fn announcement(
     http: SocketAddr,
     metrics: SocketAddr,
     mesh: Option<&[String]>,
-    rest: &str,
+    extra_lines: &str,
 ) -> String {
     let mesh = mesh
         .map(|addresses| format!("mesh on {}\n", addresses.join(" ")))
         .unwrap_or_default();
-    format!("listening on http://{http}\nmetrics on http://{metrics}\n{mesh}{rest}")
+    format!("listening on http://{http}\nmetrics on http://{metrics}\n{mesh}{extra_lines}")
 }
 
 #[cfg(test)]
@@ -435,12 +435,12 @@ mod tests {
 
     #[tokio::test]
     async fn dropped_sender_does_not_count_as_removal() {
-        let (set, mut flag) = watch::channel(false);
-        set.send_replace(true);
+        let (sender, mut flag) = watch::channel(false);
+        sender.send_replace(true);
         until_true(&mut flag).await;
-        let (set, mut flag) = watch::channel(false);
-        drop(set);
-        let waited = tokio::time::timeout(Duration::from_millis(20), until_true(&mut flag));
-        assert!(waited.await.is_err());
+        let (sender, mut flag) = watch::channel(false);
+        drop(sender);
+        let wait = tokio::time::timeout(Duration::from_millis(20), until_true(&mut flag));
+        assert!(wait.await.is_err());
     }
 }

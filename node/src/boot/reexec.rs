@@ -10,26 +10,26 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-const SWITCH: &str = "RUST_LIB_BACKTRACE";
+const BACKTRACE_VARIABLE: &str = "RUST_LIB_BACKTRACE";
 
 /// Starts the binary again with the switch set, if it runs a node that would otherwise capture backtraces.
 pub fn without_library_backtraces() {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let is_enabled = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
-    if !is_enabled || std::env::var_os(SWITCH).is_some() || !is_node(&arguments) {
+    if !is_enabled || std::env::var_os(BACKTRACE_VARIABLE).is_some() || !is_node(&arguments) {
         return;
     }
-    let Ok(program) = std::env::current_exe() else {
+    let Ok(binary) = std::env::current_exe() else {
         return;
     };
-    let mut command = Command::new(program);
+    let mut command = Command::new(binary);
     if let Some(name) = arguments.first() {
         command.arg0(name);
     }
     // `exec` returns only on failure. The process then continues with backtraces enabled.
     let error = command
         .args(arguments.iter().skip(1))
-        .env(SWITCH, "0")
+        .env(BACKTRACE_VARIABLE, "0")
         .exec();
     tracing::warn!(%error, "library backtraces stay on");
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// Directories with build output.
-const SKIPPED: [&str; 3] = ["target", "node_modules", "__pycache__"];
+const SKIPPED_DIRS: [&str; 3] = ["target", "node_modules", "__pycache__"];
 /// The suffixes of log files and editor backups.
 const SKIPPED_SUFFIXES: [&str; 2] = [".log", "~"];
 /// The maximum number of files that are watched.
@@ -23,15 +23,15 @@ pub(super) struct SourceFiles(BTreeMap<PathBuf, File>);
 #[derive(Debug, Clone, Copy)]
 struct File {
     /// The time of its last change, and its length.
-    written: (Option<SystemTime>, u64),
+    mtime_and_size: (Option<SystemTime>, u64),
     /// A hash of its content, since a build may rewrite a file without changing it.
-    content: Option<u64>,
+    content_hash: Option<u64>,
 }
 
 impl SourceFiles {
     /// Scans the directory again. Only files that were modified since `self` are read.
     pub(super) fn rescan(&self, dir: &Path) -> Self {
-        let mut now = Self::default();
+        let mut current = Self::default();
         let mut dirs = vec![dir.to_owned()];
         while let Some(dir) = dirs.pop() {
             // A file that disappears during the scan is simply reported as deleted.
@@ -39,8 +39,8 @@ impl SourceFiles {
                 let (path, name) = (entry.path(), entry.file_name());
                 let name = name.to_string_lossy();
                 if name.starts_with('.')
-                    || SKIPPED.contains(&&*name)
-                    || SKIPPED_SUFFIXES.iter().any(|end| name.ends_with(end))
+                    || SKIPPED_DIRS.contains(&&*name)
+                    || SKIPPED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
                 {
                     continue;
                 }
@@ -51,29 +51,29 @@ impl SourceFiles {
                         dirs.push(path);
                     }
                 } else if let Some(file) = self.file(&path) {
-                    now.0.insert(path, file);
+                    current.0.insert(path, file);
                 }
-                if now.is_full() {
-                    return now;
+                if current.is_full() {
+                    return current;
                 }
             }
         }
-        now
+        current
     }
 
     fn file(&self, path: &Path) -> Option<File> {
         let stat = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-        let written = (stat.modified().ok(), stat.len());
-        if let Some(known) = self.0.get(path).filter(|known| known.written == written) {
-            return Some(*known);
+        let mtime_and_size = (stat.modified().ok(), stat.len());
+        if let Some(previous) = self.0.get(path).filter(|previous| previous.mtime_and_size == mtime_and_size) {
+            return Some(*previous);
         }
         let bytes = (stat.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
-        let content = bytes.flatten().map(|bytes| {
+        let content_hash = bytes.flatten().map(|bytes| {
             let mut hasher = DefaultHasher::new();
             hasher.write(&bytes);
             hasher.finish()
         });
-        Some(File { written, content })
+        Some(File { mtime_and_size, content_hash })
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -86,7 +86,7 @@ impl SourceFiles {
         before: &'a Self,
     ) -> impl Iterator<Item = &'a PathBuf> {
         let is_same = |a: &File, b: &File| {
-            a.written == b.written || (a.content.is_some() && a.content == b.content)
+            a.mtime_and_size == b.mtime_and_size || (a.content_hash.is_some() && a.content_hash == b.content_hash)
         };
         let differs = move |(path, file): &(&PathBuf, &File)| {
             before.0.get(*path).is_none_or(|old| !is_same(old, file))
@@ -128,8 +128,8 @@ mod tests {
         ] {
             write(name, "1");
         }
-        let now = before.rescan(dir.path());
-        let changed = now
+        let current = before.rescan(dir.path());
+        let changed = current
             .changed_since(&before)
             .map(|path| path.file_name().unwrap());
         assert_eq!(

@@ -13,7 +13,7 @@ use serde::Deserialize;
 /// The variable with the address of the API server, which every pod has.
 pub(super) const API_HOST: &str = "KUBERNETES_SERVICE_HOST";
 /// Where Kubernetes puts the credentials of a pod.
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// How long the API server may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -80,7 +80,7 @@ pub(super) async fn is_scaled_down(statefulset: &str, pod: &str) -> bool {
         return false;
     };
     match read(statefulset).await {
-        Ok(found) => found.excludes(ordinal),
+        Ok(set) => set.excludes(ordinal),
         Err(error) => {
             tracing::warn!(%error, statefulset, "the StatefulSet cannot be read, so this node keeps its data");
             false
@@ -91,7 +91,7 @@ pub(super) async fn is_scaled_down(statefulset: &str, pod: &str) -> bool {
 /// Whether this is the only pod of its StatefulSet. Returns false if that cannot be determined.
 pub(super) async fn is_only_pod(statefulset: &str, pod: &str) -> bool {
     match read(statefulset).await {
-        Ok(found) => ordinal(statefulset, pod).is_some_and(|ordinal| found.has_only(ordinal)),
+        Ok(set) => ordinal(statefulset, pod).is_some_and(|ordinal| set.has_only(ordinal)),
         Err(error) => {
             tracing::info!(%error, statefulset, "the StatefulSet cannot be read, so this node looks for peers");
             false
@@ -100,7 +100,7 @@ pub(super) async fn is_only_pod(statefulset: &str, pod: &str) -> bool {
 }
 
 async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
-    let file = |name: &str| std::fs::read(Path::new(ACCOUNT).join(name));
+    let file = |name: &str| std::fs::read(Path::new(SERVICE_ACCOUNT_DIR).join(name));
     let (host, port) = (
         std::env::var(API_HOST)?,
         std::env::var("KUBERNETES_SERVICE_PORT")?,
@@ -153,14 +153,14 @@ mod tests {
         };
         assert!(is_removed(r#"{"metadata":{},"spec":{"replicas":2}}"#));
         assert!(is_removed(r#"{"metadata":{},"spec":{"replicas":1}}"#));
-        for stays in [
+        for json in [
             r#"{"metadata":{},"spec":{"replicas":3}}"#,
             r#"{"metadata":{},"spec":{"replicas":0}}"#,
             r#"{"metadata":{},"spec":{}}"#,
             r#"{"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"},"spec":{"replicas":1}}"#,
             r#"{"metadata":{},"spec":{"replicas":2,"ordinals":{"start":1}}}"#,
         ] {
-            assert!(!is_removed(stays), "{stays}");
+            assert!(!is_removed(json), "{json}");
         }
         assert_eq!(ordinal("orama", "orama-workers-2"), None);
         assert_eq!(ordinal("orama", "orama"), None);

@@ -13,12 +13,12 @@ use crate::config::{Secret, read_secret_file};
 /// Reads the secret, or generates and stores it.
 pub(super) fn find_or_create(
     file: &Path,
-    make: impl FnOnce() -> anyhow::Result<Zeroizing<String>>,
+    generate: impl FnOnce() -> anyhow::Result<Zeroizing<String>>,
 ) -> anyhow::Result<Secret> {
     if let Some(found) = find(file)? {
         return Ok(found);
     }
-    let secret = Secret::new(make()?);
+    let secret = Secret::new(generate()?);
     store(file, &secret)?;
     Ok(secret)
 }
@@ -41,14 +41,14 @@ pub(super) fn store(file: &Path, secret: &Secret) -> anyhow::Result<()> {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let mut open = OpenOptions::new()
+        let mut writer = OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(&temporary)?;
-        open.write_all(secret.expose().as_bytes())?;
-        open.write_all(b"\n")?;
-        open.sync_all()?;
+        writer.write_all(secret.expose().as_bytes())?;
+        writer.write_all(b"\n")?;
+        writer.sync_all()?;
         std::fs::rename(&temporary, file)?;
         match file.parent() {
             Some(parent) => std::fs::File::open(parent)?.sync_all(),
@@ -68,9 +68,9 @@ mod tests {
     fn secret_is_generated_once_with_owner_only_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("dev-api-key");
-        let make = |text: &'static str| move || Ok(Zeroizing::new(text.to_owned()));
-        let first = find_or_create(&file, make("one")).unwrap();
-        let again = find_or_create(&file, make("two")).unwrap();
+        let generate = |text: &'static str| move || Ok(Zeroizing::new(text.to_owned()));
+        let first = find_or_create(&file, generate("one")).unwrap();
+        let again = find_or_create(&file, generate("two")).unwrap();
         assert_eq!(
             (first.expose().as_str(), again.expose().as_str()),
             ("one", "one")

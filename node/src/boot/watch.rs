@@ -80,12 +80,12 @@ impl Watch {
             };
             self.reload.report(failure);
             // Files that were saved during the deploy count as changes, except the modules that it built.
-            let built = self.scan(&files).await;
-            let mut changed = built
+            let after_deploy = self.scan(&files).await;
+            let mut changed = after_deploy
                 .changed_since(&files)
-                .find(|path| path.extension().is_none_or(|end| end != "wasm"))
+                .find(|path| path.extension().is_none_or(|extension| extension != "wasm"))
                 .cloned();
-            files = built;
+            files = after_deploy;
             print_line(&format!(
                 "{state}. Watching {} for changes.",
                 self.dir.display()
@@ -93,22 +93,22 @@ impl Watch {
             // Editors write in several steps, so the deploy waits for a scan that finds no further change.
             let changed = loop {
                 tokio::time::sleep(SCAN_INTERVAL).await;
-                let now = self.scan(&files).await;
-                let newly = now.changed_since(&files).next().cloned();
-                files = now;
-                if let (None, Some(path)) = (&newly, changed) {
+                let current = self.scan(&files).await;
+                let new_change = current.changed_since(&files).next().cloned();
+                files = current;
+                if let (None, Some(path)) = (&new_change, changed) {
                     break path;
                 }
-                changed = newly;
+                changed = new_change;
             };
             print_line(&format!("\n{} has changed.", changed.display()));
         }
     }
 
     async fn scan(&self, before: &Arc<SourceFiles>) -> Arc<SourceFiles> {
-        let (known, dir) = (Arc::clone(before), self.dir.clone());
-        let now = tokio::task::spawn_blocking(move || known.rescan(&dir)).await;
-        now.map_or_else(|_| Arc::clone(before), Arc::new)
+        let (previous, dir) = (Arc::clone(before), self.dir.clone());
+        let current = tokio::task::spawn_blocking(move || previous.rescan(&dir)).await;
+        current.map_or_else(|_| Arc::clone(before), Arc::new)
     }
 
     /// Runs `orama deploy`. Returns its output if it failed.

@@ -21,12 +21,12 @@ const LIST_MAX: usize = 16;
 pub(super) fn links(
     layers: &Layers<'_>,
     environment: Environment<'_>,
-    expect: u32,
+    expected_nodes: u32,
 ) -> Result<Option<LinkOptions>, ConfigError> {
     let secret = secrets::find(layers, environment, CLUSTER_SECRET, "cluster_secret_file")?;
     let join = seeds(layers)?;
     if let Some(found) = layers.find("bootstrap_expect")
-        && expect == 0
+        && expected_nodes == 0
         && join.is_empty()
     {
         return Err(
@@ -41,11 +41,11 @@ pub(super) fn links(
     }
     let advertise = addresses(layers, "mesh_advertise", true)?.unwrap_or_default();
     let Some(secret) = secret else {
-        let unusable = ["join", "bootstrap_expect", "mesh_listen", "mesh_advertise"]
+        let mesh_setting = ["join", "bootstrap_expect", "mesh_listen", "mesh_advertise"]
             .into_iter()
-            .filter(|name| *name != "bootstrap_expect" || expect > 1)
+            .filter(|name| *name != "bootstrap_expect" || expected_nodes > 1)
             .find_map(|name| layers.find(name));
-        return match unusable {
+        return match mesh_setting {
             Some(found) => Err(ConfigError::NeedsClusterSecret {
                 origin: found.origin,
             }),
@@ -61,7 +61,7 @@ pub(super) fn links(
         advertise,
         secrets,
         join,
-        bootstrap_expect: expect,
+        bootstrap_expect: expected_nodes,
     }))
 }
 
@@ -121,14 +121,14 @@ fn seeds(layers: &Layers<'_>) -> Result<Vec<Seed>, ConfigError> {
 fn addresses(
     layers: &Layers<'_>,
     name: &str,
-    names_allowed: bool,
+    is_advertised: bool,
 ) -> Result<Option<Vec<String>>, ConfigError> {
     let Some((found, values)) = list(layers, name)? else {
         return Ok(None);
     };
-    match values.iter().find(|v| !is_address(v, names_allowed)) {
+    match values.iter().find(|v| !is_address(v, is_advertised)) {
         None => Ok(Some(values)),
-        Some(_) if names_allowed => Err(found.invalid(
+        Some(_) if is_advertised => Err(found.invalid(
             "must be multiaddresses that peers can reach, such as /ip4/10.0.0.1/tcp/4001 or /dns4/node-1/tcp/4001",
         )),
         Some(_) => Err(found.invalid("must be multiaddresses such as /ip4/0.0.0.0/tcp/4001")),
@@ -137,7 +137,7 @@ fn addresses(
 
 /// Whether a text is `/ip4|ip6|dns…/HOST/tcp/PORT`. An advertised address may use a DNS name, but not a wildcard
 /// address or port 0.
-fn is_address(text: &str, advertised: bool) -> bool {
+fn is_address(text: &str, is_advertised: bool) -> bool {
     let parts: Vec<&str> = text.split('/').collect();
     let ["", kind, host, "tcp", port] = parts[..] else {
         return false;
@@ -145,12 +145,12 @@ fn is_address(text: &str, advertised: bool) -> bool {
     let is_valid_host = match kind {
         "ip4" => host
             .parse()
-            .is_ok_and(|ip: Ipv4Addr| !advertised || !ip.is_unspecified()),
+            .is_ok_and(|ip: Ipv4Addr| !is_advertised || !ip.is_unspecified()),
         "ip6" => host
             .parse()
-            .is_ok_and(|ip: Ipv6Addr| !advertised || !ip.is_unspecified()),
-        "dns" | "dns4" | "dns6" => advertised && !host.is_empty(),
+            .is_ok_and(|ip: Ipv6Addr| !is_advertised || !ip.is_unspecified()),
+        "dns" | "dns4" | "dns6" => is_advertised && !host.is_empty(),
         _ => false,
     };
-    is_valid_host && port.parse().is_ok_and(|port: u16| !advertised || port != 0)
+    is_valid_host && port.parse().is_ok_and(|port: u16| !is_advertised || port != 0)
 }

@@ -26,10 +26,10 @@ pub(super) struct FoundValue {
 impl FoundValue {
     /// The error for an invalid value.
     pub(super) fn invalid(&self, rule: &str) -> ConfigError {
-        let shown: String = self.text.chars().take(80).collect();
+        let excerpt: String = self.text.chars().take(80).collect();
         ConfigError::Value {
             origin: self.origin.clone(),
-            problem: format!("{rule} (got {shown:?})"),
+            problem: format!("{rule} (got {excerpt:?})"),
         }
     }
 }
@@ -145,8 +145,8 @@ fn parse(text: &str, file: &str) -> Result<BTreeMap<String, String>, ConfigError
     let mut settings = BTreeMap::new();
     for (key, value) in yaml::read_mapping(text).map_err(problem)? {
         let Some(setting) = Setting::find(&key) else {
-            let hint = ["master_key", "admin_token", "cluster_secret"].contains(&key.as_str());
-            if hint {
+            let is_secret = ["master_key", "admin_token", "cluster_secret"].contains(&key.as_str());
+            if is_secret {
                 return Err(problem(format!(
                     "'{key}' may not be written here; use {key}_file or the environment"
                 )));

@@ -10,12 +10,12 @@ use super::resources;
 
 /// The memory of an idle node, and a reserve for the kernel.
 const NODE_BYTES: u64 = 160 * MIB as u64;
-/// The node also gets `total / NODE_PART`, for database connections, machine code and buffers.
-const NODE_PART: u64 = 16;
-/// The budget is at least `total / BUDGET_PART`, regardless of the settings.
-const BUDGET_PART: u64 = 8;
+/// The node also gets `total / NODE_DIVISOR`, for database connections, machine code and buffers.
+const NODE_DIVISOR: u64 = 16;
+/// The budget is at least `total / MIN_BUDGET_DIVISOR`, regardless of the settings.
+const MIN_BUDGET_DIVISOR: u64 = 8;
 /// The assumed total if the machine does not report its memory.
-const USABLE_IF_UNKNOWN: u64 = 4 << 30;
+const FALLBACK_TOTAL_BYTES: u64 = 4 << 30;
 
 /// The bytes for each purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,15 +29,15 @@ pub struct MemoryLayout {
 
 pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
     let total = settings.memory_limit.or_else(resources::memory);
-    let total = total.unwrap_or(USABLE_IF_UNKNOWN);
+    let total = total.unwrap_or(FALLBACK_TOTAL_BYTES);
     let cache = match is_cache_set {
         true => settings.cache_memory,
         false => settings.cache_memory.min(total / 8),
     };
-    let rest = total.saturating_sub(NODE_BYTES + total / NODE_PART + cache);
+    let rest = total.saturating_sub(NODE_BYTES + total / NODE_DIVISOR + cache);
     let warm = settings.warm_memory.unwrap_or(rest / 4);
     MemoryLayout {
-        budget: rest.saturating_sub(warm).max(total / BUDGET_PART),
+        budget: rest.saturating_sub(warm).max(total / MIN_BUDGET_DIVISOR),
         warm,
         cache,
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
-const GROUPS: &str = "/sys/fs/cgroup";
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
 /// Reads a file; a parameter so that tests need no cgroups.
 type Read<'a> = &'a dyn Fn(&Path) -> Option<String>;
@@ -16,8 +16,8 @@ fn read(file: &Path) -> Option<String> {
 /// The usable memory in bytes; `None` if it cannot be determined.
 pub(super) fn memory() -> Option<u64> {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    [memory_limit(&cgroups, &read), machine_total(&machine)]
+    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    [memory_limit(&cgroups, &read), machine_total(&meminfo)]
         .into_iter()
         .flatten()
         .min()
@@ -27,9 +27,9 @@ pub(super) fn memory() -> Option<u64> {
 pub(super) fn cpu_cores() -> f64 {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     // `available_parallelism` respects the quota but rounds it to whole cores, so the exact quota is read too.
-    let whole = std::thread::available_parallelism().map_or(1, usize::from) as f64;
+    let whole_cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
     let quota = cpu_quota(&cgroups, &read);
-    quota.filter(|quota| *quota < whole + 1.0).unwrap_or(whole)
+    quota.filter(|quota| *quota < whole_cores + 1.0).unwrap_or(whole_cores)
 }
 
 fn memory_limit(cgroups: &str, read: Read<'_>) -> Option<u64> {
@@ -62,22 +62,22 @@ fn cpu_quota(cgroups: &str, read: Read<'_>) -> Option<f64> {
 /// (`7:memory:/path`). The root is always included, because a container often has its cgroup mounted there regardless
 /// of the path.
 fn groups(cgroups: &str, controller: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
+    let mut dirs = Vec::new();
     for line in cgroups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let root = match fields.next() {
-            Some("") => Path::new(GROUPS).to_owned(),
+            Some("") => Path::new(CGROUP_ROOT).to_owned(),
             Some(names) if names.split(',').any(|name| name == controller) => {
-                Path::new(GROUPS).join(controller)
+                Path::new(CGROUP_ROOT).join(controller)
             }
             _ => continue,
         };
         let group = root.join(fields.next().unwrap_or_default().trim_start_matches('/'));
-        let above = group.ancestors();
-        let within = above.take_while(|group| group.starts_with(&root));
-        found.extend(within.map(Path::to_owned));
+        let ancestors = group.ancestors();
+        let under_root = ancestors.take_while(|group| group.starts_with(&root));
+        dirs.extend(under_root.map(Path::to_owned));
     }
-    found
+    dirs
 }
 
 /// Reads a line such as `MemTotal:       16384 kB`.

@@ -44,10 +44,10 @@ impl fmt::Debug for Secret {
 /// # Errors
 /// When it cannot be read, is too large, not text or empty.
 pub fn read_secret_file(file: &Path) -> Result<Secret, String> {
-    let open = std::fs::File::open(file).map_err(|e| e.to_string())?;
+    let reader = std::fs::File::open(file).map_err(|e| e.to_string())?;
     // Allocated at full size, because reallocating would leave copies of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_MAX_BYTES as usize + 1));
-    open.take(FILE_MAX_BYTES + 1)
+    reader.take(FILE_MAX_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|e| e.to_string())?;
     if bytes.len() as u64 > FILE_MAX_BYTES {
@@ -68,14 +68,14 @@ pub fn read_secret_file(file: &Path) -> Result<Secret, String> {
 /// # Errors
 /// The broken rule, without the token.
 pub fn check_admin_tokens(tokens: &Secret) -> Result<(), &'static str> {
-    let all = || tokens.expose().split_whitespace();
-    if all().count() > ADMIN_TOKENS_MAX {
+    let each_token = || tokens.expose().split_whitespace();
+    if each_token().count() > ADMIN_TOKENS_MAX {
         return Err("it may hold at most 4 tokens");
     }
-    if all().any(|token| !(ADMIN_TOKEN_MIN..=4096).contains(&token.len())) {
+    if each_token().any(|token| !(ADMIN_TOKEN_MIN..=4096).contains(&token.len())) {
         return Err("each token must have 16 to 4096 characters");
     }
-    if !all().all(|token| token.bytes().all(|b| b.is_ascii_graphic())) {
+    if !each_token().all(|token| token.bytes().all(|b| b.is_ascii_graphic())) {
         return Err("it must hold only visible ASCII characters, and spaces between two tokens");
     }
     Ok(())
@@ -88,12 +88,12 @@ pub(super) fn find(
     variable: &'static str,
     file_setting: &str,
 ) -> Result<Option<Secret>, ConfigError> {
-    let direct = environment(variable)
+    let from_variable = environment(variable)
         .map(Zeroizing::new)
         .map(|text| Zeroizing::new(text.trim().to_owned()))
         .filter(|text| !text.is_empty());
     let file = layers.find(file_setting);
-    match (direct, file) {
+    match (from_variable, file) {
         (Some(_), Some(_)) => Err(ConfigError::SecretTwice { variable }),
         (Some(text), None) => Ok(Some(Secret::new(text))),
         (None, None) => Ok(None),

@@ -6,7 +6,7 @@ use orama_proto::node_settings::{SETTINGS, variable};
 
 const PREFIX: &str = "ORAMA_";
 /// The other variables that the binary reads, as a node or as the CLI.
-const OTHERS: &[&str] = &[
+const OTHER_VARIABLES: &[&str] = &[
     "config",
     "master_key",
     "admin_token",
@@ -26,7 +26,7 @@ const OTHERS: &[&str] = &[
 /// Returns the unknown variables among `names`, each with the most similar known variable.
 pub fn unknown_variables(names: impl Iterator<Item = String>) -> Vec<(String, Option<String>)> {
     let settings = SETTINGS.iter().map(|setting| setting.name);
-    let known: Vec<_> = settings.chain(OTHERS.iter().copied()).collect();
+    let known: Vec<_> = settings.chain(OTHER_VARIABLES.iter().copied()).collect();
     names
         .filter_map(|name| {
             let setting = name.strip_prefix(PREFIX)?.to_lowercase();

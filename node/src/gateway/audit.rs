@@ -89,10 +89,10 @@ mod tests {
         for route in ROUTES.iter() {
             let (audit, pattern) = (route.audit, route.pattern);
             let name = format!("{} {pattern}", route.method);
-            let reads = route.method == Method::GET || reads_with_a_body.contains(&pattern);
-            assert!(reads || audit.description().is_some(), "{name}");
-            let exports = pattern.starts_with("/v1/admin/backup") || pattern.ends_with("/export");
-            assert!(!exports || audit.action().is_some(), "{name}");
+            let is_read = route.method == Method::GET || reads_with_a_body.contains(&pattern);
+            assert!(is_read || audit.description().is_some(), "{name}");
+            let is_export = pattern.starts_with("/v1/admin/backup") || pattern.ends_with("/export");
+            assert!(!is_export || audit.action().is_some(), "{name}");
             // Audited routes must require a key, or anonymous callers and end users could fill the log.
             let needs_key = matches!(route.policy, Policy::Owner | Policy::Key(_) | Policy::Admin);
             assert!(needs_key || audit.action().is_none(), "{name}");

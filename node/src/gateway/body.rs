@@ -179,28 +179,28 @@ impl<'a> Reader<'a> {
         let Some(second) = body.next().await.transpose()? else {
             return Ok(first);
         };
-        let mut all = BytesMut::new();
-        self.append(&mut all, &first).await?;
-        self.append(&mut all, &second).await?;
+        let mut buffer = BytesMut::new();
+        self.append(&mut buffer, &first).await?;
+        self.append(&mut buffer, &second).await?;
         while let Some(chunk) = body.next().await.transpose()? {
-            self.append(&mut all, &chunk).await?;
+            self.append(&mut buffer, &chunk).await?;
         }
-        Ok(all.freeze())
+        Ok(buffer.freeze())
     }
 
-    async fn append(&mut self, all: &mut BytesMut, chunk: &[u8]) -> Result<(), ReadError> {
-        let length = all.len() + chunk.len();
+    async fn append(&mut self, buffer: &mut BytesMut, chunk: &[u8]) -> Result<(), ReadError> {
+        let length = buffer.len() + chunk.len();
         if length > self.limit {
             return Err(ReadError::TooLarge);
         }
-        if length > all.capacity() {
+        if length > buffer.capacity() {
             // The capacity doubles, so that a body of unknown length is not copied for each chunk.
             let new_capacity = self.content_length.unwrap_or(2 * length);
             let new_capacity = new_capacity.clamp(length, self.limit);
             self.reserve_memory(new_capacity).await?;
-            all.reserve(new_capacity - all.len());
+            buffer.reserve(new_capacity - buffer.len());
         }
-        all.extend_from_slice(chunk);
+        buffer.extend_from_slice(chunk);
         Ok(())
     }
 
@@ -221,17 +221,17 @@ pub(crate) async fn drain<S>(body: &mut S)
 where
     S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
 {
-    let rest = async {
-        let mut seen = 0;
+    let discard = async {
+        let mut drained_bytes = 0;
         while let Ok(Some(Ok(chunk))) = timeout(DRAIN_IDLE_TIMEOUT, body.next()).await {
-            seen += chunk.len();
-            if seen > DRAIN_MAX_BYTES {
+            drained_bytes += chunk.len();
+            if drained_bytes > DRAIN_MAX_BYTES {
                 break;
             }
         }
     };
     // The response is sent even if draining timed out.
-    let _ = timeout(DRAIN_TIMEOUT, rest).await;
+    let _ = timeout(DRAIN_TIMEOUT, discard).await;
 }
 
 /// The error of a body over its limit.
@@ -382,8 +382,8 @@ mod tests {
                 .await
                 .unwrap();
             assert_eq!(bytes.len(), 30 * KIB);
-            let held = share.unwrap().bytes();
-            assert!((30 * KIB..=40 * KIB).contains(&held), "{held}");
+            let reserved_bytes = share.unwrap().bytes();
+            assert!((30 * KIB..=40 * KIB).contains(&reserved_bytes), "{reserved_bytes}");
         }
         let (_, share) = read(None, &[KIB; 3], 40 * KIB).await.unwrap();
         assert!(share.is_none(), "small bodies are not counted");

@@ -109,10 +109,10 @@ fn claims_https(request: &HttpRequest) -> bool {
 /// Parses an entry of `X-Forwarded-For`. Some proxies add a port or brackets.
 fn parse_hop(entry: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(entry.trim_ascii()).ok()?;
-    let bare = text
+    let unbracketed = text
         .strip_prefix('[')
         .and_then(|text| text.strip_suffix(']'));
-    let address = bare.unwrap_or(text).parse::<IpAddr>();
+    let address = unbracketed.unwrap_or(text).parse::<IpAddr>();
     let address = address.or_else(|_| text.parse::<SocketAddr>().map(|socket| socket.ip()));
     Some(address.ok()?.to_canonical())
 }

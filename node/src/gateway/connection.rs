@@ -101,10 +101,10 @@ impl ActiveRequest {
 
 /// Whether WebSocket bytes end with a close frame, which is always the last frame. Client frames are masked.
 fn ends_with_close_frame(bytes: &[u8], masked: bool) -> bool {
-    let (mask_bit, mask) = if masked { (0x80, 4) } else { (0, 0) };
-    (0..=125).any(|data| {
-        let begin = bytes.len().checked_sub(2 + mask + usize::from(data));
-        begin.is_some_and(|begin| bytes[begin..].starts_with(&[0x88, mask_bit | data]))
+    let (mask_bit, mask_len) = if masked { (0x80, 4) } else { (0, 0) };
+    (0..=125).any(|payload_len| {
+        let start = bytes.len().checked_sub(2 + mask_len + usize::from(payload_len));
+        start.is_some_and(|start| bytes[start..].starts_with(&[0x88, mask_bit | payload_len]))
     })
 }
 
@@ -205,22 +205,22 @@ impl StallTimer {
         }
     }
 
-    /// Whether the counter, whose current value is `now`, has not changed for at least the timeout. Otherwise this
+    /// Whether the counter `value` has not changed for at least the timeout. Otherwise this
     /// schedules a wake-up for the next check.
-    fn is_stalled(&mut self, cx: &mut Context<'_>, now: u64) -> bool {
+    fn is_stalled(&mut self, cx: &mut Context<'_>, value: u64) -> bool {
         let limit = self.limit;
         let timer = match &mut self.timer {
             Some(timer) => timer,
             none => {
-                self.last_value = now;
+                self.last_value = value;
                 none.insert(Box::pin(sleep(limit)))
             }
         };
         while timer.as_mut().poll(cx).is_ready() {
-            if self.last_value == now {
+            if self.last_value == value {
                 return true;
             }
-            self.last_value = now;
+            self.last_value = value;
             timer.as_mut().reset(Instant::now() + limit);
         }
         false
@@ -254,19 +254,19 @@ mod tests {
             let (mut client, socket) = duplex(64);
             let mut connection = Connection::with_timeout(socket, TIMEOUT);
             let request = begin(&connection.requests);
-            let read = &mut [0; 64];
+            let buffer = &mut [0; 64];
             if client_first {
                 client.write_all(&from_client).await.unwrap();
-                assert_eq!(connection.read(read).await.unwrap(), from_client.len());
+                assert_eq!(connection.read(buffer).await.unwrap(), from_client.len());
             }
             request.closing(client_first);
             connection.write_all(&from_server).await.unwrap();
             if !client_first {
                 assert!(stays_open(&mut connection).await);
                 client.write_all(&from_client).await.unwrap();
-                assert_eq!(connection.read(read).await.unwrap(), from_client.len());
+                assert_eq!(connection.read(buffer).await.unwrap(), from_client.len());
             }
-            assert_eq!(connection.read(read).await.unwrap(), 0);
+            assert_eq!(connection.read(buffer).await.unwrap(), 0);
         }
     }
 

@@ -57,11 +57,11 @@ impl<'a> Credentials<'a> {
     pub(crate) fn each(headers: &'a HeaderMap) -> impl Iterator<Item = &'a str> {
         let value = |name| single(headers, name).ok().flatten();
         let authorization = value(AUTHORIZATION).and_then(|value| strip_scheme(value).ok());
-        let mut found = [authorization, value(X_API_KEY)];
+        let mut credentials = [authorization, value(X_API_KEY)];
         if !authorization.is_some_and(is_token) {
-            found.reverse();
+            credentials.reverse();
         }
-        found.into_iter().flatten()
+        credentials.into_iter().flatten()
     }
 }
 
@@ -167,17 +167,17 @@ fn strip_scheme(value: &str) -> Result<&str, ApiError> {
         Some((scheme, rest)) => (Some(scheme), rest.trim()),
         None => (None, value),
     };
-    let known = |word: &str| {
+    let is_known_scheme = |word: &str| {
         ["bearer", "apikey"]
             .iter()
             .any(|k| word.eq_ignore_ascii_case(k))
     };
     match scheme {
-        Some(word) if !known(word) => Err(unauthorized(
+        Some(word) if !is_known_scheme(word) => Err(unauthorized(
             "the Authorization header must be `Bearer <key or token>` or `ApiKey <key>`",
         )),
         // A scheme without a credential gets its own message. The usual cause is an unset shell variable.
-        None if known(rest) => Err(unauthorized(
+        None if is_known_scheme(rest) => Err(unauthorized(
             "the Authorization header holds no credential after its scheme",
         )),
         _ if rest.is_empty() || rest.contains(char::is_whitespace) => Err(unauthorized(
@@ -209,7 +209,7 @@ mod tests {
         map
     }
 
-    fn found(
+    fn find_credentials(
         pairs: &[(&'static str, &'static str)],
     ) -> Result<(Option<String>, Option<String>), u16> {
         let map = headers(pairs);
@@ -233,32 +233,32 @@ mod tests {
             "ak_1:ns",
         ] {
             assert_eq!(
-                found(&[("authorization", value)]),
+                find_credentials(&[("authorization", value)]),
                 one("ak_1:ns"),
                 "{value}"
             );
         }
-        assert_eq!(found(&[("x-api-key", " ak_1:ns ")]), one("ak_1:ns"));
-        assert_eq!(found(&[]), Ok((None, None)));
+        assert_eq!(find_credentials(&[("x-api-key", " ak_1:ns ")]), one("ak_1:ns"));
+        assert_eq!(find_credentials(&[]), Ok((None, None)));
     }
 
     #[test]
     fn token_takes_precedence_over_api_key() {
-        let both = found(&[("authorization", "Bearer a.b.c"), ("x-api-key", "k")]);
+        let both = find_credentials(&[("authorization", "Bearer a.b.c"), ("x-api-key", "k")]);
         assert_eq!(both, Ok((Some("a.b.c".into()), Some("k".into()))));
-        let keys = found(&[("authorization", "Bearer j"), ("x-api-key", "k")]);
+        let keys = find_credentials(&[("authorization", "Bearer j"), ("x-api-key", "k")]);
         assert_eq!(keys, Ok((Some("k".into()), Some("j".into()))));
-        let same = found(&[("authorization", "Bearer k"), ("x-api-key", "k")]);
+        let same = find_credentials(&[("authorization", "Bearer k"), ("x-api-key", "k")]);
         assert_eq!(same, one("k"));
     }
 
     #[test]
     fn empty_or_malformed_credential_is_401() {
         for value in ["", "Bearer", "Bearer ", "apikey", "Basic abc", "Bearer a b"] {
-            assert_eq!(found(&[("authorization", value)]), Err(401), "{value:?}");
+            assert_eq!(find_credentials(&[("authorization", value)]), Err(401), "{value:?}");
         }
-        assert_eq!(found(&[("x-api-key", "")]), Err(401));
-        assert_eq!(found(&[("x-api-key", "a"), ("x-api-key", "b")]), Err(401));
+        assert_eq!(find_credentials(&[("x-api-key", "")]), Err(401));
+        assert_eq!(find_credentials(&[("x-api-key", "a"), ("x-api-key", "b")]), Err(401));
     }
 
     #[test]

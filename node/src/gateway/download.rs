@@ -50,7 +50,7 @@ impl Download<'_> {
         }
         // If `If-Range` names another version, the client gets the whole file.
         let range =
-            header_text(RANGE).filter(|_| header_text(IF_RANGE).is_none_or(|of| of.trim() == tag));
+            header_text(RANGE).filter(|_| header_text(IF_RANGE).is_none_or(|if_range| if_range.trim() == tag));
         let Ok(part) = range.map_or(Ok(None), |range| parse_range(range, bytes)) else {
             return range_not_satisfiable(call, bytes);
         };
@@ -118,7 +118,7 @@ fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
 /// Whether a list of entity tags matches `tag`.
 pub(super) fn matches_etag(tags: &str, tag: &str) -> bool {
     let mut tags = tags.split(',').map(str::trim);
-    tags.any(|one| one == "*" || one.trim_start_matches("W/") == tag)
+    tags.any(|candidate| candidate == "*" || candidate.trim_start_matches("W/") == tag)
 }
 
 /// The response when `If-Match` does not match.
@@ -148,13 +148,13 @@ mod tests {
 
     #[test]
     fn range_header_follows_http_semantics() {
-        let of = |from, until| Ok(Some(ByteRange { from, until }));
+        let byte_range = |from, until| Ok(Some(ByteRange { from, until }));
         for (range, expected) in [
-            ("bytes=0-0", of(0, 1)),
-            ("bytes=2-", of(2, 10)),
-            ("bytes=-3", of(7, 10)),
-            ("bytes=-30", of(0, 10)),
-            ("bytes=5-99", of(5, 10)),
+            ("bytes=0-0", byte_range(0, 1)),
+            ("bytes=2-", byte_range(2, 10)),
+            ("bytes=-3", byte_range(7, 10)),
+            ("bytes=-30", byte_range(0, 10)),
+            ("bytes=5-99", byte_range(5, 10)),
             ("bytes=10-", Err(())),
             ("bytes=-0", Err(())),
             // An invalid range, or several ranges, returns the whole file.

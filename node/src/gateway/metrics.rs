@@ -72,8 +72,8 @@ impl Metrics {
         status: StatusCode,
         elapsed: Duration,
     ) {
-        let seconds = route.unwrap_or(ROUTES.len());
-        if let Some(histogram) = self.seconds.get(seconds) {
+        let route_index = route.unwrap_or(ROUTES.len());
+        if let Some(histogram) = self.seconds.get(route_index) {
             histogram.observe(elapsed.as_secs_f64());
         }
         match route.and_then(|index| self.successes.get(index)) {

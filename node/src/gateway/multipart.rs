@@ -22,16 +22,16 @@ const BOUNDARY_MAX: usize = 70;
 /// Whether the body is declared as a multipart form, with a boundary of valid length.
 pub(super) fn is_form(request: &HttpRequest) -> Result<bool, ApiError> {
     let invalid = |problem: &str| ApiError::validation(format!("Failed to parse form: {problem}"));
-    let Some(kind) = request
+    let Some(mime_type) = request
         .mime_type()
         .map_err(|_| invalid("the Content-Type cannot be read"))?
     else {
         return Ok(false);
     };
-    if kind.essence_str() != "multipart/form-data" {
+    if mime_type.essence_str() != "multipart/form-data" {
         return Ok(false);
     }
-    let boundary = kind.get_param("boundary");
+    let boundary = mime_type.get_param("boundary");
     match boundary.map(|text| text.as_str().len()) {
         Some(1..=BOUNDARY_MAX) => Ok(true),
         _ => Err(invalid("the Content-Type has no valid boundary")),

@@ -9,8 +9,8 @@ use orama_proto::{ApiError, FunctionName};
 /// # Errors
 /// 400 for a broken escape, or bytes that are not UTF-8.
 pub(crate) fn decode(text: &str, plus_is_space: bool) -> Result<Cow<'_, str>, ApiError> {
-    let special = |b: u8| b == b'%' || (plus_is_space && b == b'+');
-    if !text.bytes().any(special) {
+    let needs_decoding = |b: u8| b == b'%' || (plus_is_space && b == b'+');
+    if !text.bytes().any(needs_decoding) {
         return Ok(Cow::Borrowed(text));
     }
     let invalid =
@@ -66,11 +66,11 @@ pub(crate) fn flag(text: &str, name: &str) -> Result<bool, ApiError> {
 /// # Errors
 /// 400 for anything else.
 pub(crate) fn number(text: &str, name: &str) -> Result<Option<u64>, ApiError> {
-    let Some(given) = query(text, name)? else {
+    let Some(value) = query(text, name)? else {
         return Ok(None);
     };
-    let digits = given.bytes().all(|byte| byte.is_ascii_digit());
-    let number = given.parse().ok().filter(|_| digits);
+    let is_digits = value.bytes().all(|byte| byte.is_ascii_digit());
+    let number = value.parse().ok().filter(|_| is_digits);
     let invalid = || ApiError::validation(format!("{name} must be a whole number"));
     number.ok_or_else(invalid).map(Some)
 }
@@ -95,12 +95,12 @@ impl FunctionRef {
         let version = match version {
             None => None,
             Some(digits) => {
-                let plain = digits.bytes().all(|b| b.is_ascii_digit()) && !digits.starts_with('0');
-                let number = digits.parse().ok().filter(|_| plain);
+                let is_canonical = digits.bytes().all(|b| b.is_ascii_digit()) && !digits.starts_with('0');
+                let number = digits.parse().ok().filter(|_| is_canonical);
                 Some(number.ok_or_else(|| {
-                    let shown: String = digits.chars().take(40).collect();
+                    let excerpt: String = digits.chars().take(40).collect();
                     ApiError::validation(format!(
-                        "version {shown:?} is not valid: it must be a whole number from 1, as in {name}@2"
+                        "version {excerpt:?} is not valid: it must be a whole number from 1, as in {name}@2"
                     ))
                 })?)
             }

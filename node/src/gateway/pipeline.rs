@@ -33,7 +33,7 @@ use super::routes::{ROUTES, Route, RouteMatch, Table, UNMATCHED};
 use super::{body, cookies, respond, sockets, traffic};
 
 /// How much of a client's own request id is logged.
-const CLIENT_ID_LOGGED: usize = 64;
+const CLIENT_ID_MAX_CHARS: usize = 64;
 
 /// Marks a request whose host name selects neither a namespace nor a site.
 pub(crate) struct NoSites;
@@ -76,9 +76,9 @@ impl Call {
     pub(crate) async fn read(
         &mut self,
         limit: usize,
-        what: &str,
+        body_name: &str,
     ) -> Result<bytes::Bytes, ApiError> {
-        body::read(self.request.headers(), &mut self.body, limit, what).await
+        body::read(self.request.headers(), &mut self.body, limit, body_name).await
     }
 
     /// Reads a body that may be large. Keep the returned memory reservation until the bytes are dropped.
@@ -206,15 +206,15 @@ impl<B: Backend> Pipeline<B> {
                 self.is_own_domain(&head, domain)
             });
         }
-        let socket = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+        let is_socket = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         // A connection is not reused after an upgrade request, so the response must announce that it closes.
-        let upgrades = head.head().connection_type() == ConnectionType::Upgrade;
-        let rebalances = || {
+        let is_upgrade = head.head().connection_type() == ConnectionType::Upgrade;
+        let should_rebalance = || {
             self.options.rebalance_connections
                 && head.head().connection_type() == ConnectionType::KeepAlive
                 && self.backend.sheds_connection()
         };
-        if !socket && (self.health.is_draining() || upgrades || rebalances()) {
+        if !is_socket && (self.health.is_draining() || is_upgrade || should_rebalance()) {
             response
                 .head_mut()
                 .set_connection_type(ConnectionType::Close);
@@ -245,9 +245,9 @@ impl<B: Backend> Pipeline<B> {
         request_id: &RequestId,
         matched: &mut MatchedRoute,
     ) -> Result<HttpResponse, ApiError> {
-        let endless = body::is_endless(&request);
+        let is_endless = body::is_endless(&request);
         let mut frames = Payload::None;
-        if endless {
+        if is_endless {
             std::mem::swap(&mut frames, &mut body);
         }
         let (index, captures) = match self.find(&request) {
@@ -306,7 +306,7 @@ impl<B: Backend> Pipeline<B> {
                 return Err(error);
             }
         };
-        if endless && request.method() != Method::GET {
+        if is_endless && request.method() != Method::GET {
             let text = "there is no WebSocket here: send the request without Upgrade";
             return Err(ApiError::validation(text));
         }
@@ -335,17 +335,17 @@ impl<B: Backend> Pipeline<B> {
             return Ok(None);
         }
         let host = host(request);
-        let own = credential::host_namespace(host, self.options.base_domain.as_deref())?;
+        let from_subdomain = credential::host_namespace(host, self.options.base_domain.as_deref())?;
         let name = host.split_once(':').map_or(host, |(name, _)| name);
-        Ok(own.or_else(|| self.backend.domain(name.trim_end_matches('.'))))
+        Ok(from_subdomain.or_else(|| self.backend.domain(name.trim_end_matches('.'))))
     }
 
     /// Whether `domain` is a custom domain of the request's namespace. The base domain and its parents never count,
     /// because all namespaces share them.
     fn is_own_domain(&self, request: &HttpRequest, domain: &str) -> bool {
         let base = self.options.base_domain.as_deref();
-        let below = base.and_then(|base| base.strip_suffix(domain));
-        let is_shared = below.is_some_and(|below| below.is_empty() || below.ends_with('.'));
+        let prefix = base.and_then(|base| base.strip_suffix(domain));
+        let is_shared = prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'));
         let owner = self.backend.domain(domain);
         !is_shared && owner.is_some() && owner == self.host_namespace(request).unwrap_or_default()
     }
@@ -369,16 +369,16 @@ impl<B: Backend> Pipeline<B> {
 /// The host that the request is addressed to.
 pub(crate) fn host(request: &HttpRequest) -> &str {
     let header = request.headers().get(HOST);
-    let named = header.and_then(|value| value.to_str().ok());
-    named.or_else(|| request.uri().host()).unwrap_or_default()
+    let from_header = header.and_then(|value| value.to_str().ok());
+    from_header.or_else(|| request.uri().host()).unwrap_or_default()
 }
 
 /// Generates a request id, in the trace of the client's `traceparent` or else in a new trace.
 fn request_id(request: &HttpRequest) -> RequestId {
     let mut headers = request.headers().get_all(TRACEPARENT);
-    let only = headers.next().filter(|_| headers.next().is_none());
-    let named = only.and_then(|header| TraceParent::parse(header.to_str().ok()?));
-    named.map_or_else(RequestId::random, RequestId::in_trace)
+    let single_header = headers.next().filter(|_| headers.next().is_none());
+    let parent = single_header.and_then(|header| TraceParent::parse(header.to_str().ok()?));
+    parent.map_or_else(RequestId::random, RequestId::in_trace)
 }
 
 fn panicked(request_id: &RequestId) -> ApiError {
@@ -435,7 +435,7 @@ fn log(
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default()
         .chars()
-        .take(CLIENT_ID_LOGGED)
+        .take(CLIENT_ID_MAX_CHARS)
         .collect();
     tracing::debug!(
         method = %head.method(),

@@ -61,7 +61,7 @@ impl Policy {
 
 /// Checks that the caller has an API key with one of these scopes.
 fn require_key(principal: &Principal, scopes: &[Scope]) -> Result<(), ApiError> {
-    let listed = |scopes: &[Scope], separator| {
+    let join_scopes = |scopes: &[Scope], separator| {
         let names: Vec<_> = scopes.iter().map(|scope| scope.as_str()).collect();
         names.join(separator)
     };
@@ -69,8 +69,8 @@ fn require_key(principal: &Principal, scopes: &[Scope]) -> Result<(), ApiError> 
         Some(limits) if scopes.iter().any(|scope| limits.allow(*scope)) => Ok(()),
         Some(limits) => Err(forbidden(&format!(
             "this needs an API key with the scope {}; this key has {}",
-            listed(scopes, " or "),
-            listed(&limits.scopes(), ", "),
+            join_scopes(scopes, " or "),
+            join_scopes(&limits.scopes(), ", "),
         ))),
         None if *principal == Principal::Admin => Err(forbidden(
             "the administrative token belongs to no namespace; use an API key of the namespace",

@@ -65,13 +65,13 @@ struct Values<'a>(&'a HeaderMap, &'a HeaderName);
 
 impl Serialize for Headers<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (mut map, mut written) = (serializer.serialize_map(None)?, String::with_capacity(64));
+        let (mut map, mut canonical_name) = (serializer.serialize_map(None)?, String::with_capacity(64));
         for name in self.all.keys().filter(|name| !self.is_withheld(name)) {
-            written.clear();
-            written.extend(canonical(name.as_str()));
+            canonical_name.clear();
+            canonical_name.extend(canonical(name.as_str()));
             match self.scheme.filter(|_| *name == X_FORWARDED_PROTO) {
-                Some(scheme) => map.serialize_entry(&written, &[scheme])?,
-                None => map.serialize_entry(&written, &Values(self.all, name))?,
+                Some(scheme) => map.serialize_entry(&canonical_name, &[scheme])?,
+                None => map.serialize_entry(&canonical_name, &Values(self.all, name))?,
             }
         }
         map.end()
@@ -91,8 +91,8 @@ pub(super) fn own_path(path: &str, kind: RouteKind) -> &str {
         RouteKind::Site => path,
         RouteKind::InvokeIn => {
             let mut slashes = path.match_indices('/').map(|(at, _)| at);
-            let own = slashes.nth(PREFIX_SLASHES);
-            own.and_then(|at| path.get(at..)).unwrap_or("/")
+            let start = slashes.nth(PREFIX_SLASHES);
+            start.and_then(|at| path.get(at..)).unwrap_or("/")
         }
         _ => "/",
     }
@@ -110,12 +110,12 @@ pub(super) fn prefix(path: &str, kind: RouteKind) -> &str {
 fn canonical(name: &str) -> impl Iterator<Item = char> {
     let mut is_first = true;
     name.chars().map(move |letter| {
-        let written = match is_first {
+        let cased = match is_first {
             true => letter.to_ascii_uppercase(),
             false => letter,
         };
         is_first = letter == '-';
-        written
+        cased
     })
 }
 
@@ -151,12 +151,12 @@ mod tests {
             "client": "203.0.113.7",
         });
         assert_eq!(head, expected);
-        for (path, own) in [
+        for (path, expected) in [
             ("/v1/invoke/shop/page", "/"),
             ("/v1/invoke/shop/page/", "/"),
             ("/v1/invoke/shop/page//a", "//a"),
         ] {
-            assert_eq!(own_path(path, RouteKind::InvokeIn), own);
+            assert_eq!(own_path(path, RouteKind::InvokeIn), expected);
             assert_eq!(prefix(path, RouteKind::InvokeIn), "/v1/invoke/shop/page");
         }
         assert_eq!(own_path("/v1/x", RouteKind::Site), "/v1/x");

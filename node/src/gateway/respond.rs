@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::headers::{EXPOSE_ALL, EXPOSE_PLATFORM, RETRY_AFTER, X_REQUEST_ID};
 
 /// A response up to this size is joined into one buffer.
-const COPIED_BYTES: usize = 64 * KIB;
+const JOINED_MAX_BYTES: usize = 64 * KIB;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -58,19 +58,19 @@ pub(crate) fn json_bytes(status: StatusCode, body: Bytes) -> HttpResponse {
 }
 
 /// A response of bytes of this type.
-pub(crate) fn bytes(kind: &'static str, body: Bytes) -> HttpResponse {
+pub(crate) fn bytes(content_type: &'static str, body: Bytes) -> HttpResponse {
     let mut response = HttpResponse::new(StatusCode::OK)
         .set_body(body)
         .map_into_boxed_body();
-    let kind = HeaderValue::from_static(kind);
-    response.headers_mut().insert(CONTENT_TYPE, kind);
+    let content_type = HeaderValue::from_static(content_type);
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
 }
 
 /// A response whose JSON has several parts. Large responses are sent without joining the parts.
 pub(crate) fn json_parts(status: StatusCode, parts: Vec<Bytes>) -> HttpResponse {
     let length: usize = parts.iter().map(Bytes::len).sum();
-    if length <= COPIED_BYTES {
+    if length <= JOINED_MAX_BYTES {
         return json_bytes(status, parts.concat().into());
     }
     let parts = stream::iter(parts.into_iter().map(Ok::<_, Infallible>));
@@ -135,30 +135,30 @@ pub(crate) struct OwnHeaders(pub(crate) Vec<HeaderName>);
 /// Adds the common headers, without overwriting headers that a function or a handler has set.
 pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: &str) {
     let own_cors = response.extensions().contains::<OwnCors>();
-    let own = response.extensions_mut().remove::<OwnHeaders>();
-    let own = own.map(|own| own.0).unwrap_or_default();
+    let site_headers = response.extensions_mut().remove::<OwnHeaders>();
+    let site_headers = site_headers.map(|site_headers| site_headers.0).unwrap_or_default();
     let headers = response.headers_mut();
     if let Ok(value) = HeaderValue::from_str(request_id.as_str()) {
         headers.insert(X_REQUEST_ID, value);
     }
-    let mut default = |name: HeaderName, value: HeaderValue| {
-        if !headers.contains_key(&name) && !own.contains(&name) {
+    let mut set_default = |name: HeaderName, value: HeaderValue| {
+        if !headers.contains_key(&name) && !site_headers.contains(&name) {
             headers.insert(name, value);
         }
     };
     let text = HeaderValue::from_static;
     if !own_cors {
-        default(header::ACCESS_CONTROL_ALLOW_ORIGIN, text("*"));
+        set_default(header::ACCESS_CONTROL_ALLOW_ORIGIN, text("*"));
     }
     let exposed = if own_cors {
         EXPOSE_PLATFORM
     } else {
         EXPOSE_ALL
     };
-    default(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
-    default(header::X_CONTENT_TYPE_OPTIONS, text("nosniff"));
-    default(header::X_FRAME_OPTIONS, text("DENY"));
+    set_default(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
+    set_default(header::X_CONTENT_TYPE_OPTIONS, text("nosniff"));
+    set_default(header::X_FRAME_OPTIONS, text("DENY"));
     if path.starts_with("/v1/") {
-        default(CACHE_CONTROL, text("no-store"));
+        set_default(CACHE_CONTROL, text("no-store"));
     }
 }

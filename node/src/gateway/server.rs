@@ -63,9 +63,9 @@ where
     let (stopping, keep_alive) = (server.graceful_shutdown_signal(), options.keep_alive);
     let service = move |reload: Option<Arc<Reload>>, console: Option<Arc<Console>>| {
         let (pipeline, stopping) = (pipeline.clone(), stopping.clone());
-        let (reloads, is_console) = (reload.is_some(), console.is_some());
+        let (has_live_reload, is_console) = (reload.is_some(), console.is_some());
         let app = App::new().wrap_fn(move |mut request, service| {
-            if reloads {
+            if has_live_reload {
                 Reload::prepare(request.headers_mut());
             }
             if is_console {

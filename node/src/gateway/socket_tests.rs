@@ -254,7 +254,7 @@ async fn shutdown_closes_idle_connections_and_waits_for_requests() {
         tokio::task::yield_now().await;
     }
 
-    let began = Instant::now();
+    let started_at = Instant::now();
     node.health.set_draining();
     let stop = actix_web::rt::spawn(handle.stop(true));
     let mut rest = Vec::new();
@@ -273,9 +273,9 @@ async fn shutdown_closes_idle_connections_and_waits_for_requests() {
     stop.await.unwrap();
     server.await.unwrap().unwrap();
     assert!(
-        began.elapsed() < Duration::from_secs(10),
+        started_at.elapsed() < Duration::from_secs(10),
         "{:?}",
-        began.elapsed()
+        started_at.elapsed()
     );
 }
 

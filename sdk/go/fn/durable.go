@@ -38,8 +38,8 @@ func InvokeAsyncWith(name string, input any, options InvokeOptions) (Accepted, e
 	if !options.At.IsZero() {
 		at = options.At.UTC().Format(time.RFC3339Nano)
 	}
-	given := members(nil, "delay", delay, "at", at, "id", options.ID, "key", options.Key)
-	request := members(append([]byte(`{"options":`), given...), "op", "invoke", "function", name)
+	optionsJSON := members(nil, "delay", delay, "at", at, "id", options.ID, "key", options.Key)
+	request := members(append([]byte(`{"options":`), optionsJSON...), "op", "invoke", "function", name)
 	var result struct {
 		ID        string `json:"invocation_id"`
 		Duplicate bool

@@ -27,8 +27,8 @@ type Response struct {
 
 // Header returns the first value of a header, or "". The name is case-insensitive.
 func (r Response) Header(name string) string {
-	for known, values := range r.Headers {
-		if strings.EqualFold(known, name) && len(values) > 0 {
+	for key, values := range r.Headers {
+		if strings.EqualFold(key, name) && len(values) > 0 {
 			return values[0]
 		}
 	}
@@ -149,8 +149,8 @@ func message[Value string | []string](headers map[string]Value, body any) (list,
 				break
 			}
 			list = append(list, '[')
-			for _, one := range value {
-				list = appendQuoted(appendComma(list), one)
+			for _, item := range value {
+				list = appendQuoted(appendComma(list), item)
 			}
 			list = append(list, ']')
 		}

@@ -48,9 +48,9 @@ func InvokeAsync(name string, input any) error {
 }
 
 // invokeError returns an error with the code in the result of function_invoke_last_error, such as NOT_FOUND.
-func invokeError(message string, last []byte) error {
+func invokeError(message string, lastError []byte) error {
 	var reason struct{ Code string }
 	// Without a result, as in native tests, the code stays empty.
-	_ = json.Unmarshal(last, &reason)
+	_ = json.Unmarshal(lastError, &reason)
 	return &Error{Call: "invoke", Code: reason.Code, Message: message + "; the log has the reason"}
 }

@@ -110,7 +110,7 @@ func TestRepliesAreReadAsByEncodingJSON(t *testing.T) {
 
 func TestValuesAreWrittenAsByEncodingJSON(t *testing.T) {
 	s := seeded()
-	same := func(data []byte, value any) {
+	assertSameJSON := func(data []byte, value any) {
 		t.Helper()
 		var got, want any
 		standard, _ := json.Marshal(value)
@@ -124,16 +124,16 @@ func TestValuesAreWrittenAsByEncodingJSON(t *testing.T) {
 		headers := s.headers()
 		headers["X-Bytes"], headers["X-None"] = []string{s.text() + "\xff\xc3" + s.text()}, nil
 		list, _, _ := message(headers, nil)
-		same(list, headers)
+		assertSameJSON(list, headers)
 
 		sql, arg := s.text(), s.text()
 		ops, _ := operations("", []Statement{SQL(sql, arg, n), SQL(arg)}, nil)
-		same([]byte(ops), object{"ops": []object{
+		assertSameJSON([]byte(ops), object{"ops": []object{
 			{"kind": "exec", "sql": sql, "args": []any{arg, n}}, {"kind": "exec", "sql": arg},
 		}})
 		ops, _ = operations("", []Statement{SQL(sql)}, Freshness{}.options())
-		same([]byte(ops), object{"ops": []object{{"sql": sql}}})
+		assertSameJSON([]byte(ops), object{"ops": []object{{"sql": sql}}})
 	}
 	ops, _ := operations("", nil, Freshness{"none", time.Second, true}.options())
-	same([]byte(ops), object{"ops": []any{}, "consistency": "none", "freshness": "1s", "freshness_strict": true})
+	assertSameJSON([]byte(ops), object{"ops": []any{}, "consistency": "none", "freshness": "1s", "freshness_strict": true})
 }

@@ -34,9 +34,9 @@ func Publish(topic string, data any) error {
 	if err != nil {
 		return invalid("publish", err)
 	}
-	to, toLen := text(topic)
+	topicPtr, topicLen := text(topic)
 	bytes, bytesLen := raw(message)
-	return checkSuccess("publish", pubsubPublish(to, toLen, bytes, bytesLen))
+	return checkSuccess("publish", pubsubPublish(topicPtr, topicLen, bytes, bytesLen))
 }
 
 // PublishBatch publishes up to 100 messages. It is not atomic: after an error, some may have been sent.
@@ -84,9 +84,9 @@ func ExecAndPublish(topic string, message any, statements ...Statement) (Committ
 		return Committed{}, err
 	}
 	list, listLen := text(ops)
-	to, toLen := text(topic)
+	topicPtr, topicLen := text(topic)
 	template, templateLen := raw(data)
-	result := takeResult(lockHost(), execAndPublish(list, listLen, to, toLen, template, templateLen))
+	result := takeResult(lockHost(), execAndPublish(list, listLen, topicPtr, topicLen, template, templateLen))
 	response, err := envelope(call, result)
 	if err != nil {
 		return Committed{}, err

@@ -62,7 +62,7 @@ func TestJSONBodyGetsADefaultContentType(t *testing.T) {
 		}
 	}
 	if _, _, err := message[string](nil, func() {}); err == nil {
-		t.Error("a function became JSON")
+		t.Error("a func was accepted as a JSON body")
 	}
 }
 
@@ -79,7 +79,7 @@ func TestResponsesKeepTheirBytes(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := parseResponse(nil); err == nil {
-		t.Error("nothing was taken for a response")
+		t.Error("an empty result was accepted as a response")
 	}
 }
 

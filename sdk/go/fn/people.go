@@ -45,7 +45,7 @@ func HashPassword(password string) (string, error) {
 // CheckPassword reports whether a password matches a hash. An empty hash returns false after the same delay, so timing
 // does not reveal whether a user exists.
 func CheckPassword(password, hash string) bool {
-	given, givenLen := text(password)
-	stored, storedLen := text(hash)
-	return checkPassword(given, givenLen, stored, storedLen) == 1
+	passwordPtr, passwordLen := text(password)
+	hashPtr, hashLen := text(hash)
+	return checkPassword(passwordPtr, passwordLen, hashPtr, hashLen) == 1
 }

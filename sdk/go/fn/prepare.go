@@ -27,8 +27,8 @@ func prepareType[T any]() {
 		return
 	}
 	if text, err := json.Marshal(value); err == nil {
-		var again T
-		_ = json.Unmarshal(text, &again)
+		var decoded T
+		_ = json.Unmarshal(text, &decoded)
 	}
 }
 
@@ -36,8 +36,8 @@ func prepareType[T any]() {
 // when there is an element. A type that was seen before stays empty. It returns false for a type with its own JSON
 // methods, which do not expect to be called now.
 func withElements(value reflect.Value, seen map[reflect.Type]bool) bool {
-	kind := value.Type()
-	if !value.CanSet() || seen[kind] {
+	valueType := value.Type()
+	if !value.CanSet() || seen[valueType] {
 		return true
 	}
 	switch value.Addr().Interface().(type) {
@@ -48,19 +48,19 @@ func withElements(value reflect.Value, seen map[reflect.Type]bool) bool {
 	}
 	switch value.Kind() {
 	case reflect.Struct:
-		seen[kind] = true
-		for i := 0; i < kind.NumField(); i++ {
-			if kind.Field(i).Tag.Get("json") != "-" && !withElements(value.Field(i), seen) {
+		seen[valueType] = true
+		for i := 0; i < valueType.NumField(); i++ {
+			if valueType.Field(i).Tag.Get("json") != "-" && !withElements(value.Field(i), seen) {
 				return false
 			}
 		}
 	case reflect.Interface:
-		if kind.NumMethod() == 0 {
+		if valueType.NumMethod() == 0 {
 			value.Set(reflect.ValueOf(map[string]any{"": []any{"", 0.5, true}}))
 		}
 	case reflect.Ptr, reflect.Slice, reflect.Map:
-		seen[kind] = true
-		element := reflect.New(kind.Elem()).Elem()
+		seen[valueType] = true
+		element := reflect.New(valueType.Elem()).Elem()
 		if !withElements(element, seen) {
 			return false
 		}
@@ -70,11 +70,11 @@ func withElements(value reflect.Value, seen map[reflect.Type]bool) bool {
 		case reflect.Slice:
 			value.Set(reflect.Append(value, element))
 		default:
-			key := reflect.New(kind.Key()).Elem()
+			key := reflect.New(valueType.Key()).Elem()
 			if !withElements(key, seen) {
 				return false
 			}
-			value.Set(reflect.MakeMap(kind))
+			value.Set(reflect.MakeMap(valueType))
 			value.SetMapIndex(key, element)
 		}
 	}

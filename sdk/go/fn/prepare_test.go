@@ -27,7 +27,7 @@ func (*customJSON) UnmarshalJSON([]byte) error  { called++; return nil }
 func TestTypesArePreparedWithTheirElements(t *testing.T) {
 	var value tree
 	if !withElements(reflect.ValueOf(&value).Elem(), map[reflect.Type]bool{}) {
-		t.Fatal("refused")
+		t.Fatal("withElements rejected the type")
 	}
 	if value.Left == nil || len(value.Kids) != 1 || len(value.ByKey) != 1 || value.Any == nil {
 		t.Errorf("got %+v", value)

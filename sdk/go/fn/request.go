@@ -81,8 +81,8 @@ func (r IncomingRequest) Param(name string) string {
 func (r IncomingRequest) Cookie(name string) string {
 	for _, line := range r.Headers["Cookie"] {
 		for _, cookie := range strings.Split(line, ";") {
-			known, value, _ := strings.Cut(strings.TrimSpace(cookie), "=")
-			if known == name {
+			key, value, _ := strings.Cut(strings.TrimSpace(cookie), "=")
+			if key == name {
 				return strings.Trim(value, `"`)
 			}
 		}

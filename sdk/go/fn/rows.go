@@ -65,8 +65,8 @@ type column struct {
 var layouts sync.Map
 
 func layoutOf(t reflect.Type) *layout {
-	if known, ok := layouts.Load(t); ok {
-		return known.(*layout)
+	if cached, ok := layouts.Load(t); ok {
+		return cached.(*layout)
 	}
 	found := &layout{rowType: t, record: isRecord(t) || t.Kind() == reflect.Ptr && isRecord(t.Elem())}
 	layouts.Store(t, found)
@@ -83,10 +83,10 @@ type rowReader struct {
 
 // row reads a row into a variable.
 func (r *rowReader) row(target reflect.Value) (err error) {
-	var all *map[string]any
+	var rowMap *map[string]any
 	if !r.record {
-		if all, _ = target.Addr().Interface().(*map[string]any); all != nil {
-			*all = map[string]any{}
+		if rowMap, _ = target.Addr().Interface().(*map[string]any); rowMap != nil {
+			*rowMap = map[string]any{}
 		}
 	} else if target.Kind() == reflect.Ptr {
 		target.Set(reflect.New(target.Type().Elem()))
@@ -97,8 +97,8 @@ func (r *rowReader) row(target reflect.Value) (err error) {
 		switch {
 		case r.record:
 			err = r.field(target, i, name)
-		case all != nil:
-			(*all)[strings.Clone(name)] = plain(r.value())
+		case rowMap != nil:
+			(*rowMap)[strings.Clone(name)] = plain(r.value())
 		case i == 0:
 			err = set(target, r.value())
 		default:

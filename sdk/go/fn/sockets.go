@@ -37,12 +37,12 @@ func OnFrame(handler func(client string, frame []byte) error) { onFrame = handle
 // SetState is cleared in those cases too.
 func OnClose(handler func(client, reason string)) { onClose = handler }
 
-func handleOpen(hello []byte) int32 {
+func handleOpen(eventJSON []byte) int32 {
 	var event struct {
 		Client   string `json:"client_id"`
 		Protocol string `json:"protocol"`
 	}
-	if err := json.Unmarshal(hello, &event); err != nil {
+	if err := json.Unmarshal(eventJSON, &event); err != nil {
 		LogError("invalid connection event:", err)
 		return 1
 	}
@@ -68,7 +68,7 @@ func handleClose(reason []byte) {
 }
 
 // socketStatus returns the status for the platform: 0 keeps the connection open.
-func socketStatus(err error, failed int32) int32 {
+func socketStatus(err error, errorStatus int32) int32 {
 	if err == nil {
 		return 0
 	}
@@ -78,7 +78,7 @@ func socketStatus(err error, failed int32) int32 {
 		}
 	}
 	LogError(err)
-	return failed
+	return errorStatus
 }
 
 // SocketClient returns the ID of the WebSocket client whose frame is being handled, or "".
@@ -95,9 +95,9 @@ func Send(client string, data any) error {
 	if err != nil {
 		return invalid("send", err)
 	}
-	to, toLen := text(client)
+	clientPtr, clientLen := text(client)
 	bytes, bytesLen := raw(frame)
-	return checkSuccess("send", wsSend(to, toLen, bytes, bytesLen))
+	return checkSuccess("send", wsSend(clientPtr, clientLen, bytes, bytesLen))
 }
 
 // SendText is like Send, but always sends a text frame.
@@ -111,9 +111,9 @@ func sendAs(client string, data any, binary uint32) error {
 	if err != nil {
 		return invalid("send", err)
 	}
-	to, toLen := text(client)
+	clientPtr, clientLen := text(client)
 	bytes, bytesLen := raw(frame)
-	return checkSuccess("send", wsSendAs(to, toLen, bytes, bytesLen, binary))
+	return checkSuccess("send", wsSendAs(clientPtr, clientLen, bytes, bytesLen, binary))
 }
 
 // Broadcast sends a frame only to the clients that Bridge has subscribed to the topic.
@@ -122,23 +122,23 @@ func Broadcast(topic string, data any) error {
 	if err != nil {
 		return invalid("broadcast", err)
 	}
-	on, onLen := text(topic)
+	topicPtr, topicLen := text(topic)
 	bytes, bytesLen := raw(frame)
-	return checkSuccess("broadcast", wsBroadcast(on, onLen, bytes, bytesLen))
+	return checkSuccess("broadcast", wsBroadcast(topicPtr, topicLen, bytes, bytesLen))
 }
 
 // Bridge subscribes a WebSocket client to a topic.
 func Bridge(client, topic string) error {
-	to, toLen := text(client)
-	on, onLen := text(topic)
-	return checkSuccess("bridge", wsPubsubBridge(to, toLen, on, onLen))
+	clientPtr, clientLen := text(client)
+	topicPtr, topicLen := text(topic)
+	return checkSuccess("bridge", wsPubsubBridge(clientPtr, clientLen, topicPtr, topicLen))
 }
 
 // Unbridge unsubscribes a WebSocket client from a topic.
 func Unbridge(client, topic string) error {
-	to, toLen := text(client)
-	on, onLen := text(topic)
-	return checkSuccess("unbridge", wsPubsubUnbridge(to, toLen, on, onLen))
+	clientPtr, clientLen := text(client)
+	topicPtr, topicLen := text(topic)
+	return checkSuccess("unbridge", wsPubsubUnbridge(clientPtr, clientLen, topicPtr, topicLen))
 }
 
 // State is ephemeral state, such as presence, that a client shares on a topic.
@@ -160,17 +160,17 @@ func SetState(topic, key string, payload any, ttl time.Duration) error {
 			return invalid("set state", err)
 		}
 	}
-	on, onLen := text(topic)
+	topicPtr, topicLen := text(topic)
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	return checkSuccess("set state", ephemeralStateSet(on, onLen, name, nameLen, bytes, bytesLen, ttl.Milliseconds()))
+	return checkSuccess("set state", ephemeralStateSet(topicPtr, topicLen, name, nameLen, bytes, bytesLen, ttl.Milliseconds()))
 }
 
 // ClearState removes state that SetState has set. It does not affect the state of other clients.
 func ClearState(topic, key string) error {
-	on, onLen := text(topic)
+	topicPtr, topicLen := text(topic)
 	name, nameLen := text(key)
-	return checkSuccess("clear state", ephemeralStateClear(on, onLen, name, nameLen))
+	return checkSuccess("clear state", ephemeralStateClear(topicPtr, topicLen, name, nameLen))
 }
 
 // States returns the current ephemeral state on a topic, by key. Subscribers are notified of every change.

@@ -5,8 +5,8 @@ import "unsafe"
 // The platform calls these in a function with `ws_persistent: true`.
 
 //go:wasmexport ws_open
-func wsOpen(hello unsafe.Pointer, length uint32) int32 {
-	return handleOpen(takeArgument(hello, length))
+func wsOpen(event unsafe.Pointer, length uint32) int32 {
+	return handleOpen(takeArgument(event, length))
 }
 
 //go:wasmexport ws_frame

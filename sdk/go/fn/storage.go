@@ -5,9 +5,9 @@ import "time"
 // StoragePut stores a file and returns its content ID, which the whole namespace can use to read it. The name is a
 // human-readable label.
 func StoragePut(name string, content []byte) (string, error) {
-	title, titleLen := text(name)
+	namePtr, nameLen := text(name)
 	bytes, bytesLen := raw(content)
-	cid := takeResult(lockHost(), storagePut(title, titleLen, bytes, bytesLen))
+	cid := takeResult(lockHost(), storagePut(namePtr, nameLen, bytes, bytesLen))
 	if len(cid) == 0 {
 		return "", &Error{Call: "storage put", Message: "not stored; the log has the reason"}
 	}

@@ -55,7 +55,7 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, again := plain.(driver.Valuer); again {
+		if _, isNested := plain.(driver.Valuer); isNested {
 			return nil, fmt.Errorf("the value of a %T cannot be stored", arg)
 		}
 		return appendArgument(out, plain)
@@ -124,7 +124,7 @@ func scan(into scanner, value any) error {
 	if err == nil || !isText {
 		return err
 	}
-	if at, notTime := parseTime(text); notTime == nil && into.Scan(at) == nil {
+	if at, parseErr := parseTime(text); parseErr == nil && into.Scan(at) == nil {
 		return nil
 	}
 	if into.Scan([]byte(text)) == nil {
@@ -154,11 +154,11 @@ func set(target reflect.Value, value any) error {
 	}
 	switch target.Kind() {
 	case reflect.Ptr:
-		pointed := reflect.New(target.Type().Elem())
-		if err := set(pointed.Elem(), value); err != nil {
+		pointer := reflect.New(target.Type().Elem())
+		if err := set(pointer.Elem(), value); err != nil {
 			return err
 		}
-		target.Set(pointed)
+		target.Set(pointer)
 		return nil
 	case reflect.Interface:
 		target.Set(reflect.ValueOf(plain(value)))

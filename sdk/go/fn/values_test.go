@@ -107,7 +107,7 @@ func TestRowsAreDecodedIntoScalarsAndMaps(t *testing.T) {
 		t.Errorf("got %v, %v", maps, err)
 	}
 	if err := fill(&maps, []byte(`[]`)); err != nil || maps == nil || len(maps) != 0 {
-		t.Errorf("no rows are an empty list: %v, %v", maps, err)
+		t.Errorf("want an empty list for zero rows: %v, %v", maps, err)
 	}
 	if err := fill(&one, []byte(`[]`)); err != ErrNoRows {
 		t.Errorf("got %v", err)
@@ -203,7 +203,7 @@ func TestConversionErrorNamesTheColumn(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if fill(small, []byte(`[]`)) == nil || fill(nil, []byte(`[]`)) == nil {
-		t.Error("rows went nowhere")
+		t.Error("a non-pointer destination was accepted")
 	}
 }
 

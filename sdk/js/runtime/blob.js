@@ -29,8 +29,8 @@ export class Blob {
     if (!isObject(parts)) throw new TypeError("the parts of a Blob must be a list");
     const list = [];
     for (const part of parts) list.push(isBinary(part) || part instanceof Blob ? part : `${part}`);
-    const { endings: given = "transparent", type = "" } = dictionary(options, "the options");
-    const endings = `${given}`;
+    const { endings: rawEndings = "transparent", type = "" } = dictionary(options, "the options");
+    const endings = `${rawEndings}`;
     if (endings !== "transparent" && endings !== "native")
       throw new TypeError('endings must be "transparent" or "native"');
     const bytes = (part) => {

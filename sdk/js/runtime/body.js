@@ -36,7 +36,7 @@ function asText(content) {
 }
 
 /** Calls a function with each chunk of a body's stream. */
-export function eachChunk(stream, take) {
+export function eachChunk(stream, onChunk) {
   const source = stateOf(stream);
   const { promise, resolve, reject } = deferred();
   const read = () => source.read(request);
@@ -44,7 +44,7 @@ export function eachChunk(stream, take) {
     chunk(value) {
       try {
         if (!(value instanceof Uint8Array)) throw new TypeError("Received non-Uint8Array chunk");
-        take(value);
+        onChunk(value);
         later(read);
       } catch (error) {
         reject(error);
@@ -92,8 +92,8 @@ export class Body {
     copyContent = (body) => {
       body.#checkUsable();
       if (!isStream(body.#content)) return body.#content?.slice() ?? null;
-      const [own, copy] = tee(stateOf(body.#content), true);
-      body.#content = new ReadableStream(own);
+      const [original, copy] = tee(stateOf(body.#content), true);
+      body.#content = new ReadableStream(original);
       return new ReadableStream(copy);
     };
     takeText = (body) => {

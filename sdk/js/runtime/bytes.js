@@ -14,13 +14,13 @@ export function bytesOf(source) {
 }
 
 export function concat(chunks) {
-  const whole = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
+  const result = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
   let at = 0;
   for (const chunk of chunks) {
-    whole.set(chunk, at);
+    result.set(chunk, at);
     at += chunk.length;
   }
-  return whole;
+  return result;
 }
 
 /** Returns a string with one character for each byte. */

@@ -7,7 +7,7 @@ const WRAPPERS = [Boolean, Number, String, BigInt];
 /** The method key of transferable objects. The method returns the new object and a function that moves the state. */
 export const TRANSFER = Symbol();
 
-const uncloneable = (what) => new DOMException(`${what} could not be cloned.`, "DataCloneError");
+const uncloneable = (subject) => new DOMException(`${subject} could not be cloned.`, "DataCloneError");
 
 export function structuredClone(...args) {
   if (args.length === 0) throw new TypeError("structuredClone needs a value");
@@ -43,9 +43,9 @@ function copyView(view, buffer) {
     throw uncloneable("A view beyond the end of its buffer");
   }
   // No API tells whether a view is length-tracking, so assume it is if it ends where its resizable buffer ends.
-  const follows = buffer.resizable && view.byteOffset + view.byteLength === buffer.byteLength;
+  const tracksLength = buffer.resizable && view.byteOffset + view.byteLength === buffer.byteLength;
   const View = globalThis[view[Symbol.toStringTag]];
-  return new View(buffer, view.byteOffset, follows ? undefined : (view.length ?? view.byteLength));
+  return new View(buffer, view.byteOffset, tracksLength ? undefined : (view.length ?? view.byteLength));
 }
 
 /** Copies an object that contains no other values. Returns undefined for an ordinary object. */
@@ -86,17 +86,17 @@ function clone(value, copies) {
 }
 
 function cloneInstance(value, copies) {
-  const inner = (item) => clone(item, copies);
+  const cloneItem = (item) => clone(item, copies);
   const register = (copy) => (copies.set(value, copy), copy);
-  if (ArrayBuffer.isView(value)) return register(copyView(value, inner(value.buffer)));
+  if (ArrayBuffer.isView(value)) return register(copyView(value, cloneItem(value.buffer)));
   if (value instanceof Map) {
     const copy = register(new Map());
-    for (const [key, item] of [...value]) copy.set(inner(key), inner(item));
+    for (const [key, item] of [...value]) copy.set(cloneItem(key), cloneItem(item));
     return copy;
   }
   if (value instanceof Set) {
     const copy = register(new Set());
-    for (const item of [...value]) copy.add(inner(item));
+    for (const item of [...value]) copy.add(cloneItem(item));
     return copy;
   }
   if (value instanceof DOMException) return register(new DOMException(value.message, value.name));
@@ -104,7 +104,7 @@ function cloneInstance(value, copies) {
     const Kind = Object.hasOwn(ERRORS, value.name) ? ERRORS[value.name] : Error;
     const copy = register(new Kind(Object.hasOwn(value, "message") ? value.message : undefined));
     define(copy, "stack", value.stack, false);
-    return "cause" in value ? define(copy, "cause", inner(value.cause), false) : copy;
+    return "cause" in value ? define(copy, "cause", cloneItem(value.cause), false) : copy;
   }
   return register(copyLeaf(value));
 }

@@ -11,7 +11,7 @@ const QUEUE = { highWaterMark: 1024 * 1024, size: (chunk) => chunk.length };
 /** Input bytes per step. It exceeds what the node consumes, so a slice's end is not mistaken for the input's end. */
 const SLICE = 64 * 1024;
 /** The length of the trailer after a step's output: bytes consumed (4) and an end flag (1). */
-const FIELDS = 5;
+const TRAILER_BYTES = 5;
 
 const release = (id) => webCall("compression.close", id);
 const abandoned = new FinalizationRegistry(release);
@@ -35,7 +35,7 @@ export class Codec {
     }
     while (!this.hasEnded) {
       const result = webCall("compression.step", { id: this.#id, finish }, input.subarray(0, SLICE));
-      const length = result.length - FIELDS;
+      const length = result.length - TRAILER_BYTES;
       const consumed = new DataView(result.buffer).getUint32(length, true);
       this.hasEnded = result[length + 4] === 1;
       input = input.subarray(consumed);

@@ -5,7 +5,7 @@ import { withSourcePositions } from "./errors.js";
 import { format } from "./inspect.js";
 
 const counts = new Map();
-const began = new Map();
+const startTimes = new Map();
 /** The top level has no invocation, and so no log. */
 let hasLog = false;
 
@@ -19,7 +19,7 @@ const error = (...values) => void (hasLog && host.log_error(withSourcePositions(
 function warn(...values) {
   if (hasLog) host.log_error(encode(` ${withSourcePositions(format(values))}`).fill(0xff, 0, 1));
 }
-const timeLog = (label = "default") => info(`${label}: ${(system.now() - began.get(`${label}`)).toFixed(3)}ms`);
+const timeLog = (label = "default") => info(`${label}: ${(system.now() - startTimes.get(`${label}`)).toFixed(3)}ms`);
 
 export const console = {
   log: info,
@@ -33,13 +33,13 @@ export const console = {
   warn,
   error,
   trace: (...values) => error(Object.assign(new Error(format(values)), { name: "Trace" })),
-  assert: (holds, ...values) => void (holds || error("Assertion failed", ...values)),
+  assert: (condition, ...values) => void (condition || error("Assertion failed", ...values)),
   count(label = "default") {
     label = `${label}`;
     info(`${label}: ${counts.set(label, (counts.get(label) ?? 0) + 1).get(label)}`);
   },
   countReset: (label = "default") => void counts.delete(`${label}`),
-  time: (label = "default") => void began.set(`${label}`, system.now()),
+  time: (label = "default") => void startTimes.set(`${label}`, system.now()),
   timeLog,
   timeEnd: timeLog,
 };

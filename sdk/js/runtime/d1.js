@@ -141,9 +141,9 @@ function withMeta(prepared, { columns, rows, rows_affected: changes = 0, last_in
  * @param {ErrorOf} [errorOf]
  */
 async function execute(statements, errorOf) {
-  const began = system.now();
+  const startedAt = system.now();
   const envelope = await send(statements);
-  const duration = (system.now() - began) / statements.length;
+  const duration = (system.now() - startedAt) / statements.length;
   return statements.map((prepared, index) => withMeta(prepared, resultAt(envelope, index, errorOf), duration));
 }
 
@@ -176,9 +176,9 @@ class D1PreparedStatement {
   }
 
   async all() {
-    const began = system.now();
+    const startedAt = system.now();
     const result = resultAt(await sendOne(this), 0);
-    return withMeta(this, result, system.now() - began);
+    return withMeta(this, result, system.now() - startedAt);
   }
 
   run() {

@@ -39,7 +39,7 @@ const operation = (statement, kind) =>
   `{"kind":"${kind}","sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
 
 export const operations = (statements, kind) =>
-  `${statements.flat().map((one) => operation(statementOf(one, []), kind))}`;
+  `${statements.flat().map((item) => operation(statementOf(item, []), kind))}`;
 
 function checked(response) {
   if (!response.error) return response;
@@ -88,7 +88,7 @@ export const db = {
 
   async snapshot(...statements) {
     const envelope = sendSql(QUERIES, operations(statements, "query"), READ_ALONE);
-    return checked(isWorkers() ? await envelope : envelope).results.map((one) => checked(one).rows ?? []);
+    return checked(isWorkers() ? await envelope : envelope).results.map((item) => checked(item).rows ?? []);
   },
 
   async execAndPublish(topic, message, ...statements) {

@@ -76,16 +76,16 @@ export class TextDecoder {
     this.#hasBegun = false;
     const text = this.#encoding === "utf-8" ? this.#utf8(carry, bytes, stream) : this.#legacy(carry, bytes, stream);
     this.#hasBegun = stream && (hadBegun || text !== "");
-    const hasMark = text[0] === "\ufeff" && !hadBegun && !this.#ignoreBOM && this.#encoding.startsWith("utf-");
-    return hasMark ? text.slice(1) : text;
+    const hasBom = text[0] === "\ufeff" && !hadBegun && !this.#ignoreBOM && this.#encoding.startsWith("utf-");
+    return hasBom ? text.slice(1) : text;
   }
 
   #utf8(carry, chunk, stream) {
     const bytes = carry.length > 0 ? concat([carry, chunk]) : chunk;
-    const held = stream ? unfinished(bytes) : 0;
-    const text = decode(held > 0 ? bytes.subarray(0, -held) : bytes, this.#fatal);
+    const carryLength = stream ? unfinished(bytes) : 0;
+    const text = decode(carryLength > 0 ? bytes.subarray(0, -carryLength) : bytes, this.#fatal);
     if (text === undefined) throw new TypeError("The encoded data was not valid for encoding utf-8");
-    if (held > 0) this.#carry = bytes.slice(-held);
+    if (carryLength > 0) this.#carry = bytes.slice(-carryLength);
     return text;
   }
 
@@ -122,13 +122,13 @@ export class StreamPair {
 export class TextEncoderStream extends StreamPair {
   constructor() {
     // The first half of a surrogate pair waits for the next chunk.
-    let half = "";
+    let highSurrogate = "";
     const transform = (chunk, controller) => {
-      const text = `${half}${chunk}`;
-      half = text.charCodeAt(text.length - 1) >> 10 === 0x36 ? text.slice(-1) : "";
-      if (text.length > half.length) controller.enqueue(encode(text.slice(0, text.length - half.length)));
+      const text = `${highSurrogate}${chunk}`;
+      highSurrogate = text.charCodeAt(text.length - 1) >> 10 === 0x36 ? text.slice(-1) : "";
+      if (text.length > highSurrogate.length) controller.enqueue(encode(text.slice(0, text.length - highSurrogate.length)));
     };
-    super(new TransformStream({ transform, flush: (controller) => half && controller.enqueue(encode(half)) }));
+    super(new TransformStream({ transform, flush: (controller) => highSurrogate && controller.enqueue(encode(highSurrogate)) }));
   }
 
   get encoding() {

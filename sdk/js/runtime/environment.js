@@ -17,7 +17,7 @@ const [NAMES_MAX, NAME_LENGTH_MAX] = [200, 128];
 /** @type {{ names: string[], all: boolean, error?: string }} */
 const reads = { names: [], all: false };
 /** The argument of `find_env` that selects the recorded names. */
-let wanted = "";
+let nameFilter = "";
 
 const hasRead = () => reads.all || reads.names.length > 0;
 
@@ -40,13 +40,13 @@ export function deferFailure(report) {
 /** Reports the names that the top level has read to the node. Returns 1 if there are any. */
 export function reportReads() {
   if (!hasRead()) return 0;
-  if (!reads.all) wanted = reads.names.join("\0");
+  if (!reads.all) nameFilter = reads.names.join("\0");
   system.write(STDOUT, JSON.stringify(reads));
   return 1;
 }
 
 /** Returns 1 if this instance cannot use the top level's snapshot. */
-export const needsTopLevel = () => (reads.error || host.find_env(wanted) ? 1 : 0);
+export const needsTopLevel = () => (reads.error || host.find_env(nameFilter) ? 1 : 0);
 
 /**
  * Creates a view of the variables and secrets. Assignments change only this view.

@@ -3,7 +3,7 @@ import sourceMap from "./source-map.js";
 
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 /** The fields of a mapping: line and column in the bundle, then the original file, line and column. */
-const WIDTH = 5;
+const STRIDE = 5;
 const IN_BUNDLE = /function\.bundle\.js:(\d+):(\d+)/g;
 
 /** Decoded before the snapshot is taken, so that invocations do not pay for it. */
@@ -13,7 +13,7 @@ const mappings = sourceMap?.mappings ? readMappings(sourceMap.mappings) : [];
 function readMappings(text) {
   const values = new Int8Array(128);
   for (let value = 0; value < 64; value++) values[BASE64.charCodeAt(value)] = value;
-  const all = [];
+  const fields = [];
   const sums = [0, 0, 0, 0, 0];
   text.split(";").forEach((segments, line) => {
     sums[0] = 0;
@@ -27,24 +27,24 @@ function readMappings(text) {
         sums[field++] += number & 1 ? -(number >> 1) : number >> 1;
         number = shift = 0;
       }
-      if (field >= 4) all.push(line, sums[0], sums[1], sums[2], sums[3]);
+      if (field >= 4) fields.push(line, sums[0], sums[1], sums[2], sums[3]);
     }
   });
-  return new Int32Array(all);
+  return new Int32Array(fields);
 }
 
 /** Maps a position in the bundle to the original source. Lines and columns count from 1. */
 function original(position, line, column) {
-  let [low, high] = [0, mappings.length / WIDTH];
+  let [low, high] = [0, mappings.length / STRIDE];
   while (low < high) {
     const middle = (low + high) >> 1;
-    const isBefore = (mappings[middle * WIDTH] - (line - 1) || mappings[middle * WIDTH + 1] - (column - 1)) <= 0;
+    const isBefore = (mappings[middle * STRIDE] - (line - 1) || mappings[middle * STRIDE + 1] - (column - 1)) <= 0;
     if (isBefore) low = middle + 1;
     else high = middle;
   }
   // For an unmapped position, use the first mapping on the same line, or else the previous mapping.
-  const isBeforeFirst = mappings[(low - 1) * WIDTH] !== line - 1 && mappings[low * WIDTH] === line - 1;
-  const at = (isBeforeFirst ? low : low - 1) * WIDTH;
+  const isBeforeFirst = mappings[(low - 1) * STRIDE] !== line - 1 && mappings[low * STRIDE] === line - 1;
+  const at = (isBeforeFirst ? low : low - 1) * STRIDE;
   if (at < 0) return position;
   return `${sourceMap?.sources[mappings[at + 2]]}:${mappings[at + 3] + 1}:${mappings[at + 4] + 1}`;
 }

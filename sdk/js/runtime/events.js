@@ -201,7 +201,7 @@ export class EventTarget {
   }
 
   #find(type, callback, captures) {
-    return this.#listeners.find((one) => one.type === type && one.callback === callback && one.captures === captures);
+    return this.#listeners.find((item) => item.type === type && item.callback === callback && item.captures === captures);
   }
 
   #remove(listener) {
@@ -250,8 +250,8 @@ export function isUnhandled(error) {
   }
 }
 
-/** Defines the attribute `onTYPE` on a subclass of `EventTarget`, for each type. `assigned` runs when one is set. */
-export function defineHandlers({ prototype }, types, assigned) {
+/** Defines the attribute `onTYPE` on a subclass of `EventTarget`, for each type. `onAssign` runs when one is set. */
+export function defineHandlers({ prototype }, types, onAssign) {
   const { addEventListener, removeEventListener } = EventTarget.prototype;
   for (const type of types) {
     const handlers = new WeakMap();
@@ -265,7 +265,7 @@ export function defineHandlers({ prototype }, types, assigned) {
         const isSet = typeof handler === "function";
         handlers.set(this, isSet ? handler : null);
         (isSet ? addEventListener : removeEventListener).call(this, type, listener);
-        assigned?.(this);
+        onAssign?.(this);
       },
       enumerable: true,
       configurable: true,
@@ -285,12 +285,12 @@ export class AbortSignal extends EventTarget {
 
   static {
     abort = (signal, reason = new DOMException("This operation was aborted", "AbortError")) => {
-      const aborted = [signal, ...(signal.#followers ?? [])].filter((one) => one.#reason === undefined);
-      for (const one of aborted) {
-        one.#reason = reason;
-        for (const source of one.#sources ?? []) source.#followers.delete(one);
+      const aborted = [signal, ...(signal.#followers ?? [])].filter((member) => member.#reason === undefined);
+      for (const member of aborted) {
+        member.#reason = reason;
+        for (const source of member.#sources ?? []) source.#followers.delete(member);
       }
-      for (const one of aborted) fire(one, new Event("abort"));
+      for (const member of aborted) fire(member, new Event("abort"));
       return signal;
     };
   }
@@ -303,18 +303,18 @@ export class AbortSignal extends EventTarget {
     if (!(milliseconds >= 0 && milliseconds <= Number.MAX_SAFE_INTEGER))
       throw new TypeError("the timeout must be a number of milliseconds that is not negative");
     const signal = new AbortSignal();
-    const late = () => new DOMException("The operation was aborted due to timeout", "TimeoutError");
+    const timeoutError = () => new DOMException("The operation was aborted due to timeout", "TimeoutError");
     // Clamp the delay, because a timer beyond 2^31 - 1 ms would fire at once.
-    setQuietTimeout(() => abort(signal, late()), Math.min(milliseconds, 2 ** 31 - 1));
+    setQuietTimeout(() => abort(signal, timeoutError()), Math.min(milliseconds, 2 ** 31 - 1));
     return signal;
   }
 
   static any(signals) {
-    const all = [...signals];
+    const inputs = [...signals];
     const signal = new AbortSignal();
-    const aborted = all.find((one) => one.#reason !== undefined);
+    const aborted = inputs.find((member) => member.#reason !== undefined);
     if (aborted) return abort(signal, aborted.#reason);
-    signal.#sources = all.flatMap((one) => one.#sources ?? one);
+    signal.#sources = inputs.flatMap((member) => member.#sources ?? member);
     for (const source of signal.#sources) (source.#followers ??= new Set()).add(signal);
     return signal;
   }

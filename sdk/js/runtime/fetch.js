@@ -102,7 +102,7 @@ async function streamed(operation, method, signal) {
   }
   let isCancelled = false;
   const source = {
-    start: (own) => void (controller = own),
+    start: (streamController) => void (controller = streamController),
     async pull() {
       const frame = await next();
       if (isCancelled) return;
@@ -130,7 +130,7 @@ function dataResponse(url, method) {
   } catch {
     throw failure("the data: URL is not valid base64");
   }
-  const full = type[0] === ";" ? `text/plain${type}` : type.includes("/") ? type : "text/plain;charset=US-ASCII";
-  const head = { url, status: 200, status_text: "OK", redirected: false, headers: { "content-type": [full] } };
+  const mime = type[0] === ";" ? `text/plain${type}` : type.includes("/") ? type : "text/plain;charset=US-ASCII";
+  const head = { url, status: 200, status_text: "OK", redirected: false, headers: { "content-type": [mime] } };
   return responseOf(head, method === "HEAD" ? null : bytes);
 }

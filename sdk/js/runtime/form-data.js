@@ -50,9 +50,9 @@ export function writeForm(form) {
 }
 
 /** A parameter of a header, such as `name` in `form-data; name="a"`. */
-function parameter(header, wanted) {
+function parameter(header, key) {
   for (const [, name, inQuotes, plain] of header.matchAll(/;\s*([^=;\s]+)=(?:"([^"]*)"|([^;\s]*))/g)) {
-    if (name.toLowerCase() === wanted) return (inQuotes ?? plain).replace(/%(?:22|0D|0A)/gi, decodeURIComponent);
+    if (name.toLowerCase() === key) return (inQuotes ?? plain).replace(/%(?:22|0D|0A)/gi, decodeURIComponent);
   }
 }
 
@@ -65,19 +65,19 @@ export function readForm(bytes, type) {
   const boundary = /^multipart\/form-data\b/i.test(type) && parameter(type, "boundary");
   if (!boundary)
     throw new TypeError('Content-Type is not "multipart/form-data" or "application/x-www-form-urlencoded"');
-  const damaged = () => new TypeError("Failed to parse body as FormData");
+  const parseError = () => new TypeError("Failed to parse body as FormData");
   // Offsets in this string equal byte offsets.
   const text = latin1(bytes);
   let at = text.indexOf(`--${boundary}`);
-  if (at < 0) throw damaged();
+  if (at < 0) throw parseError();
   for (at += 2 + boundary.length; !text.startsWith("--", at); ) {
     const headEnd = text.indexOf("\r\n\r\n", at);
     const end = text.indexOf(`\r\n--${boundary}`, headEnd + 2);
-    if (headEnd < 0 || end < 0) throw damaged();
+    if (headEnd < 0 || end < 0) throw parseError();
     const head = decode(bytes.subarray(at, headEnd));
     const disposition = /^content-disposition:(.*)/im.exec(head)?.[1] ?? "";
     const [name, fileName] = [parameter(disposition, "name"), parameter(disposition, "filename")];
-    if (name === undefined) throw damaged();
+    if (name === undefined) throw parseError();
     const content = bytes.subarray(headEnd + 4, end);
     const type = /^content-type:(.*)/im.exec(head)?.[1].trim() ?? "text/plain";
     form.append(name, fileName === undefined ? decode(content) : new File([content], fileName, { type }));

@@ -14,7 +14,7 @@ function nameOf(callable) {
   return typeof name === "string" ? name : undefined;
 }
 
-export function inspect(value, within = []) {
+export function inspect(value, ancestors = []) {
   switch (typeof value) {
     case "string":
       return quoted(value);
@@ -23,18 +23,18 @@ export function inspect(value, within = []) {
     case "function":
       return nameOf(value) ? `[Function: ${nameOf(value)}]` : "[Function (anonymous)]";
     case "object":
-      return value === null ? "null" : inspectObject(value, within);
+      return value === null ? "null" : inspectObject(value, ancestors);
     default:
       return Object.is(value, -0) ? "-0" : String(value);
   }
 }
 
-function inspectObject(value, within) {
-  if (within.includes(value)) return "[Circular]";
+function inspectObject(value, ancestors) {
+  if (ancestors.includes(value)) return "[Circular]";
   const name = nameOf(propertyOf(Object.getPrototypeOf(value), "constructor")?.value) ?? "Object";
-  if (within.length > DEPTH_MAX) return `[${name}]`;
-  const inner = (item) => inspect(item, [...within, value]);
-  function own(key) {
+  if (ancestors.length > DEPTH_MAX) return `[${name}]`;
+  const inner = (item) => inspect(item, [...ancestors, value]);
+  function ownValue(key) {
     if (confidential.has(value)) return "[hidden]";
     const { get, set, value: item } = Object.getOwnPropertyDescriptor(value, key) ?? {};
     return get || set ? `[${[get && "Getter", set && "Setter"].filter(Boolean).join("/")}]` : inner(item);
@@ -47,12 +47,12 @@ function inspectObject(value, within) {
   if (value instanceof RegExp || value instanceof URL) return String(value);
   /** @type {(head: string, brackets: string, items: any, count: any, show: (item: any) => string) => string} */
   const enclosed = (head, [open, close], items, count, show) => {
-    const shown = Iterator.from(items).take(ITEMS_MAX).map(show).toArray();
-    if (count > ITEMS_MAX) shown.push(`... ${count - ITEMS_MAX} more items`);
-    return shown.length === 0 ? head + open + close : `${head}${open} ${shown.join(", ")} ${close}`;
+    const parts = Iterator.from(items).take(ITEMS_MAX).map(show).toArray();
+    if (count > ITEMS_MAX) parts.push(`... ${count - ITEMS_MAX} more items`);
+    return parts.length === 0 ? head + open + close : `${head}${open} ${parts.join(", ")} ${close}`;
   };
   const pair = ([key, item]) => `${inner(key)} => ${inner(item)}`;
-  if (Array.isArray(value)) return enclosed("", "[]", Array.prototype.keys.call(value), value.length, own);
+  if (Array.isArray(value)) return enclosed("", "[]", Array.prototype.keys.call(value), value.length, ownValue);
   if (ArrayBuffer.isView(value) && "length" in value)
     return enclosed(`${name}(${value.length}) `, "[]", value, value.length, inner);
   if (value instanceof Set) return enclosed(`Set(${value.size}) `, "{}", value, value.size, inner);
@@ -63,7 +63,7 @@ function inspectObject(value, within) {
   if (value instanceof Request) return builtIn(["method", "url", "headers"]);
   if (value instanceof Response) return builtIn(["status", "headers"]);
   const keys = Object.keys(value);
-  const property = (key) => `${/^[A-Za-z_][\w]*$/.test(key) ? key : quoted(key)}: ${own(key)}`;
+  const property = (key) => `${/^[A-Za-z_][\w]*$/.test(key) ? key : quoted(key)}: ${ownValue(key)}`;
   return enclosed(name === "Object" ? "" : `${name} `, "{}", keys, keys.length, property);
 }
 

@@ -19,7 +19,7 @@ const WORKERS = 1;
 const STUCK = "the function waits for a promise that nothing is left to settle";
 
 let atTopLevel = true;
-/** @type {{ log: (what: string, error: unknown) => void, beforeWait: () => void }} */
+/** @type {{ log: (label: string, error: unknown) => void, beforeWait: () => void }} */
 let hooks;
 let lastId = 0;
 
@@ -27,32 +27,32 @@ const timers = new TimerQueue();
 /** Unhandled rejections: each promise with its reason. */
 const unhandled = new Map();
 /** When the current turn set its first timer. Timers of one turn fire in order of delay, however long it runs. */
-let turnBegan;
+let turnStart;
 let nextPoll = 0;
 /** The promises of `waitUntil` that have not settled, and the work of `keepRunning`. */
-const awaited = new Set();
+const backgroundWork = new Set();
 /** @type {{ reason: unknown } | undefined} The first rejection of a promise of `waitUntil` that was only logged. */
 let backgroundFailure;
 /** @type {{ reason: unknown } | undefined} Set by `interrupt`. */
 let interruption;
 /** The promise that `runUntil` waits for. Its rejection is thrown there, so it is not unhandled. */
-let expected;
+let mainPromise;
 /** @type {boolean | undefined} */
-let workers;
+let isWorkersCache;
 /** Whether the script's state may be half updated, because of an uncaught error or of work that was dropped. */
 let isDamaged = false;
 
 /**
  * `log` reports an error that does not fail the invocation. `beforeWait` runs whenever the loop is about to wait.
- * @param {typeof hooks} given
+ * @param {typeof hooks} newHooks
  */
-export function leaveTopLevel(given) {
+export function leaveTopLevel(newHooks) {
   atTopLevel = false;
-  hooks = given;
+  hooks = newHooks;
 }
 
 /** Whether the function has `compatibility: workers`. False at the top level, which all functions share. */
-export const isWorkers = () => !atTopLevel && (workers ??= host.get_compatibility() === WORKERS);
+export const isWorkers = () => !atTopLevel && (isWorkersCache ??= host.get_compatibility() === WORKERS);
 
 export function rejected(promise, reason, isHandled) {
   if (isHandled) unhandled.delete(promise);
@@ -62,7 +62,7 @@ export function rejected(promise, reason, isHandled) {
 function schedule(timer) {
   const now = system.now();
   timer.due = now + timer.delay;
-  timer.order = (turnBegan ??= now) + timer.delay;
+  timer.order = (turnStart ??= now) + timer.delay;
   timers.add(timer);
   return timer.id;
 }
@@ -90,14 +90,14 @@ export const clearTimeout = (id) => timers.remove(id);
 
 /** Resolves after the timers that became due during a host call have fired. */
 export function afterDueTimers() {
-  turnBegan = undefined;
+  turnStart = undefined;
   if (timers.first?.due <= system.now()) return new Promise((resolve) => setImmediate(resolve));
 }
 
 /** Keeps the invocation running until the promise settles. */
 export function waitUntil(promise) {
-  const settled = Promise.resolve(promise).finally(() => awaited.delete(settled));
-  awaited.add(settled);
+  const settled = Promise.resolve(promise).finally(() => backgroundWork.delete(settled));
+  backgroundWork.add(settled);
   if (!isWorkers()) return;
   settled.catch((reason) => {
     backgroundFailure ??= { reason };
@@ -106,14 +106,14 @@ export function waitUntil(promise) {
 }
 
 /** Like `waitUntil`, for the runtime's own work: the invocation does not end before `finished(work)`. */
-export const keepRunning = (work) => awaited.add(work);
-export const finished = (work) => awaited.delete(work);
+export const keepRunning = (work) => backgroundWork.add(work);
+export const finished = (work) => backgroundWork.delete(work);
 
 /** Fails the invocation for an exception that nothing catches, or with `compatibility: workers` only logs it. */
-function uncaught(what, error) {
+function uncaught(label, error) {
   if (!isWorkers()) throw error;
   isDamaged = true;
-  hooks.log(what, error);
+  hooks.log(label, error);
 }
 
 function runJobs() {
@@ -125,7 +125,7 @@ function runJobs() {
       continue;
     }
     if (unhandled.size === 0) return;
-    if (isWorkers()) unhandled.delete(expected);
+    if (isWorkers()) unhandled.delete(mainPromise);
     const reasons = [...unhandled.values()];
     unhandled.clear();
     for (const reason of reasons) uncaught("unhandled rejection", reason);
@@ -140,16 +140,16 @@ function turn() {
   if (isIdle()) return false;
   hooks?.beforeWait();
   const now = system.now();
-  const rest = Math.max((timers.first?.due ?? Infinity) - now, 0);
-  turnBegan = undefined;
+  const waitMs = Math.max((timers.first?.due ?? Infinity) - now, 0);
+  turnStart = undefined;
   if (!isWaiting()) {
-    if (rest > 0) system.sleep(rest);
-  } else if (rest > 0 || now >= nextPoll) {
+    if (waitMs > 0) system.sleep(waitMs);
+  } else if (waitMs > 0 || now >= nextPoll) {
     nextPoll = now + POLL_INTERVAL;
-    if (poll(rest)) {
+    if (poll(waitMs)) {
       // A timer that is due still runs in this turn, so that a fast stream does not starve it.
       runJobs();
-      turnBegan = undefined;
+      turnStart = undefined;
       if (!(timers.first?.due <= system.now())) return true;
     }
   }
@@ -177,7 +177,7 @@ export function interrupt(reason) {
  */
 export function runUntil(value, shouldStop) {
   if (typeof value?.then !== "function") return value;
-  const promise = (expected = Promise.resolve(value));
+  const promise = (mainPromise = Promise.resolve(value));
   for (;;) {
     runJobs();
     const result = system.resultOf(promise, PENDING);
@@ -191,7 +191,7 @@ export function runUntil(value, shouldStop) {
 /** Whether there is background work that the response does not wait for. */
 export function outlivesResponse() {
   runJobs();
-  return awaited.size > 0 && isWorkers();
+  return backgroundWork.size > 0 && isWorkers();
 }
 
 /** Like `runUntil`, but then waits for the background work, and drops the remaining timers and operations. */
@@ -202,7 +202,7 @@ export function settle(value) {
     if (!isWorkers()) throw new Error(STUCK);
     backgroundFailure ??= { reason: new Error(STUCK) };
     host.log_error("a promise passed to waitUntil can never settle, so the invocation ends without it");
-    awaited.clear();
+    backgroundWork.clear();
     isDamaged = true;
   }
   return value;
@@ -211,11 +211,11 @@ export function settle(value) {
 /** Drops the remaining timers and operations, unless there is background work. Returns whether it did. */
 export function endIfIdle() {
   runJobs();
-  if (awaited.size > 0) return false;
+  if (backgroundWork.size > 0) return false;
   if (timers.first) dropTimers();
   forgetOperations();
   forgetStatements();
-  turnBegan = undefined;
+  turnStart = undefined;
   return true;
 }
 
@@ -232,10 +232,10 @@ const isAwaitable = (timer) => timer.kind !== "quiet" || timer.delay === 0;
 function dropTimers() {
   const dropped = timers.takeAll();
   isDamaged ||= dropped.some(isAwaitable);
-  const missed = dropped.filter((timer) => timer.kind !== "quiet").length;
-  if (missed > 0 && !interruption)
+  const count = dropped.filter((timer) => timer.kind !== "quiet").length;
+  if (count > 0 && !interruption)
     host.log_info(
-      `the handler has ended before ${missed} of its timers, which are dropped: await them, or use waitUntil`,
+      `the handler has ended before ${count} of its timers, which are dropped: await them, or use waitUntil`,
     );
 }
 
@@ -243,7 +243,7 @@ function dropTimers() {
 export function isReusable() {
   // Timers may remain, because an expected failure skips `settle`.
   if (timers.first) isDamaged ||= timers.takeAll().some(isAwaitable);
-  return !isDamaged && awaited.size === 0;
+  return !isDamaged && backgroundWork.size === 0;
 }
 
 /** Discards the pending work of an invocation, so that the instance can be reused. */
@@ -252,7 +252,7 @@ export function reset() {
   unhandled.clear();
   forgetOperations();
   forgetStatements();
-  awaited.clear();
+  backgroundWork.clear();
   nextPoll = 0;
-  turnBegan = backgroundFailure = interruption = expected = workers = undefined;
+  turnStart = backgroundFailure = interruption = mainPromise = isWorkersCache = undefined;
 }

@@ -32,7 +32,7 @@ let handlers;
 let socket;
 let isRetryable = true;
 
-const log = (what, error) => host.log_error(`${what}: ${report(error)}`);
+const log = (label, error) => host.log_error(`${label}: ${report(error)}`);
 
 /** Reports an error, and returns the exit code. */
 function fail(error) {
@@ -159,8 +159,8 @@ function callSocketHandler(name, ...args) {
   }
 }
 
-export function open(hello) {
-  const { client_id, protocol } = jsonOf(hello);
+export function open(event) {
+  const { client_id, protocol } = jsonOf(event);
   socket = new Socket(client_id, protocol);
   return callSocketHandler("open") && !socket.closed ? KEEP_OPEN : CLOSE;
 }

@@ -11,7 +11,7 @@ const FAILURE = 0;
 /** @type {Map<number, () => void>} The callback that `poll` runs when a descriptor is readable. */
 const waiting = new Map();
 /** The descriptor in `waiting` that does not keep the invocation alive, if there is one. */
-let passive;
+let passiveDescriptor;
 
 /**
  * Registers a callback for the end of an operation without frames. This is much cheaper than an `Operation`.
@@ -20,14 +20,14 @@ let passive;
  */
 export function onEnd(descriptor, callback, keepsAlive = true) {
   waiting.set(descriptor, callback);
-  if (!keepsAlive) passive = descriptor;
+  if (!keepsAlive) passiveDescriptor = descriptor;
 }
 
 /** Stops an operation, and the wait for it. */
 export function close(descriptor) {
   system.close(descriptor);
   waiting.delete(descriptor);
-  if (descriptor === passive) passive = undefined;
+  if (descriptor === passiveDescriptor) passiveDescriptor = undefined;
 }
 
 export class Operation {
@@ -93,7 +93,7 @@ export class Operation {
 }
 
 /** Whether something waits for an operation that keeps the invocation alive. */
-export const hasPending = () => waiting.size > (waiting.has(passive) ? 1 : 0);
+export const hasPending = () => waiting.size > (waiting.has(passiveDescriptor) ? 1 : 0);
 
 /** Whether something waits for any operation, so that `poll` may settle a promise. */
 export const isWaiting = () => waiting.size > 0;

@@ -110,11 +110,11 @@ function durable(request, input) {
 }
 
 /** @returns {Promise<any>} */
-export async function invokeAsync(name, input, given) {
-  if (given) {
+export async function invokeAsync(name, input, rawOptions) {
+  if (rawOptions) {
     // The host rejects unknown options.
-    const options = { ...given, delay: duration(given.delay) };
-    if (given.at != null) options.at = new Date(given.at).toISOString();
+    const options = { ...rawOptions, delay: duration(rawOptions.delay) };
+    if (rawOptions.at != null) options.at = new Date(rawOptions.at).toISOString();
     const { invocation_id, duplicate = false } = durable({ op: "invoke", function: name, options }, input);
     return { id: invocation_id, duplicate };
   }
@@ -156,8 +156,8 @@ export async function push(user, { pushToken, ...notification }) {
   );
   const deliveries = (report.results ?? []).map(({ device_id, ...rest }) => ({ deviceId: device_id, ...rest }));
   if (report.ok) return deliveries;
-  const missed = deliveries.find(({ success, unregistered }) => !success && !unregistered);
+  const failed = deliveries.find(({ success, unregistered }) => !success && !unregistered);
   const message =
-    report.error ?? (missed ? `device ${missed.deviceId} was not reached: ${missed.message}` : "not sent");
+    report.error ?? (failed ? `device ${failed.deviceId} was not reached: ${failed.message}` : "not sent");
   throw Object.assign(new OramaError(message), { deliveries });
 }

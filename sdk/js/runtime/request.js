@@ -76,8 +76,8 @@ export class Request extends Body {
     withPrefix = (request, location) => {
       const { url, prefix } = request.#parsed;
       if (!prefix) return location;
-      const own = URL.canParse(url) ? new URL(url).origin : "";
-      const origin = location.startsWith(`${own}/`) ? own : "";
+      const ownOrigin = URL.canParse(url) ? new URL(url).origin : "";
+      const origin = location.startsWith(`${ownOrigin}/`) ? ownOrigin : "";
       const path = location.slice(origin.length);
       return /^\/(?!\/|v1\/)/.test(path) ? origin + prefix + path : location;
     };
@@ -89,21 +89,21 @@ export class Request extends Body {
     if (input === EMPTY) return;
     init = dictionary(init, "the options");
     /** @type {any} */
-    const from = input instanceof Request ? input : undefined;
+    const source = input instanceof Request ? input : undefined;
     // A proxy of a request has no private fields, so it is read through its getters.
-    const own = from && #head in from ? from : undefined;
-    const method = checkedMethod(init.method ?? from?.method ?? "GET");
-    this.#line = this.#head = { method, url: from?.url ?? new URL(input).href };
-    this.#options = withOptions(own ? own.#options : from && withOptions(undefined, from), init);
-    const { body, headers, signal = from?.signal } = init;
-    this.#headers = new Headers(headers ?? from?.headers);
+    const native = source && #head in source ? source : undefined;
+    const method = checkedMethod(init.method ?? source?.method ?? "GET");
+    this.#line = this.#head = { method, url: source?.url ?? new URL(input).href };
+    this.#options = withOptions(native ? native.#options : source && withOptions(undefined, source), init);
+    const { body, headers, signal = source?.signal } = init;
+    this.#headers = new Headers(headers ?? source?.headers);
     this.#signal = signal ?? undefined;
-    const [content, type] = extract(body ?? (own ? null : from?.body));
-    const inherits = content === null && own && hasContent(own);
+    const [content, type] = extract(body ?? (native ? null : source?.body));
+    const inherits = content === null && native && hasContent(native);
     if ((content !== null || inherits) && (method === "GET" || method === "HEAD"))
       throw new TypeError("Request with GET/HEAD method cannot have body");
     if (type) listsOf(this.#headers)["content-type"] ??= [type];
-    setContent(this, inherits ? takeContent(own) : content);
+    setContent(this, inherits ? takeContent(native) : content);
   }
 
   get #parsed() {

@@ -126,18 +126,18 @@ function normalPath(path, scheme) {
   path = percentEncode(path.startsWith("/") ? path : `/${path}`, PATH);
   if (scheme === "file") path = path.replace(DRIVE, (drive) => drive.replace("|", ":"));
   if (!/\/(?:\.|%2e)/i.test(path)) return path;
-  const kept = [];
+  const normalized = [];
   path
     .slice(1)
     .split("/")
     .forEach((segment, at, all) => {
       const dots = segment.replace(/%2e/gi, ".");
-      const isAtDrive = scheme === "file" && kept.length === 1 && DRIVE.test(`/${kept[0]}`);
-      if (dots === ".." && !isAtDrive) kept.pop();
-      if (dots !== "." && dots !== "..") kept.push(segment);
-      else if (at === all.length - 1) kept.push("");
+      const isAtDrive = scheme === "file" && normalized.length === 1 && DRIVE.test(`/${normalized[0]}`);
+      if (dots === ".." && !isAtDrive) normalized.pop();
+      if (dots !== "." && dots !== "..") normalized.push(segment);
+      else if (at === all.length - 1) normalized.push("");
     });
-  return `/${kept.join("/")}`;
+  return `/${normalized.join("/")}`;
 }
 
 function parseWithBase(input, base) {

@@ -37,11 +37,11 @@ export const storedDetails = (error) => json(detailsOf(error));
 
 /**
  * Logs an error with its stack trace, and returns its message for the run's record.
- * @param {string} what
+ * @param {string} label
  * @param {any} error
  */
-export function logged(what, error) {
-  host.log_error(`${what}: ${report(error)}`);
+export function logged(label, error) {
+  host.log_error(`${label}: ${report(error)}`);
   const text = typeof error === "string" ? error : error?.message;
   return (text && typeof text === "string" ? text : report(error)).slice(0, MESSAGE_MAX).toWellFormed();
 }

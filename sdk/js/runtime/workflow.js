@@ -25,8 +25,8 @@ function checked(name, options = {}) {
  * @returns {import("orama").Step}
  */
 function stepsOf(id, scheduler) {
-  /** @type {(request: Record<string, any>, more?: { payload?: string, code?: any }) => Promise<any>} */
-  function call(request, more) {
+  /** @type {(request: Record<string, any>, extras?: { payload?: string, code?: any }) => Promise<any>} */
+  function call(request, extras) {
     const { promise, resolve, reject } = Promise.withResolvers();
     // A step may fail long before it is awaited, which must not count as an unhandled rejection.
     promise.catch(() => {});
@@ -38,7 +38,7 @@ function stepsOf(id, scheduler) {
       // Throw to end the outer step, because the aborted run still waits for it.
       throw new NonRetryableError(message);
     }
-    scheduler.add({ request, context, resolve, reject, ...more });
+    scheduler.add({ request, context, resolve, reject, ...extras });
     return promise;
   }
   return {
@@ -51,7 +51,7 @@ function stepsOf(id, scheduler) {
       return call({ ...options, ...durations, op: "begin", name }, { code });
     },
     transaction(name, ...statements) {
-      if (statements.some((one) => typeof one === "function"))
+      if (statements.some((statement) => typeof statement === "function"))
         throw new TypeError("step.transaction takes statements made with `sql`, not a function");
       return call({ op: "transaction", name }, { payload: `{"ops":[${operations(statements, "exec")}]}` });
     },

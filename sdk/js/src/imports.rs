@@ -226,15 +226,15 @@ fn with_location(name: &str, text: &str, error: &SyntaxError) -> ScriptError {
     let right = after.split('\n').next().unwrap_or_default();
     let column = left.chars().count();
     let visible = |c: char| if c.is_control() { ' ' } else { c };
-    let shown = left.chars().skip(column.saturating_sub(CONTEXT_CHARS));
-    let shown: String = shown
+    let excerpt = left.chars().skip(column.saturating_sub(CONTEXT_CHARS));
+    let excerpt: String = excerpt
         .chain(right.chars().take(CONTEXT_CHARS))
         .map(visible)
         .collect();
     let pointer = " ".repeat(column.min(CONTEXT_CHARS));
     let (column, message) = (column + 1, &error.message);
     ScriptError {
-        message: format!("{name}:{line}:{column}: {message}\n  {shown}\n  {pointer}^"),
+        message: format!("{name}:{line}:{column}: {message}\n  {excerpt}\n  {pointer}^"),
         needs_bundler: error.needs_bundler,
     }
 }

@@ -64,8 +64,8 @@ export function keysCard(view, namespace) {
       `Create an API key for ${namespace}`,
       fields,
       "Create key",
-      async ({ label, days, ...chosen }) => {
-        const scopes = /** @type {Schemas["Scope"][]} */ (Object.keys(chosen));
+      async ({ label, days, ...checked }) => {
+        const scopes = /** @type {Schemas["Scope"][]} */ (Object.keys(checked));
         const expires_in = days ? Number(days) * DAY_SECONDS : undefined;
         showNewKey((await view.api.post(path, { namespace }, { label, scopes, expires_in })).api_key);
         list.reload();

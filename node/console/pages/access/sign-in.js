@@ -62,7 +62,7 @@ export function providersCard(view) {
       { title: "Issuer", class: "wide", cell: ({ issuer }) => issuer },
       {
         title: "Audience",
-        cell: (one) => [h("span.muted", text(one.audience_claim ?? "aud", 20), ": "), text(one.audience, 40)],
+        cell: (oidc) => [h("span.muted", text(oidc.audience_claim ?? "aud", 20), ": "), text(oidc.audience, 40)],
       },
       can("admin") && {
         title: "Actions",

@@ -33,8 +33,8 @@ function tableCard(view, table) {
   const filters = filtersOf(view);
   const canEdit = table.key.length > 0 && can("deploy");
   const verb = canEdit ? "Edit" : "View";
-  /** @param {import("./selection.js").Filter[]} to */
-  const filterBy = (to) => view.go(view.href({ where: to.length ? JSON.stringify(to) : "", page: "" }));
+  /** @param {import("./selection.js").Filter[]} updated */
+  const filterBy = (updated) => view.go(view.href({ where: updated.length ? JSON.stringify(updated) : "", page: "" }));
 
   /** @param {Query} changes */
   async function show(changes) {
@@ -62,20 +62,20 @@ function tableCard(view, table) {
     const { key, columns } = table;
     const expressions = [...key, ...columns.map(({ name }) => name)].map(column);
     // Fetches one extra row to find out whether there is a next page.
-    const found = await selectCells(
+    const records = await selectCells(
       view,
       expressions,
       selection(view, table).range(offset, PAGE_ROWS + 1),
       (at) => at >= key.length,
     );
-    if (!found.length && page > 1)
+    if (!records.length && page > 1)
       return empty(
         "This page is past the last row",
         "The table has fewer rows.",
         button("Go to the first page", () => show({ page: "" })),
       );
-    if (!found.length && filters.length) return empty("No rows match", "Remove a filter to see more.");
-    if (!found.length)
+    if (!records.length && filters.length) return empty("No rows match", "Remove a filter to see more.");
+    if (!records.length)
       return empty(
         "No rows yet",
         table.type === "view"
@@ -85,29 +85,29 @@ function tableCard(view, table) {
 
     /** @param {number} at */
     function open(at) {
-      const row = toJson(found[at].slice(0, key.length).map(argument)).slice(1, -1);
+      const row = toJson(records[at].slice(0, key.length).map(argument)).slice(1, -1);
       const href = view.href(key.length ? { table: table.name, row } : { table: table.name, offset: offset + at });
       return h("a", { href, "aria-label": `${verb} row ${offset + at + 1}` }, verb);
     }
     /** @type {Column<number>[]} */
     const cells = columns.map(({ name }, nth) => ({
       title: name,
-      cell: (at) => showCell(found[at][key.length + nth]),
+      cell: (at) => showCell(records[at][key.length + nth]),
     }));
-    const headingOf = (/** @type {Column<number>} */ one) =>
-      cells.includes(one) ? heading(one.title, columns[cells.indexOf(one)].type) : undefined;
+    const headingOf = (/** @type {Column<number>} */ item) =>
+      cells.includes(item) ? heading(item.title, columns[cells.indexOf(item)].type) : undefined;
     const jump = input("page", { type: "number", min: 1, value: page, onchange: () => show({ page: jump.value }) });
     return [
       grid(
         "Rows",
         [{ title: "Row", class: "actions", cell: open }, ...cells],
-        [...found.keys()].slice(0, PAGE_ROWS),
+        [...records.keys()].slice(0, PAGE_ROWS),
         headingOf,
       ),
       pager(
         h("label.row", "Page", jump, pageCount),
         page > 1 && (() => show({ page: page - 1 })),
-        found.length > PAGE_ROWS && (() => show({ page: page + 1 })),
+        records.length > PAGE_ROWS && (() => show({ page: page + 1 })),
       ),
     ];
   });
@@ -133,7 +133,7 @@ function tableCard(view, table) {
     showHint();
     const fields = [
       field("Column", chooser),
-      field("Operator", select("operator", Object.fromEntries(OPERATORS.map((one) => [one, one])))),
+      field("Operator", select("operator", Object.fromEntries(OPERATORS.map((item) => [item, item])))),
       field("Value", input("value"), hint),
     ];
     await formDialog("Filter rows", fields, "Apply", ({ column, operator, value }) => {

@@ -45,9 +45,9 @@ export async function write(view, statements) {
  * @returns {Promise<Cell[][]>}
  */
 export async function selectCells(view, expressions, from, isShortened) {
-  const list = expressions.map((one, at) => {
-    const value = isShortened?.(at) ? `iif(octet_length(${one}) > 400, substr(${one}, 1, 100), ${one})` : one;
-    return `${value} AS v${at}, typeof(${one}) || ' ' || ifnull(octet_length(${one}), 0) AS t${at}`;
+  const list = expressions.map((expr, at) => {
+    const value = isShortened?.(at) ? `iif(octet_length(${expr}) > 400, substr(${expr}, 1, 100), ${expr})` : expr;
+    return `${value} AS v${at}, typeof(${expr}) || ' ' || ifnull(octet_length(${expr}), 0) AS t${at}`;
   });
   const { items } = await query(view, `SELECT ${list.join(", ")} ${from.sql}`, from.args, from.at);
   return items.map((item) =>
@@ -72,14 +72,14 @@ export function toInput({ type, value }) {
 
 /** Parses what the user typed. @param {string} type @param {string} typed @returns {Cell} */
 export function fromInput(type, typed) {
-  const bare = typed.trim();
+  const trimmed = typed.trim();
   if (type === "integer") {
-    if (/^[-+]?\d+$/.test(bare) && BigInt.asIntN(64, BigInt(bare)) === BigInt(bare))
-      return { type, value: BigInt(bare) };
+    if (/^[-+]?\d+$/.test(trimmed) && BigInt.asIntN(64, BigInt(trimmed)) === BigInt(trimmed))
+      return { type, value: BigInt(trimmed) };
     throw new Error("Enter a whole number from -9223372036854775808 to 9223372036854775807.");
   }
   if (type === "real") {
-    if (bare && Number.isFinite(Number(bare))) return { type, value: Number(bare) };
+    if (trimmed && Number.isFinite(Number(trimmed))) return { type, value: Number(trimmed) };
     throw new Error("Enter a finite number, such as 1.5 or 2e-3.");
   }
   if (type === "blob") {

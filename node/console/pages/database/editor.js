@@ -29,8 +29,8 @@ const SHOWN_ROWS = 200;
 
 /** @param {View} view */
 export function editor(view) {
-  const draft = `sql:${namespace()}`;
-  const area = textarea("sql", view.query.get("sql") ?? sessionStorage.getItem(draft) ?? "", {
+  const draftKey = `sql:${namespace()}`;
+  const area = textarea("sql", view.query.get("sql") ?? sessionStorage.getItem(draftKey) ?? "", {
     rows: 8,
     required: true,
     placeholder: "SELECT name FROM sqlite_schema",
@@ -38,19 +38,19 @@ export function editor(view) {
   area.addEventListener("input", () => {
     if (view.query.has("sql")) view.setQuery({ sql: "" });
     // Very long drafts are not saved: sessionStorage has a quota, and they exceed the SQL request limit anyway.
-    sessionStorage.setItem(draft, area.value.length < 1_000_000 ? area.value : "");
+    sessionStorage.setItem(draftKey, area.value.length < 1_000_000 ? area.value : "");
   });
   const results = h("div.stack");
   const status = h("span.muted", { role: "status" });
 
   /** @param {Statement[]} statements */
   async function execute(statements) {
-    const began = performance.now();
-    const shown = [];
+    const startedAt = performance.now();
+    const cards = [];
     if (statements.every(({ isRead }) => isRead)) {
-      for (const { sql } of statements) shown.push(resultCard(sql, await query(view, sql)));
+      for (const { sql } of statements) cards.push(resultCard(sql, await query(view, sql)));
     } else {
-      const done = await write(
+      const outcomes = await write(
         view,
         statements.map(({ sql }) => ({ sql, args: [] })),
       ).catch((error) => {
@@ -60,19 +60,19 @@ export function editor(view) {
         const start = statements[index].sql.slice(0, 200);
         throw new Error(`Statement ${index + 1} failed, so nothing was changed: ${error.message}\n${start}`);
       });
-      const affected = done.reduce((sum, one) => sum + one.rows_affected, 0);
-      shown.push(
+      const affected = outcomes.reduce((sum, result) => sum + result.rows_affected, 0);
+      cards.push(
         notice(
           "good",
-          `Committed ${format.plural(done.length, "statement")}. ${format.plural(affected, "row")} changed.`,
+          `Committed ${format.plural(outcomes.length, "statement")}. ${format.plural(affected, "row")} changed.`,
         ),
       );
-      for (const [at, { rows }] of done.entries()) {
-        if (rows) shown.push(resultCard(statements[at].sql, { columns: Object.keys(rows[0] ?? {}), items: rows }));
+      for (const [at, { rows }] of outcomes.entries()) {
+        if (rows) cards.push(resultCard(statements[at].sql, { columns: Object.keys(rows[0] ?? {}), items: rows }));
       }
     }
-    fill(results, shown);
-    fill(status, `Done in ${format.duration(Math.round(performance.now() - began))}`);
+    fill(results, cards);
+    fill(status, `Done in ${format.duration(Math.round(performance.now() - startedAt))}`);
   }
 
   async function run() {
@@ -96,8 +96,8 @@ export function editor(view) {
     await execute(statements);
   }
 
-  const writes = can("deploy") ? "A script that writes runs as one transaction." : "This API key can only read.";
-  const hint = `Ctrl-Enter or ⌘-Enter runs it. ${writes} Results show a BLOB in base64.`;
+  const writeHint = can("deploy") ? "A script that writes runs as one transaction." : "This API key can only read.";
+  const hint = `Ctrl-Enter or ⌘-Enter runs it. ${writeHint} Results show a BLOB in base64.`;
   return [h("div.card.padded", form(field("SQL", area, hint), "Run", run, { buttons: status })), results];
 }
 

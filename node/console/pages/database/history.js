@@ -32,7 +32,7 @@ const TARGET = /\b(?:FROM|INTO|UPDATE|RESTORE|TABLE(?: IF(?: NOT)? EXISTS)?)\s+[
 const TONES = { rows: "neutral", schema: "info", restore: "warn" };
 
 /** @param {Query} [query] */
-const here = (query) => link("database", { tab: "history", ...query });
+const historyLink = (query) => link("database", { tab: "history", ...query });
 
 /** Shows a time. The tooltip keeps the API's microseconds, which a `Date` would lose. @param {string} at */
 const moment = (at) => h("time", { title: at }, format.dateTime(at) || text(at, 40));
@@ -48,7 +48,7 @@ export function recovery(view) {
  * @param {View} view @param {string} label @param {string} at @param {string | null} name of a table, or null for all
  */
 async function restore(view, label, at, name) {
-  const what = name === null ? "All tables return" : "The table returns";
+  const subject = name === null ? "All tables return" : "The table returns";
   const body = name === null ? { at } : { at, tables: [name] };
   // A failed preview is ignored, because the restore reports its own errors.
   const preview = await view.api.post("/v1/rqlite/history/preview", {}, body).catch(() => undefined);
@@ -56,7 +56,7 @@ async function restore(view, label, at, name) {
   const listed = (start, tables) => !!tables?.length && notice("warn", `${start}: ${tables.join(", ")}.`);
   const consequence = h(
     "div.stack",
-    h("p", `${what} to the state of `, moment(at), ". Later changes are undone. You can undo this restore."),
+    h("p", `${subject} to the state of `, moment(at), ". Later changes are undone. You can undo this restore."),
     listed("These tables did not exist at that time, and are dropped", preview?.dropped),
     listed("A delete may have cascaded to tables that are not restored", preview?.cascaded),
     notice(
@@ -69,7 +69,7 @@ async function restore(view, label, at, name) {
   const action = async () => {
     undo = (await view.api.post("/v1/rqlite/history/restore", {}, body)).undo_at;
   };
-  if (await confirm(label, name ?? namespace(), consequence, action)) view.go(here({ undo, restored: name }));
+  if (await confirm(label, name ?? namespace(), consequence, action)) view.go(historyLink({ undo, restored: name }));
 }
 
 /** @param {View} view */
@@ -92,11 +92,11 @@ async function changes(view) {
   const time = input("at", { type: "datetime-local", step: 1, required: true });
   const choose = () =>
     formDialog("Preview an earlier time", field("Time", time, "In your browser's time zone."), "Preview", ({ at }) =>
-      view.go(here({ at: new Date(at).toISOString() })),
+      view.go(historyLink({ at: new Date(at).toISOString() })),
     );
   /** @param {Schemas["HistoryChange"]} change */
   const before = ({ at, statement }) =>
-    h("a", { href: here({ at, table: TARGET.exec(statement)?.[1] }) }, "Preview before");
+    h("a", { href: historyLink({ at, table: TARGET.exec(statement)?.[1] }) }, "Preview before");
   return [
     restored,
     h(
@@ -129,17 +129,17 @@ async function changes(view) {
 function preview(view, at) {
   const content = region(view, async () => {
     const tables = /** @type {{ name: string, names: string }[]} */ ((await query(view, TABLES, [], at)).items);
-    const chosen = tables.find(({ name }) => name === view.query.get("table")) ?? tables[0];
+    const selected = tables.find(({ name }) => name === view.query.get("table")) ?? tables[0];
     const top = h(
       "div.row.spread",
       h("p", "The database as it was at ", h("strong", moment(at)), "."),
       button("Restore database", () => restore(view, "Restore database", at, null), { kind: "danger" }),
     );
-    if (!chosen) return [top, h("div.card", empty("No tables", "The database was empty at that time."))];
-    const menu = tableMenu(tables, chosen, (table) => here({ at, table }));
-    return [top, h("div.split", menu, pastRows(view, at, chosen.name, JSON.parse(chosen.names)))];
+    if (!selected) return [top, h("div.card", empty("No tables", "The database was empty at that time."))];
+    const menu = tableMenu(tables, selected, (table) => historyLink({ at, table }));
+    return [top, h("div.split", menu, pastRows(view, at, selected.name, JSON.parse(selected.names)))];
   });
-  return [h("p", h("a", { href: here() }, "Back to the changes")), content];
+  return [h("p", h("a", { href: historyLink() }, "Back to the changes")), content];
 }
 
 /** @param {View} view @param {string} at @param {string} name @param {string[]} names of its columns */
@@ -147,13 +147,13 @@ function pastRows(view, at, name, names) {
   const rows = region(view, async () => {
     const expressions = [`(SELECT count(*) FROM ${quoted(name)})`, ...names.map(column)];
     const from = { sql: `FROM ${aliased({ name })} LIMIT ${PREVIEW_ROWS}`, args: [], at };
-    const found = await selectCells(view, expressions, from, (nth) => nth > 0);
-    if (!found.length) return empty("No rows", "The table was empty at that time.");
+    const records = await selectCells(view, expressions, from, (nth) => nth > 0);
+    if (!records.length) return empty("No rows", "The table was empty at that time.");
     /** @type {Column<import("./cells.js").Cell[]>[]} */
     const columns = names.map((title, nth) => ({ title, cell: (row) => showCell(row[nth + 1]) }));
-    const total = Number(found[0][0].value);
-    const summary = `${total > found.length ? `The first ${found.length} of ` : ""}${format.plural(total, "row")}`;
-    return [grid("Rows", columns, found), h("div.pager.muted", summary)];
+    const total = Number(records[0][0].value);
+    const summary = `${total > records.length ? `The first ${records.length} of ` : ""}${format.plural(total, "row")}`;
+    return [grid("Rows", columns, records), h("div.pager.muted", summary)];
   });
   rows.classList.add("flush", "cells");
   const action = button("Restore table", () => restore(view, "Restore table", at, name), { kind: "small" });

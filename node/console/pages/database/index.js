@@ -35,8 +35,8 @@ export default async function database(view) {
     const advice = "Create a table in the SQL editor, or put SQL files in migrations/ and apply them:";
     return [top, h("div.card", empty("No tables yet", advice, code("orama db migrate"), start))];
   }
-  const name = view.query.get("table") ?? (tables.find((one) => one.name !== "orama_migrations") ?? tables[0]).name;
-  const entry = tables.find((one) => one.name === name);
+  const name = view.query.get("table") ?? (tables.find((item) => item.name !== "orama_migrations") ?? tables[0]).name;
+  const entry = tables.find((item) => item.name === name);
   if (entry && (view.query.has("row") || view.query.has("offset"))) return rowPage(view, await describe(view, entry));
 
   const menu = tableMenu(tables, entry, (table) => link("database", { tab: view.query.get("tab"), table }));

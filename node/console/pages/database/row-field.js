@@ -27,11 +27,11 @@ export function valueField(column, original, canEdit) {
   const file = h("input", { type: "file", hidden: true });
   const tools = h("div.row.muted");
   /** The exact value until the user edits it. Reading it back from the text area would alter its line breaks. */
-  let held = original;
+  let exactValue = original;
 
-  /** @param {typeof held} cell */
-  function hold(cell) {
-    held = cell;
+  /** @param {typeof exactValue} cell */
+  function setExactValue(cell) {
+    exactValue = cell;
     const isLong = (cell?.bytes ?? 0) > EDITABLE_BYTES;
     area.readOnly = isLocked || isLong;
     if (cell) area.value = toInput(cell).slice(0, isLong ? 200 : undefined);
@@ -53,32 +53,32 @@ export function valueField(column, original, canEdit) {
 
   area.addEventListener("input", () => {
     if (type.value === "null" || type.value === "default") type.value = preferredType(column) ?? "text";
-    hold(undefined);
+    setExactValue(undefined);
   });
   type.addEventListener("change", () => {
     // Clears the text for NULL, for the default, and for a truncated preview, which must not be saved as the value.
     if (area.readOnly || type.value === "null" || type.value === "default") area.value = "";
-    hold(type.value === original?.type && !area.value ? original : undefined);
+    setExactValue(type.value === original?.type && !area.value ? original : undefined);
   });
   file.addEventListener("change", async () => {
-    const chosen = file.files?.[0];
+    const upload = file.files?.[0];
     file.value = "";
-    if (!chosen) return;
+    if (!upload) return;
     try {
-      if (chosen.size > FILE_BYTES) throw new Error(`A file may have at most ${format.bytes(FILE_BYTES)}.`);
-      const bytes = await chosen.bytes();
+      if (upload.size > FILE_BYTES) throw new Error(`A file may have at most ${format.bytes(FILE_BYTES)}.`);
+      const bytes = await upload.bytes();
       const value = type.value === "blob" ? bytes.toBase64() : new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-      hold({ type: type.value, value, bytes: chosen.size });
+      setExactValue({ type: type.value, value, bytes: upload.size });
     } catch (error) {
       tools.append(h("span.bad.toned", { role: "alert" }, messageOf(error)));
     }
   });
-  hold(original);
+  setExactValue(original);
 
   function cell() {
     try {
       const usesCrlf = original?.type === "text" && String(original.value).includes("\r\n");
-      return held ?? fromInput(type.value, usesCrlf ? area.value.replaceAll("\n", "\r\n") : area.value);
+      return exactValue ?? fromInput(type.value, usesCrlf ? area.value.replaceAll("\n", "\r\n") : area.value);
     } catch (error) {
       area.focus();
       throw new Error(`${name}: ${messageOf(error)}`);
@@ -92,5 +92,5 @@ export function valueField(column, original, canEdit) {
     type,
     h("div", area, tools, file),
   );
-  return { name, element, cell, isEdited: () => (original ? held !== original : type.value !== "default") };
+  return { name, element, cell, isEdited: () => (original ? exactValue !== original : type.value !== "default") };
 }

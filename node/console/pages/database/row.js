@@ -30,13 +30,13 @@ export async function rowPage(view, table) {
   const back = view.href({ row: "", offset: "" });
   const title = isNew ? "New row" : id ? `Row ${id}` : "Row";
   const byKey = {
-    sql: key.map((one) => `${column(one)} = ?`).join(" AND "),
+    sql: key.map((item) => `${column(item)} = ?`).join(" AND "),
     args: id && !isNew ? parseJson(`[${id}]`) : [],
   };
   const from = id
     ? { ...byKey, sql: `FROM ${aliased(table)} WHERE ${byKey.sql}` }
     : selection(view, table).range(Number(view.query.get("offset")), 1);
-  const expressions = columns.map((one) => column(one.name));
+  const expressions = columns.map((item) => column(item.name));
   const read = async () => (await selectCells(view, expressions, from))[0];
 
   let row = isNew ? [] : await read();
@@ -45,7 +45,7 @@ export async function rowPage(view, table) {
       header(title, { parent: [name, back] }),
       h("div.card", empty("There is no such row", "It may have been deleted.")),
     ];
-  let fields = columns.map((one, at) => valueField(one, row[at], canEdit));
+  let fields = columns.map((item, at) => valueField(item, row[at], canEdit));
   const elements = () => fields.map(({ element }) => element);
   const list = h("div.stack", elements());
 
@@ -73,10 +73,10 @@ export async function rowPage(view, table) {
    */
   async function change(sql, args) {
     await ensureCurrent();
-    const conditions = [byKey, ...columns.flatMap((one, at) => (one.hidden ? [] : stillHas(one.name, row[at])))];
+    const conditions = [byKey, ...columns.flatMap((item, at) => (item.hidden ? [] : stillHas(item.name, row[at])))];
     const guarded = {
-      sql: `${sql} WHERE ${conditions.map((one) => one.sql).join(" AND ")}`,
-      args: [...args, ...conditions.flatMap((one) => one.args)],
+      sql: `${sql} WHERE ${conditions.map((item) => item.sql).join(" AND ")}`,
+      args: [...args, ...conditions.flatMap((item) => item.args)],
     };
     const [{ rows_affected }] = await write(view, [guarded]);
     if (!rows_affected) await ensureCurrent();
@@ -103,7 +103,7 @@ export async function rowPage(view, table) {
     }
     if (!edited.length) return view.go(back);
     finish(
-      await change(`UPDATE ${aliased(table)} SET ${names.map((one) => `${one} = ?`).join(", ")}`, args),
+      await change(`UPDATE ${aliased(table)} SET ${names.map((item) => `${item} = ?`).join(", ")}`, args),
       "Row saved",
     );
   }

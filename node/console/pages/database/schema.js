@@ -32,16 +32,16 @@ export async function describe(view, entry) {
  * @param {(name: string) => string} hrefOf
  */
 export function tableMenu(tables, current, hrefOf) {
-  const links = tables.map((one) => {
-    const attributes = { href: hrefOf(one.name), "aria-current": one === current && "true" };
-    return h("a", attributes, h("bdi", { title: one.name }, one.name), one.type === "view" && h("small", "view"));
+  const links = tables.map((table) => {
+    const attributes = { href: hrefOf(table.name), "aria-current": table === current && "true" };
+    return h("a", attributes, h("bdi", { title: table.name }, table.name), table.type === "view" && h("small", "view"));
   });
   return h("nav.menu.tables", { "aria-label": "Tables and views" }, links);
 }
 
 /** @param {TableColumn} column */
 export const constraints = ({ pk, notnull, hidden }) =>
-  [pk && "primary key", notnull && "not null", hidden && "generated"].filter((one) => typeof one === "string");
+  [pk && "primary key", notnull && "not null", hidden && "generated"].filter((label) => typeof label === "string");
 
 /** @param {View} view @param {Entry} entry */
 export const schema = (view, entry) =>
@@ -66,7 +66,7 @@ export const schema = (view, entry) =>
     const titles = [
       { title: "Column", cell: ({ name }) => h("span.mono", text(name, 60)) },
       { title: "Type", cell: ({ type }) => type || h("span.muted", "any") },
-      { title: "Constraints", cell: (column) => constraints(column).map((one) => [badge(one), " "]) },
+      { title: "Constraints", cell: (column) => constraints(column).map((label) => [badge(label), " "]) },
       { title: "Default", cell: ({ dflt_value }) => h("span.mono", text(dflt_value ?? "", 60)) },
       { title: "References", cell: parents },
     ];

@@ -32,7 +32,7 @@ export function condition(table, [name, operator, typed]) {
   if (operator.endsWith("NULL")) return { sql: `${column(name)} ${operator}`, args: [] };
   if (operator === "contains") return { sql: `instr(lower(${column(name)}), lower(?))`, args: [typed] };
   // Infers the argument's type from its text, because SQLite does not convert arguments for an untyped column.
-  const isText = table.columns.some((one) => one.name === name && preferredType(one) === "text");
+  const isText = table.columns.some((item) => item.name === name && preferredType(item) === "text");
   const number = /^(0|-?[1-9]\d*)$/.test(typed) ? "integer" : /^-?\d+\.\d+$/.test(typed) ? "real" : "text";
   const hex = /^x'(.*)'$/i.exec(typed)?.[1];
   const cell = isText
@@ -47,7 +47,7 @@ export function condition(table, [name, operator, typed]) {
 export function selection(view, table) {
   const conditions = filtersOf(view).map((filter) => condition(table, filter));
   const from = `FROM ${aliased(table)} WHERE ${conditions.map(({ sql }) => sql).join(" AND ") || "1"}`;
-  const args = conditions.flatMap((one) => one.args);
+  const args = conditions.flatMap((item) => item.args);
   const sort = table.columns.find(({ name }) => name === view.query.get("sort"))?.name;
   const direction = sort && view.query.has("desc") ? " DESC" : "";
   // The key breaks ties, so that no row is on two pages.

@@ -45,10 +45,10 @@ export const remove = (view, { cid, name }) =>
     },
   );
 
-/** The start of a file as text, unless it is binary. @param {Uint8Array} bytes @param {boolean} isCut */
-function decode(bytes, isCut) {
+/** The start of a file as text, unless it is binary. @param {Uint8Array} bytes @param {boolean} isPartial */
+function decode(bytes, isPartial) {
   try {
-    return bytes.includes(0) ? undefined : new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: isCut });
+    return bytes.includes(0) ? undefined : new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: isPartial });
   } catch {
     return undefined;
   }
@@ -74,14 +74,14 @@ async function image(blob, type) {
 /** @param {View} view @param {StoredFile} file */
 async function preview(view, file) {
   if (!file.size) return empty("This file is empty", "It has no bytes to show.");
-  const isCut = file.size > TEXT_BYTES;
+  const isPartial = file.size > TEXT_BYTES;
   const start = await read(view, file, TEXT_BYTES);
-  const source = decode(await start.bytes(), isCut);
+  const source = decode(await start.bytes(), isPartial);
   const isSvg = /\.svg$/i.test(file.name);
   const mayBeImage = file.size <= IMAGE_BYTES && (isSvg || source === undefined);
   const picture =
     mayBeImage &&
-    (await image(isCut ? await read(view, file) : start, isSvg ? "image/svg+xml" : "application/octet-stream"));
+    (await image(isPartial ? await read(view, file) : start, isSvg ? "image/svg+xml" : "application/octet-stream"));
   if (source === undefined)
     return (
       picture ||
@@ -93,7 +93,7 @@ async function preview(view, file) {
   return [
     picture,
     code(source),
-    isCut && h("p.muted", `Showing the first ${format.bytes(TEXT_BYTES)}. Download the file for the rest.`),
+    isPartial && h("p.muted", `Showing the first ${format.bytes(TEXT_BYTES)}. Download the file for the rest.`),
   ];
 }
 

@@ -88,12 +88,12 @@ function upload(view) {
     progress,
   ];
   return formDialog("Upload files", fields, "Upload", async ({ folder }) => {
-    const chosen = [...(chooser.files ?? [])];
-    const invalid = chosen.find((file) => file.size > 2 ** 30 || new Blob([folder, file.name]).size > 255);
+    const selected = [...(chooser.files ?? [])];
+    const invalid = selected.find((file) => file.size > 2 ** 30 || new Blob([folder, file.name]).size > 255);
     if (invalid)
       throw new Error(`${invalid.name}: a file may have 1 GiB, and its name 255 bytes. Nothing was uploaded.`);
-    for (const [at, file] of chosen.entries()) {
-      fill(progress, `Uploaded ${at} of ${format.plural(chosen.length, "file")}.`);
+    for (const [at, file] of selected.entries()) {
+      fill(progress, `Uploaded ${at} of ${format.plural(selected.length, "file")}.`);
       const body = new FormData();
       body.append("file", file);
       /** @type {Schemas["Uploaded"]} */
@@ -101,6 +101,6 @@ function upload(view) {
       // Restores the full name through `pin`, because a multipart upload loses its slashes and quotes.
       if (name !== folder + file.name) await view.api.post("/v1/storage/pin", {}, { cid, name: folder + file.name });
     }
-    toast(`Uploaded ${format.plural(chosen.length, "file")}`);
+    toast(`Uploaded ${format.plural(selected.length, "file")}`);
   });
 }

@@ -13,13 +13,13 @@ import { versionsTab } from "./versions.js";
 
 /** Opens the latest function, and waits for one if there is none. @param {View} view */
 async function latest(view) {
-  async function look() {
+  async function openNewest() {
     const { functions } = await view.api.get("/v1/functions");
     const [newest] = functions.sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
     if (newest) view.go(link("function", { name: newest.name }), { replace: true });
   }
-  await look();
-  view.every(1000, () => look().catch(() => {}));
+  await openNewest();
+  view.every(1000, () => openNewest().catch(() => {}));
   return [header("Welcome to Orama"), h("div.card", noFunctions())];
 }
 

@@ -10,21 +10,21 @@ export const noFunctions = () =>
     code("orama function init hello --language js\norama function deploy hello"),
   );
 
-/** @param {Version} one */
-export const badges = (one) => [
-  badge(`v${one.version}`),
-  one.status === "inactive" && badge("disabled", "warn"),
-  one.is_public && badge("public", "info"),
-  one.is_internal && badge("internal"),
+/** @param {Version} info */
+export const badges = (info) => [
+  badge(`v${info.version}`),
+  info.status === "inactive" && badge("disabled", "warn"),
+  info.is_public && badge("public", "info"),
+  info.is_internal && badge("internal"),
 ];
 
 /**
  * @param {string} title @param {(calls: Schemas["FunctionCalls"]) => number} value
  * @param {(value: number) => Child} show @returns {Column<Version>}
  */
-const measure = (title, value, show, more = "") => ({
+const measure = (title, value, show, extraClass = "") => ({
   title,
-  class: `number ${more}`,
+  class: `number ${extraClass}`,
   cell: ({ calls }) => (calls?.count ? show(value(calls)) : h("span.muted", "–")),
   sort: ({ calls }) => (calls?.count ? value(calls) : -1),
 });
@@ -37,8 +37,8 @@ export default function functions(view) {
     fill(notes, silentNodes(list.silent));
     return list.functions;
   }
-  const nameOf = (/** @type {Version} */ one) =>
-    h("a", { href: link("function", { name: one.name }) }, h("strong", one.name));
+  const nameOf = (/** @type {Version} */ info) =>
+    h("a", { href: link("function", { name: info.name }) }, h("strong", info.name));
   const list = table(view, {
     label: "Functions",
     load,
@@ -46,7 +46,7 @@ export default function functions(view) {
     search: ({ name }) => name,
     empty: noFunctions,
     columns: [
-      { title: "Name", cell: (one) => h("div.row", nameOf(one), badges(one)), sort: ({ name }) => name },
+      { title: "Name", cell: (info) => h("div.row", nameOf(info), badges(info)), sort: ({ name }) => name },
       measure("Invocations", ({ count }) => count, format.number),
       measure(
         "Failed",
@@ -58,14 +58,14 @@ export default function functions(view) {
       {
         title: "Last invoked",
         class: "number optional",
-        cell: (one) => ago(one.last_used),
-        sort: (one) => one.last_used ?? "",
+        cell: (info) => ago(info.last_used),
+        sort: (info) => info.last_used ?? "",
       },
       {
         title: "Deployed",
         class: "number optional",
-        cell: (one) => ago(one.created_at),
-        sort: (one) => one.created_at,
+        cell: (info) => ago(info.created_at),
+        sort: (info) => info.created_at,
       },
     ],
   });

@@ -48,22 +48,22 @@ export function triggersTab(view, name) {
     refreshMillis: 5000,
     empty: empty("No triggers", "A trigger invokes the function on a cron schedule, or for each message on a topic."),
     columns: [
-      { title: "Trigger", cell: (one) => [badge(one.kind), " ", h("span.mono", text(sourceOf(one), 60))] },
-      { title: "Next run", cell: (one) => ago(one.next_run_at, "–") },
-      { title: "Last run", cell: (one) => [ago(one.last_run_at), !!one.missed && ` (${one.missed} skipped)`] },
+      { title: "Trigger", cell: (row) => [badge(row.kind), " ", h("span.mono", text(sourceOf(row), 60))] },
+      { title: "Next run", cell: (row) => ago(row.next_run_at, "–") },
+      { title: "Last run", cell: (row) => [ago(row.last_run_at), !!row.missed && ` (${row.missed} skipped)`] },
       {
         title: "Last result",
         class: "wide",
-        cell: (one) => [
-          one.last_status && badge(one.last_status, one.last_status === "success" ? "good" : "bad"),
+        cell: (row) => [
+          row.last_status && badge(row.last_status, row.last_status === "success" ? "good" : "bad"),
           " ",
-          text(one.last_error ?? "", 120),
+          text(row.last_error ?? "", 120),
         ],
       },
       can("deploy") && {
         title: "Actions",
         class: "actions",
-        cell: (one) => button("Remove", () => remove(one), { kind: "small danger" }),
+        cell: (row) => button("Remove", () => remove(row), { kind: "small danger" }),
       },
     ],
   });

@@ -49,7 +49,7 @@ export async function rollBack(view, current, target) {
 export function versionsTab(view, name) {
   async function load() {
     const all = await existingVersions(view, name);
-    return all.map((one, at) => ({ one, before: all[at + 1], current: all[0] }));
+    return all.map((item, at) => ({ item, before: all[at + 1], current: all[0] }));
   }
   return table(view, {
     label: "Versions",
@@ -58,30 +58,30 @@ export function versionsTab(view, name) {
     columns: [
       {
         title: "Version",
-        cell: ({ one, current }) => [h("strong", `v${one.version} `), one === current && badge("current", "info")],
+        cell: ({ item, current }) => [h("strong", `v${item.version} `), item === current && badge("current", "info")],
       },
       {
         title: "Changes",
         class: "wide",
-        cell: ({ one, before }) =>
+        cell: ({ item, before }) =>
           h(
             "div.row",
-            one.rolled_back_from && `Rollback to v${one.rolled_back_from}`,
-            before ? changes(before, one) : "First version",
+            item.rolled_back_from && `Rollback to v${item.rolled_back_from}`,
+            before ? changes(before, item) : "First version",
           ),
       },
-      { title: "Deployed", cell: ({ one }) => ago(one.created_at) },
-      { title: "API key", class: "optional", cell: ({ one }) => one.deployed_by },
+      { title: "Deployed", cell: ({ item }) => ago(item.created_at) },
+      { title: "API key", class: "optional", cell: ({ item }) => item.deployed_by },
       {
         title: "Actions",
         class: "actions",
-        cell: ({ one, current }) => [
-          can("read") && h("a.button.small", { href: link("function", { name, version: one.version }) }, "Logs"),
+        cell: ({ item, current }) => [
+          can("read") && h("a.button.small", { href: link("function", { name, version: item.version }) }, "Logs"),
           can("deploy") &&
-            one !== current &&
-            button("Roll back", () => rollBack(view, current, one), {
+            item !== current &&
+            button("Roll back", () => rollBack(view, current, item), {
               kind: "small",
-              label: `Roll back to v${one.version}`,
+              label: `Roll back to v${item.version}`,
             }),
         ],
       },

@@ -30,49 +30,49 @@ async function deadLetterOf(view, last) {
   const around = (/** @type {number} */ offset) => new Date(Date.parse(last.completed_at) + offset).toJSON();
   const query = { function: last.function, since: around(-5000), until: around(30_000), limit: 1000 };
   const { dead_letters } = await view.api.get("/v1/functions/{function}/dead-letters", query);
-  return dead_letters.find((letter) => letter.event_id === last.request_id);
+  return dead_letters.find((deadLetter) => deadLetter.event_id === last.request_id);
 }
 
 /**
  * The actions that may fix a failure, and advice.
- * @param {View} view @param {Invocation} one @param {Invocation} last
+ * @param {View} view @param {Invocation} record @param {Invocation} last
  */
-async function remedies(view, one, last) {
+async function remedies(view, record, last) {
   // Errors are ignored, so that the logs of a deleted function can still be shown.
-  const [[current, previous], letter] = await Promise.all([
-    existingVersions(view, one.function).catch(() => []),
+  const [[current, previous], deadLetter] = await Promise.all([
+    existingVersions(view, record.function).catch(() => []),
     deadLetterOf(view, last).catch(() => undefined),
   ]);
   async function retry() {
     const action = () =>
       view.api.post("/v1/functions/{function}/dead-letters/{event}/retry", {
-        function: one.function,
-        event: one.request_id,
+        function: record.function,
+        event: record.request_id,
       });
-    const consequence = `Version ${current?.version} of ${one.function} receives the event again.`;
-    if (!(await confirm("Retry event", one.request_id, consequence, action, { danger: false }))) return;
+    const consequence = `Version ${current?.version} of ${record.function} receives the event again.`;
+    if (!(await confirm("Retry event", record.request_id, consequence, action, { danger: false }))) return;
     toast("The event is queued again");
-    view.go(link("function", { name: one.function }));
+    view.go(link("function", { name: record.function }));
   }
-  const isCurrent = current?.version === one.version;
+  const isCurrent = current?.version === record.version;
   const actions = [
     isCurrent &&
       previous &&
       can("deploy") &&
       button(`Roll back to v${previous.version}`, () => rollBack(view, current, previous), { icon: "undo" }),
-    letter && can("admin") && button("Retry event", retry, { icon: "retry", kind: "primary" }),
-    one.trigger_type === "workflow" &&
-      h("a.button", { href: link("workflows", { function: one.function }) }, "Open the runs"),
+    deadLetter && can("admin") && button("Retry event", retry, { icon: "retry", kind: "primary" }),
+    record.trigger_type === "workflow" &&
+      h("a.button", { href: link("workflows", { function: record.function }) }, "Open the runs"),
     current &&
-      one.trigger_type === "http" &&
+      record.trigger_type === "http" &&
       can("invoke") &&
-      h("a.button", { href: link("function", { name: one.function, tab: "invoke" }) }, "Invoke again"),
+      h("a.button", { href: link("function", { name: record.function, tab: "invoke" }) }, "Invoke again"),
   ];
-  const letters = h("a", { href: link("queues", { function: one.function, event: one.request_id }) }, "See its input");
+  const inputLink = h("a", { href: link("queues", { function: record.function, event: record.request_id }) }, "See its input");
   const advice = [
     last.status === "success" && "A later attempt succeeded. ",
-    current && !isCurrent && `Version ${one.version} has been replaced by version ${current.version}. `,
-    letter && [`After ${format.plural(letter.attempts, "attempt")}, the event is kept as a dead letter. `, letters],
+    current && !isCurrent && `Version ${record.version} has been replaced by version ${current.version}. `,
+    deadLetter && [`After ${format.plural(deadLetter.attempts, "attempt")}, the event is kept as a dead letter. `, inputLink],
   ];
   return { actions, advice: advice.some(Boolean) && notice("info", advice) };
 }
@@ -81,58 +81,58 @@ async function remedies(view, one, last) {
 export default async function invocation(view) {
   const [request, id] = [view.query.get("request") ?? "", view.query.get("id")];
   const parent = /** @type {[string, string]} */ (["Logs", link("logs")]);
-  const [own, trace] = await Promise.all([
+  const [byRequest, trace] = await Promise.all([
     request ? view.api.get("/v1/logs", { request_id: request, limit: 500 }) : undefined,
     UUID.test(request) ? view.api.get("/v1/logs", { trace: request, limit: 500 }) : undefined,
   ]);
-  const attempts = own?.invocations ?? [];
-  const one = id ? attempts.find((attempt) => attempt.id === id) : attempts[0];
-  if (!one) {
+  const attempts = byRequest?.invocations ?? [];
+  const record = id ? attempts.find((attempt) => attempt.id === id) : attempts[0];
+  if (!record) {
     const advice = "It may still be queued or running, or its record has expired.";
     return [
       header("Invocation", { parent }),
-      silentNodes(own?.silent),
+      silentNodes(byRequest?.silent),
       h("div.card", empty("No such invocation", advice, button("Look again", view.reload))),
     ];
   }
-  const last = attempts.find((attempt) => attempt.function === one.function) ?? one;
-  const remedy = one.status === "success" ? undefined : await remedies(view, one, last);
+  const last = attempts.find((attempt) => attempt.function === record.function) ?? record;
+  const remedy = record.status === "success" ? undefined : await remedies(view, record, last);
   const spans = trace?.count ? trace.invocations : attempts;
-  const drawn = waterfall(spans, one);
+  const chart = waterfall(spans, record);
   const details = facts({
-    Function: h("a", { href: link("function", { name: one.function }) }, `${one.function} v${one.version}`),
-    Trigger: `${one.trigger_type}, attempt ${one.attempt}`,
-    Duration: format.duration(millis(one.completed_at) - millis(one.started_at)),
-    Memory: `${one.memory_used_mb} MiB`,
-    "Input and output": `${format.bytes(one.input_size)}, ${format.bytes(one.output_size)}`,
-    Caller: one.caller_wallet,
+    Function: h("a", { href: link("function", { name: record.function }) }, `${record.function} v${record.version}`),
+    Trigger: `${record.trigger_type}, attempt ${record.attempt}`,
+    Duration: format.duration(millis(record.completed_at) - millis(record.started_at)),
+    Memory: `${record.memory_used_mb} MiB`,
+    "Input and output": `${format.bytes(record.input_size)}, ${format.bytes(record.output_size)}`,
+    Caller: record.caller_wallet,
   });
   const log = [
-    one.wasm_logs.length
+    record.wasm_logs.length
       ? h(
           "div.lines.mono",
-          one.wasm_logs.map((entry) => logLine(entry, 1000)),
+          record.wasm_logs.map((entry) => logLine(entry, 1000)),
         )
       : h("p.muted", "The function logged nothing."),
-    one.dropped_log_lines > 0 &&
-      notice("warn", `The log exceeded its limit, and lost ${format.plural(one.dropped_log_lines, "line")}.`),
+    record.dropped_log_lines > 0 &&
+      notice("warn", `The log exceeded its limit, and lost ${format.plural(record.dropped_log_lines, "line")}.`),
   ];
   const about = [
-    format.dateTime(one.started_at),
+    format.dateTime(record.started_at),
     " · ",
     h("span.mono", text(request)),
     " ",
     copyButton(request, "Copy the request ID"),
   ];
   const count = format.plural(spans.length, "invocation");
-  const extent = [!!trace?.next && "Incomplete: ", count, " in ", format.duration(drawn.millis)];
+  const extent = [!!trace?.next && "Incomplete: ", count, " in ", format.duration(chart.millis)];
   return [
-    header(one.function, { parent, about, badges: statusBadge(one), actions: remedy?.actions }),
+    header(record.function, { parent, about, badges: statusBadge(record), actions: remedy?.actions }),
     silentNodes(trace?.silent),
-    one.error_message !== "" && notice("bad", h("span.mono", text(one.error_message, 1000))),
+    record.error_message !== "" && notice("bad", h("span.mono", text(record.error_message, 1000))),
     remedy?.advice,
     h("div.card.padded", details),
-    card("Trace", drawn.element, h("small.muted", extent)),
+    card("Trace", chart.element, h("small.muted", extent)),
     card("Log", log),
   ];
 }

@@ -27,26 +27,26 @@ const LINES_SHOWN = 5;
 /** Updates pause for this long after the pointer moves over the list, so that a click hits the intended row. */
 const HOLD_MILLIS = 1500;
 
-/** @param {Invocation} one @param {string} wanted text that the user searched for */
-function row(one, wanted) {
-  const href = link("invocation", { request: one.request_id, id: one.id });
-  const isToday = new Date(one.completed_at).toDateString() === new Date().toDateString();
+/** @param {Invocation} record @param {string} searchText text that the user searched for */
+function row(record, searchText) {
+  const href = link("invocation", { request: record.request_id, id: record.id });
+  const isToday = new Date(record.completed_at).toDateString() === new Date().toDateString();
   const summary = h(
     "a.summary",
     { href },
-    h("time.mono.muted", isToday ? format.clock(one.started_at) : format.dateTime(one.started_at)),
-    h("strong", one.function),
-    statusBadge(one),
-    h("small.muted.optional", `v${one.version} · ${one.trigger_type}`, one.attempt > 1 && ` · attempt ${one.attempt}`),
-    h("small.muted", format.duration(one.duration_ms)),
+    h("time.mono.muted", isToday ? format.clock(record.started_at) : format.dateTime(record.started_at)),
+    h("strong", record.function),
+    statusBadge(record),
+    h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, record.attempt > 1 && ` · attempt ${record.attempt}`),
+    h("small.muted", format.duration(record.duration_ms)),
   );
-  const shown = one.wasm_logs.filter((entry) => entry.message.includes(wanted)).slice(-LINES_SHOWN);
-  const hidden = one.wasm_logs.length - shown.length;
-  const [error] = one.error_message.split("\n");
-  const isLogged = shown.some(({ level, message }) => level === "error" && message && error.endsWith(message));
+  const visibleLines = record.wasm_logs.filter((entry) => entry.message.includes(searchText)).slice(-LINES_SHOWN);
+  const hidden = record.wasm_logs.length - visibleLines.length;
+  const [error] = record.error_message.split("\n");
+  const isLogged = visibleLines.some(({ level, message }) => level === "error" && message && error.endsWith(message));
   const lines = [
     hidden > 0 && line("", format.plural(hidden, "more line"), "neutral"),
-    shown.map((entry) => logLine(entry, 300)),
+    visibleLines.map((entry) => logLine(entry, 300)),
     error !== "" && !isLogged && line("", text(error, 300), "bad"),
   ];
   return h("div.invocation", summary, lines.flat().some(Boolean) && h("div.lines.mono", lines));
@@ -65,21 +65,21 @@ export function stream(view, filter, nothing) {
   const turn = (/** @type {Query} */ query) => () => (view.setQuery(query), reload());
 
   async function poll() {
-    const [mine, began, isLoaded] = [++latest, Date.now(), polledAt > 0];
+    const [pollId, startedAt, isLoaded] = [++latest, Date.now(), polledAt > 0];
     // Later polls search only the time since the previous poll. `since` is relative, so the browser's clock may be off.
-    const recent = isLoaded && { since: `${Math.ceil((began - polledAt) / 1000) + OVERLAP_SECONDS}s` };
+    const recent = isLoaded && { since: `${Math.ceil((startedAt - polledAt) / 1000) + OVERLAP_SECONDS}s` };
     const query = { ...filter(), ...recent, limit: LIMIT, before: view.query.get("before") };
     const page = await view.api.get("/v1/logs", query).catch((/** @type {Error} */ error) => error);
-    if (mine !== latest || view.signal.aborted) return;
+    if (pollId !== latest || view.signal.aborted) return;
     if (page instanceof Error) return fill(isLoaded ? notes : list, errorState(page, reload));
     fill(notes, silentNodes(page.silent));
-    const known = new Set(rows.map(({ id }) => id));
-    const added = page.invocations.filter(({ id }) => !known.has(id));
+    const knownIds = new Set(rows.map(({ id }) => id));
+    const added = page.invocations.filter(({ id }) => !knownIds.has(id));
     // If the page has only new records and more follow, there may be a gap before the old rows, so these are dropped.
-    const kept = page.next && added.length && added.length === page.count ? [] : rows;
-    const all = [...added.map((one) => ({ id: one.id, element: row(one, String(filter().text ?? "")) })), ...kept];
+    const retained = page.next && added.length && added.length === page.count ? [] : rows;
+    const all = [...added.map((record) => ({ id: record.id, element: row(record, String(filter().text ?? "")) })), ...retained];
     rows = all.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, LIMIT);
-    polledAt = began;
+    polledAt = startedAt;
     if (isLoaded && !added.length) return;
     const stopped =
       page.next && empty("Nothing found so far", "The search stopped early. Choose Older to continue it.");

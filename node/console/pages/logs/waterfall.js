@@ -11,10 +11,10 @@ export const millis = (time) => Date.parse(time.replace(/\.\d+/, "")) + Number(t
 
 /**
  * Mirrors `RequestId::mark` in proto/src/id.rs: the hash by which derived request ids refer to this invocation.
- * @param {Invocation} one
+ * @param {Invocation} record
  */
-function mark(one) {
-  const bytes = new TextEncoder().encode(`${one.request_id}\0${one.function}`);
+function mark(record) {
+  const bytes = new TextEncoder().encode(`${record.request_id}\0${record.function}`);
   const hash = bytes.reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5);
   return ((hash >>> 22) ^ hash) & CAUSE_MASK;
 }
@@ -24,45 +24,45 @@ const causeMark = (id) => (id[14] === "8" ? Number.parseInt(id.slice(19, 23) + i
 
 /** @param {Invocation[]} invocations of one trace @param {Invocation} current */
 export function waterfall(invocations, current) {
-  const spans = invocations.map((one) => ({
-    one,
-    mark: mark(one),
-    start: millis(one.started_at),
-    end: millis(one.completed_at),
+  const spans = invocations.map((record) => ({
+    record,
+    mark: mark(record),
+    start: millis(record.started_at),
+    end: millis(record.completed_at),
   }));
   spans.sort((a, b) => a.start - b.start || b.end - a.end);
   // Parents are looked for among earlier spans only, so that there is no cycle.
-  const children = Map.groupBy(spans, ({ one, end }, at) => {
+  const children = Map.groupBy(spans, ({ record, end }, at) => {
     const earlier = spans.slice(0, at);
     const caller = earlier.findLast(
-      (other) => one.trigger_type === "function" && other.one.request_id === one.request_id && other.end >= end,
+      (other) => record.trigger_type === "function" && other.record.request_id === record.request_id && other.end >= end,
     );
-    return caller ?? earlier.findLast((other) => other.mark === causeMark(one.request_id));
+    return caller ?? earlier.findLast((other) => other.mark === causeMark(record.request_id));
   });
   const [first, last] = [spans[0].start, Math.max(...spans.map(({ end }) => end))];
   const share = (/** @type {number} */ time) => `${(time / (last - first || 1)) * 99}%`;
 
   /** @param {(typeof spans)[number]} span @param {number} depth @returns {Child} */
   function draw(span, depth) {
-    const { one, start, end } = span;
+    const { record, start, end } = span;
     const style = { "--depth": Math.min(depth, 8), "--start": share(start - first), "--length": share(end - start) };
-    const href = link("invocation", { request: one.request_id, id: one.id });
+    const href = link("invocation", { request: record.request_id, id: record.id });
     const row = h(
       "a.span",
       {
         href,
         style,
-        class: TONES[one.status],
-        "aria-current": one.id === current.id && "true",
+        class: TONES[record.status],
+        "aria-current": record.id === current.id && "true",
         title: `Started after ${format.duration(start - first)}`,
       },
       h(
         "span",
-        h("strong", one.function),
-        h("small.muted", ` ${one.trigger_type}`, one.attempt > 1 && `, attempt ${one.attempt}`),
+        h("strong", record.function),
+        h("small.muted", ` ${record.trigger_type}`, record.attempt > 1 && `, attempt ${record.attempt}`),
       ),
       h("span.track", h("i")),
-      h("small", one.status !== "success" && h("span.toned", `${one.status} `), format.duration(end - start)),
+      h("small", record.status !== "success" && h("span.toned", `${record.status} `), format.duration(end - start)),
     );
     return [row, children.get(span)?.map((child) => draw(child, depth + 1))];
   }

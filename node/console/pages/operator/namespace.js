@@ -67,7 +67,7 @@ async function traffic(view, namespace) {
 
 /** @param {View} view @param {string} name */
 async function disk(view, name) {
-  const usage = (await view.api.get("/v1/admin/usage")).namespaces.find((one) => one.name === name);
+  const usage = (await view.api.get("/v1/admin/usage")).namespaces.find((item) => item.name === name);
   return facts({
     Database: format.bytes(usage?.database_bytes ?? 0),
     Files: format.bytes(usage?.file_bytes ?? 0),
@@ -78,7 +78,7 @@ async function disk(view, name) {
 
 /** @param {View} view @param {string} name */
 export async function namespacePage(view, name) {
-  const info = (await view.api.get("/v1/admin/namespaces")).namespaces.find((one) => one.name === name);
+  const info = (await view.api.get("/v1/admin/namespaces")).namespaces.find((item) => item.name === name);
   if (!info) throw new Error(`There is no namespace named ${name}.`);
   const { suspended } = info;
   const actions = [

@@ -57,17 +57,17 @@ function usageTable(view) {
       reports,
     ]);
     fill(silent, silentNodes(stats.silent));
-    const recent = new Map(stats.namespaces.map((one) => [one.namespace, one.cpu_ms]));
+    const recent = new Map(stats.namespaces.map((item) => [item.namespace, item.cpu_ms]));
     const sizes = new Map(
-      disk?.namespaces.map((one) => [
-        one.name,
-        one.database_bytes + one.file_bytes + one.module_bytes + one.record_bytes,
+      disk?.namespaces.map((item) => [
+        item.name,
+        item.database_bytes + item.file_bytes + item.module_bytes + item.record_bytes,
       ]),
     );
-    const rows = namespaces.map((one) => {
-      const [cpu, month] = [recent.get(one.name), months?.get(one.name)];
+    const rows = namespaces.map((item) => {
+      const [cpu, month] = [recent.get(item.name), months?.get(item.name)];
       const share = cpu && cpu / stats.total.cpu_ms;
-      return { ...one, cpu, share, month, bytes: sizes.get(one.name) };
+      return { ...item, cpu, share, month, bytes: sizes.get(item.name) };
     });
     return rows.sort((a, b) => (b.cpu ?? 0) - (a.cpu ?? 0) || (b.month?.cpu_micros ?? 0) - (a.month?.cpu_micros ?? 0));
   }

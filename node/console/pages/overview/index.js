@@ -47,10 +47,10 @@ async function traffic(view) {
   const busiest = grid(
     "Busiest functions",
     [
-      { title: "Function", cell: (one) => functionLink(one.function) },
-      { title: "Invocations", class: "number", cell: (one) => format.number(one.invocations) },
-      { title: "Mean duration", class: "number optional", cell: (one) => duration(one.mean_ms) },
-      { title: "CPU time", class: "number", cell: (one) => duration(one.cpu_ms) },
+      { title: "Function", cell: (row) => functionLink(row.function) },
+      { title: "Invocations", class: "number", cell: (row) => format.number(row.invocations) },
+      { title: "Mean duration", class: "number optional", cell: (row) => duration(row.mean_ms) },
+      { title: "CPU time", class: "number", cell: (row) => duration(row.cpu_ms) },
     ],
     stats.functions.slice(0, ROWS),
   );

@@ -72,8 +72,8 @@ fn mesh_settings_have_the_documented_defaults() {
     assert_eq!(first.bootstrap_expect, 3);
     let dev = Config::for_dev(&Flags::default(), &clustered).unwrap();
     assert_eq!(dev.links.unwrap().listen, ["/ip4/127.0.0.1/tcp/4001"]);
-    let shown = format!("{:?}", Config::for_node(&with(&[]), &clustered).unwrap());
-    assert!(!shown.contains(SECRET));
+    let debug_text = format!("{:?}", Config::for_node(&with(&[]), &clustered).unwrap());
+    assert!(!debug_text.contains(SECRET));
 }
 
 #[test]

@@ -112,13 +112,13 @@ fn trusted_proxies_are_addresses_or_networks() {
 
 #[test]
 fn egress_allow_accepts_networks_and_hosts() {
-    let open = |value: &str| {
+    let parse_rules = |value: &str| {
         let args = with(&[("egress_allow", value)]);
         Config::for_node(&args, &environment).map(|config| config.egress_allow)
     };
-    assert_eq!(open("10.1.0.0/16, db.example").unwrap().len(), 2);
+    assert_eq!(parse_rules("10.1.0.0/16, db.example").unwrap().len(), 2);
     assert_eq!(
-        open("10.1.0.0/99").unwrap_err().to_string(),
+        parse_rules("10.1.0.0/99").unwrap_err().to_string(),
         "--egress-allow: \"10.1.0.0/99\" is neither a network such as 10.1.0.0/16, nor an address, nor the name of a host"
     );
     let node = Config::for_node(&Flags::default(), &environment).unwrap();
@@ -140,11 +140,11 @@ fn push_settings_are_validated_and_tokens_hidden() {
         let args = with(&[("push_ntfy_url", url)]);
         Config::for_node(&args, &environment).map(|config| config.push)
     };
-    let found = push("https://ntfy.example").unwrap();
-    assert_eq!(found.ntfy_url.as_deref(), Some("https://ntfy.example"));
-    assert!(!format!("{found:?}").contains("tk_1"));
-    assert!(found.ntfy_token != Default::default());
-    assert!(found.expo_token == Default::default());
+    let defaults = push("https://ntfy.example").unwrap();
+    assert_eq!(defaults.ntfy_url.as_deref(), Some("https://ntfy.example"));
+    assert!(!format!("{defaults:?}").contains("tk_1"));
+    assert!(defaults.ntfy_token != Default::default());
+    assert!(defaults.expo_token == Default::default());
     assert_eq!(
         push("ntfy.example").unwrap_err().to_string(),
         "--push-ntfy-url: must be a URL that begins with http:// or https:// (got \"ntfy.example\")"
@@ -326,8 +326,8 @@ fn secrets_are_required_checked_and_hidden() {
     assert!(!format!("{config:?}").contains(KEY));
     let both = Config::for_node(&with(&[("master_key_file", &path)]), &environment);
     assert!(both.unwrap_err().to_string().contains("both set"));
-    let nowhere = |name: &str| (name == "ORAMA_MASTER_KEY_FILE").then(|| "/nonexistent".into());
-    let text = Config::for_node(&Flags::default(), &nowhere)
+    let missing_file = |name: &str| (name == "ORAMA_MASTER_KEY_FILE").then(|| "/nonexistent".into());
+    let text = Config::for_node(&Flags::default(), &missing_file)
         .unwrap_err()
         .to_string();
     assert!(

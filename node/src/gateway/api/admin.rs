@@ -201,7 +201,7 @@ fn key_limits(request: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
     if scopes.is_empty() {
         return Err(ApiError::validation("scopes must name at least one scope"));
     }
-    let ends = match request.expires_in {
+    let expires_at = match request.expires_in {
         None => None,
         Some(seconds @ 1..=KEY_TTL_MAX_SECS) => {
             Some(Timestamp(Timestamp::now().0 + seconds * 1_000_000))
@@ -212,7 +212,7 @@ fn key_limits(request: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
             )));
         }
     };
-    Ok(KeyLimits::new(scopes, ends))
+    Ok(KeyLimits::new(scopes, expires_at))
 }
 
 pub(super) fn message(text: &str) -> Result<HttpResponse, ApiError> {

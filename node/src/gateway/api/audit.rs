@@ -31,13 +31,13 @@ const PARAMETERS: &[&str] = &[
 impl Api {
     pub(super) async fn audit_log(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let mut query = parse(call.request.query_string())?;
-        if let Some(own) = call.principal.namespace() {
-            if query.namespace.as_ref().is_some_and(|named| named != own) {
+        if let Some(key_namespace) = call.principal.namespace() {
+            if query.namespace.as_ref().is_some_and(|requested| requested != key_namespace) {
                 return Err(forbidden(
                     "an API key can only read its own namespace's audit log",
                 ));
             }
-            query.namespace = Some(own.clone());
+            query.namespace = Some(key_namespace.clone());
             query.is_tenant_query = true;
         }
         let (events, has_more) = self.platform.audit().read(&query).await?;

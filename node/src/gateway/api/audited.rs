@@ -59,8 +59,8 @@ impl Api {
     ) {
         self.platform.audit().add_rejection(code, || {
             let principal = credential(request).and_then(|text| {
-                let valid = self.platform.auth().authenticate(text).ok();
-                valid.filter(|_| code == ErrorCode::Forbidden)
+                let authenticated = self.platform.auth().authenticate(text).ok();
+                authenticated.filter(|_| code == ErrorCode::Forbidden)
             });
             let principal = principal.unwrap_or(Principal::Anonymous);
             let record = AuditRecord {
@@ -169,12 +169,12 @@ impl Recording<'_> {
             log.add(record);
         }
         let mut record = request.attempted.unwrap_or(request.draft);
-        let is_covered = match outcome {
+        let needs_no_record = match outcome {
             Outcome::Succeeded => request.recorded || matches!(self.audit, Audit::Change(_)),
             Outcome::Interrupted => request.recorded,
             Outcome::Failed(_) => false,
         };
-        if is_covered || record.action.is_empty() {
+        if needs_no_record || record.action.is_empty() {
             return has_unstored;
         }
         let mut is_sampled = matches!(self.audit, Audit::Sampled(_));
@@ -188,11 +188,11 @@ impl Recording<'_> {
             }
         }
         // Omits a rejected name, which may be a credential or a secret's value that was pasted into the wrong field.
-        let is_unknown = matches!(
+        let is_name_rejected = matches!(
             outcome,
             Outcome::Failed(ErrorCode::ValidationFailed | ErrorCode::NotFound)
         );
-        if is_unknown || (!record.error.is_empty() && record.resource.starts_with("ak_")) {
+        if is_name_rejected || (!record.error.is_empty() && record.resource.starts_with("ak_")) {
             record.resource.clear();
             record.details.clear();
         }

@@ -171,12 +171,12 @@ impl Api {
         if *principal == Principal::Admin {
             return Ok(());
         }
-        let named = named_namespace(call);
-        let own = principal.namespace().map(Namespace::as_str);
-        let owned = own.filter(|_| principal.end_user().is_none());
+        let requested = named_namespace(call);
+        let caller_namespace = principal.namespace().map(Namespace::as_str);
+        let key_namespace = caller_namespace.filter(|_| principal.end_user().is_none());
         let host = call.host_namespace.as_ref().map(Namespace::as_str);
-        let mut names = [named.as_deref(), own, host].into_iter().flatten();
-        match names.find(|name| Some(*name) != owned && self.platform.meta().is_offline(name)) {
+        let mut names = [requested.as_deref(), caller_namespace, host].into_iter().flatten();
+        match names.find(|name| Some(*name) != key_namespace && self.platform.meta().is_offline(name)) {
             None => Ok(()),
             Some(name) => Err(forbidden(&format!(
                 "namespace {name} is offline after a restore, and accepts only its own API keys until it is resumed"

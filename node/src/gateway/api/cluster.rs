@@ -25,7 +25,7 @@ impl Api {
     }
 
     pub(super) async fn drain_node(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let requested = parse_undo(path::query(call.request.query_string(), "undo")?)?;
+        let undo_in_query = parse_undo(path::query(call.request.query_string(), "undo")?)?;
         body::reject_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request = if body.is_empty() {
@@ -33,7 +33,7 @@ impl Api {
         } else {
             parse_json("drain", &body)?
         };
-        let undo = requested.unwrap_or(request.undo);
+        let undo = undo_in_query.unwrap_or(request.undo);
         let node = call.capture(0);
         self.platform
             .admin()
@@ -66,8 +66,8 @@ impl Api {
                 "count: must be from 1 to {DATA_GROUPS_MAX}"
             )));
         }
-        let grown = self.platform.admin().grow_data_groups(&request_id, count);
-        message(&match grown.await? {
+        let is_replicated = self.platform.admin().grow_data_groups(&request_id, count);
+        message(&match is_replicated.await? {
             true => format!("The cluster has {count} data groups"),
             false => format!(
                 "The cluster has {count} data groups. The new ones get namespaces once they are replicated"
@@ -78,16 +78,16 @@ impl Api {
     pub(super) async fn transfer_group(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let group = parse_group(call.capture(0))?;
         let request_id = call.request_id.clone();
-        let requested: TransferRequest = read_json(call, "transfer").await?;
-        AuditScope::describe(|record| record.detail("to", &requested.node));
-        if requested.node.is_empty() {
+        let request: TransferRequest = read_json(call, "transfer").await?;
+        AuditScope::describe(|record| record.detail("to", &request.node));
+        if request.node.is_empty() {
             return Err(ApiError::validation("node: must not be empty"));
         }
         self.platform
             .admin()
-            .transfer(&request_id, group, &requested.node)
+            .transfer(&request_id, group, &request.node)
             .await?;
-        message(&format!("Node \"{}\" leads {group}", requested.node))
+        message(&format!("Node \"{}\" leads {group}", request.node))
     }
 
     pub(super) async fn get_register(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -104,10 +104,10 @@ impl Api {
     pub(super) async fn set_register(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let group = parse_group(call.capture(0))?;
         let key = call.capture(1).to_owned();
-        let requested = validate_register(read_json(call, "register").await?)?;
+        let request = validate_register(read_json(call, "register").await?)?;
         self.platform
             .admin()
-            .set_register(group, &key, requested)
+            .set_register(group, &key, request)
             .await?;
         message("Register set")
     }
@@ -125,13 +125,13 @@ fn parse_undo(value: Option<Cow<'_, str>>) -> Result<Option<bool>, ApiError> {
 
 /// Parses a group in a path: its number, `meta`, or `data-N`.
 pub(super) fn parse_group(text: &str) -> Result<GroupId, ApiError> {
-    let named = text.strip_prefix("data-");
+    let data_number = text.strip_prefix("data-");
     let id = match text {
         "meta" => Some(0),
-        _ => number(named.unwrap_or(text)),
+        _ => number(data_number.unwrap_or(text)),
     };
     // Rejects `data-0`, because group 0 is the metadata group.
-    id.filter(|id| *id != 0 || named.is_none())
+    id.filter(|id| *id != 0 || data_number.is_none())
         .map(GroupId)
         .ok_or_else(|| {
             ApiError::validation("group: must be a group's number, \"meta\" or \"data-N\"")
@@ -140,21 +140,21 @@ pub(super) fn parse_group(text: &str) -> Result<GroupId, ApiError> {
 
 /// Parses a number without a sign.
 fn number(text: &str) -> Option<u32> {
-    let digits = text.bytes().all(|b| b.is_ascii_digit());
-    digits.then(|| text.parse().ok()).flatten()
+    let is_digits = text.bytes().all(|b| b.is_ascii_digit());
+    is_digits.then(|| text.parse().ok()).flatten()
 }
 
 /// Checks a new value for a register.
-fn validate_register(requested: RegisterValue) -> Result<RegisterValue, ApiError> {
-    if requested.value.is_none() {
+fn validate_register(request: RegisterValue) -> Result<RegisterValue, ApiError> {
+    if request.value.is_none() {
         return Err(ApiError::validation("value: is required"));
     }
-    if requested.if_value.is_some() && requested.if_absent {
+    if request.if_value.is_some() && request.if_absent {
         return Err(ApiError::validation(
             "if_value: cannot be given together with if_absent",
         ));
     }
-    Ok(requested)
+    Ok(request)
 }
 
 /// Returns 200 if the node has left, or 202 if the wait timed out. The removal then continues in the background.
@@ -237,10 +237,10 @@ mod tests {
 
     #[test]
     fn leave_response_includes_the_node_id() {
-        let response = |gone| {
+        let response = |has_left| {
             let departure = Departure {
                 id: NodeId(7),
-                has_left: gone,
+                has_left,
             };
             leave_response("n1", departure, NodeId(9))
         };

@@ -25,7 +25,7 @@ impl Api {
             .unwrap_or_default();
         let namespace = call.principal.namespace().map(ToString::to_string);
         let limits = call.principal.key_limits();
-        let known = |method: &str| WhoAmI {
+        let identity_for = |method: &str| WhoAmI {
             authenticated: true,
             method: method.to_owned(),
             namespace: namespace.clone(),
@@ -33,11 +33,11 @@ impl Api {
         };
         let identity = match &*call.principal {
             Principal::Anonymous | Principal::System => WhoAmI::default(),
-            Principal::Admin => known("admin"),
+            Principal::Admin => identity_for("admin"),
             Principal::ApiKey { .. } => WhoAmI {
                 api_key: Some(mask_key(credential)),
                 expires_at: limits.and_then(KeyLimits::expires_at).map(Timestamp::secs),
-                ..known("api_key")
+                ..identity_for("api_key")
             },
             Principal::Jwt { subject, .. } => WhoAmI {
                 subject: Some(subject.clone()),
@@ -46,7 +46,7 @@ impl Api {
                     .platform
                     .auth()
                     .describe_token(credential)
-                    .unwrap_or_else(|| known("jwt"))
+                    .unwrap_or_else(|| identity_for("jwt"))
             },
         };
         let scopes = limits.map(KeyLimits::scopes).unwrap_or_default();

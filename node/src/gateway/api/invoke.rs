@@ -98,13 +98,13 @@ impl Api {
         };
         let (namespace, function) = target;
         let (name, version) = (&function.name, function.version);
-        let mut known = self.platform.meta().resolve(&namespace, name, version);
+        let mut resolved = self.platform.meta().resolve(&namespace, name, version);
         let mut site = None;
-        let reads = matches!(*call.request.method(), Method::GET | Method::HEAD);
-        if reads
-            && known
+        let is_get_or_head = matches!(*call.request.method(), Method::GET | Method::HEAD);
+        if is_get_or_head
+            && resolved
                 .as_ref()
-                .is_none_or(|known| known.spec.options.pages.is_some())
+                .is_none_or(|resolved| resolved.spec.options.pages.is_some())
         {
             // Static assets have the same access rules as their function.
             let found = self
@@ -113,7 +113,7 @@ impl Api {
                 .target(&call.principal, &namespace, name, version);
             let found = Box::pin(found).await?;
             site = Box::pin(self.load_site(&found)).await?;
-            known = Some(found);
+            resolved = Some(found);
         }
         if let Some(site) = &site
             && let Some(asset) = Box::pin(site.serve(&call)).await
@@ -121,9 +121,9 @@ impl Api {
             return Ok(asset);
         }
         let mut response = self
-            .run(&mut call, namespace, function, known.as_deref())
+            .run(&mut call, namespace, function, resolved.as_deref())
             .await?;
-        if known.is_some_and(|known| known.spec.options.own_cors) {
+        if resolved.is_some_and(|resolved| resolved.spec.options.own_cors) {
             response.extensions_mut().insert(respond::OwnCors);
         }
         Ok(match site {
@@ -132,23 +132,23 @@ impl Api {
         })
     }
 
-    /// Runs or enqueues the invocation. `known` is the version that will run, according to this node's local metadata.
+    /// Runs or enqueues the invocation. `resolved` is the version that will run, according to local metadata.
     async fn run(
         &self,
         call: &mut Call,
         namespace: Namespace,
         function: FunctionRef,
-        known: Option<&FunctionVersion>,
+        resolved: Option<&FunctionVersion>,
     ) -> Result<HttpResponse, ApiError> {
         let may_be_limited = function.version.is_some()
-            || known.is_none_or(|known| known.spec.options.rate_limit.is_set());
+            || resolved.is_none_or(|resolved| resolved.spec.options.rate_limit.is_set());
         if may_be_limited
             || body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES
         {
             // Checks access before reading the body, so that unauthorized callers use up neither the rate limit nor
             // body memory.
-            let allowed = self.admit(call, &namespace, &function);
-            if let Err(error) = Box::pin(allowed).await {
+            let admission = self.admit(call, &namespace, &function);
+            if let Err(error) = Box::pin(admission).await {
                 body::drain(&mut call.body).await;
                 return Err(error);
             }
@@ -173,11 +173,11 @@ impl Api {
         // Yields so that actix can buffer the body. A small body can then be read without starting a timer.
         yield_to_ready_tasks().await;
         let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
-        let streams = known.is_some_and(|known| known.spec.options.stream);
-        let request = match streams
-            || known.is_none_or(|known| self.platform.invoker().reads_request(known))
+        let is_streaming = resolved.is_some_and(|resolved| resolved.spec.options.stream);
+        let request = match is_streaming
+            || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
         {
-            true => self.request_head(call, known),
+            true => self.request_head(call, resolved),
             false => None,
         };
         let mut invoke = Invoke {
@@ -198,18 +198,18 @@ impl Api {
             return respond::json(StatusCode::ACCEPTED, &accepted);
         }
         let is_head = call.request.method() == Method::HEAD;
-        let compatibility = known.map(|known| known.spec.options.compatibility);
-        if streams || compatibility == Some(Compatibility::Workers) {
+        let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
+        if is_streaming || compatibility == Some(Compatibility::Workers) {
             return self.invoke_streaming(invoke, request, share, is_head).await;
         }
         invoke.http_request = request.map(HttpExchange::new);
-        let ended = self.platform.invoker().invoke(invoke).await?;
+        let output = self.platform.invoker().invoke(invoke).await?;
         // Yields to batch responses, but only after an invocation of under 1 ms. Otherwise batching gains little, and
         // the response would wait behind other long invocations.
-        if ended.duration_ms == 0 {
+        if output.duration_ms == 0 {
             yield_to_ready_tasks().await;
         }
-        completed(ended, &call.request_id, is_head)
+        completed(output, &call.request_id, is_head)
     }
 
     /// Checks that the caller may invoke a function, and counts the request against its rate limit.
@@ -279,16 +279,16 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
         return Ok((namespace, function));
     }
     let function = FunctionRef::parse(call.capture(0))?;
-    let own = call.principal.namespace().or(call.host_namespace.as_ref());
+    let implied = call.principal.namespace().or(call.host_namespace.as_ref());
     let requested = match path::query(call.request.query_string(), "namespace")? {
         None => None,
         Some(text) => Some(Namespace::parse(&text)?),
     };
-    match (own, requested) {
-        (Some(own), Some(requested)) if *own != requested => Err(forbidden(
+    match (implied, requested) {
+        (Some(implied), Some(requested)) if *implied != requested => Err(forbidden(
             "?namespace= names a different namespace than the credential or the host name",
         )),
-        (Some(own), _) => Ok((own.clone(), function)),
+        (Some(implied), _) => Ok((implied.clone(), function)),
         (None, Some(requested)) => Ok((requested, function)),
         (None, None) => Err(ApiError::validation(
             "Namespace required: send a credential, ?namespace=NAME, or use /v1/invoke/{namespace}/{name}",

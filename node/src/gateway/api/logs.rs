@@ -20,7 +20,7 @@ use crate::gateway::respond;
 /// The longest request or record id in a query.
 const ID_MAX_CHARS: usize = 128;
 /// The parameters of a search.
-const SEARCH: &[&str] = &[
+const SEARCH_PARAMETERS: &[&str] = &[
     "function",
     "limit",
     "after",
@@ -33,40 +33,40 @@ const SEARCH: &[&str] = &[
     "text",
 ];
 /// The parameters of a deletion.
-const DELETION: &[&str] = &["function", "since", "before", "all"];
+const DELETION_PARAMETERS: &[&str] = &["function", "since", "before", "all"];
 
 impl Api {
     pub(super) async fn search_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let text = call.request.query_string();
-        reject_unknown_parameters(text, SEARCH)?;
-        let mut query = search(text, call.namespace()?)?;
-        query.function = function(text)?;
-        let found = self.platform.logs().query(query).await?;
+        let query_string = call.request.query_string();
+        reject_unknown_parameters(query_string, SEARCH_PARAMETERS)?;
+        let mut query = search(query_string, call.namespace()?)?;
+        query.function = function(query_string)?;
+        let page = self.platform.logs().query(query).await?;
         respond::ok(&LogsPage {
-            count: found.records.len(),
-            invocations: found.records,
-            next: found.next,
-            since: found.since,
-            silent: found.silent,
+            count: page.records.len(),
+            invocations: page.records,
+            next: page.next,
+            since: page.since,
+            silent: page.silent,
         })
     }
 
     pub(super) async fn delete_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let text = call.request.query_string();
-        reject_unknown_parameters(text, DELETION)?;
+        let query_string = call.request.query_string();
+        reject_unknown_parameters(query_string, DELETION_PARAMETERS)?;
         let range = JournalRange {
             namespace: call.namespace()?,
-            function: function(text)?,
-            from: id_bound(text, "since")?,
-            before: id_bound(text, "before")?,
+            function: function(query_string)?,
+            from: id_bound(query_string, "since")?,
+            before: id_bound(query_string, "before")?,
         };
-        let is_all = range.function.is_none() && range.from.is_none() && range.before.is_none();
-        if is_all && !path::flag(text, "all")? {
+        let is_unfiltered = range.function.is_none() && range.from.is_none() && range.before.is_none();
+        if is_unfiltered && !path::flag(query_string, "all")? {
             return Err(ApiError::validation(
                 "say which logs to delete with function, since or before; all=1 deletes all of the namespace",
             ));
         }
-        super::audited::name_resource(text);
+        super::audited::name_resource(query_string);
         let (deleted, silent) = self.platform.logs().delete(range).await?;
         respond::ok(&LogsDeleted { deleted, silent })
     }
@@ -74,17 +74,17 @@ impl Api {
     pub(super) async fn function_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let name = FunctionRef::without_version(call.capture(0))?;
-        let text = call.request.query_string();
-        let mut query = search(text, namespace.clone())?;
+        let query_string = call.request.query_string();
+        let mut query = search(query_string, namespace.clone())?;
         query.function = Some(name.clone());
-        let wasm_only = path::flag(text, "wasm_only")?;
-        let found = self.platform.logs().query(query).await?;
-        let invocations = found.records;
+        let wasm_only = path::flag(query_string, "wasm_only")?;
+        let page = self.platform.logs().query(query).await?;
+        let invocations = page.records;
         // Returns 404 only if there are no records, so that the logs of a deleted function stay readable.
-        let unknown = || self.platform.meta().versions(&namespace, &name).is_none();
-        if invocations.is_empty() && unknown() {
+        let is_unknown = || self.platform.meta().versions(&namespace, &name).is_none();
+        if invocations.is_empty() && is_unknown() {
             self.await_consistency(call).await?;
-            if unknown() {
+            if is_unknown() {
                 return Err(not_found(&name, None));
             }
         }
@@ -103,9 +103,9 @@ impl Api {
             count,
             invocations,
             logs,
-            silent: found.silent,
-            next: found.next,
-            since: found.since,
+            silent: page.silent,
+            next: page.next,
+            since: page.since,
         })
     }
 }
@@ -260,8 +260,8 @@ mod tests {
         }
         assert!(path::flag("wasm_only=1", "wasm_only").unwrap());
         assert!(path::flag("wasm_only=yes", "wasm_only").is_err());
-        assert!(reject_unknown_parameters("since=1h&&text=a%26b", SEARCH).is_ok());
-        let rejection = reject_unknown_parameters("sinse=1h", SEARCH)
+        assert!(reject_unknown_parameters("since=1h&&text=a%26b", SEARCH_PARAMETERS).is_ok());
+        let rejection = reject_unknown_parameters("sinse=1h", SEARCH_PARAMETERS)
             .unwrap_err()
             .message;
         assert!(

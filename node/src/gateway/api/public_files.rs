@@ -30,18 +30,18 @@ impl Api {
     pub(super) async fn public_file(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let (namespace, cid) = (Namespace::parse(call.capture(0))?, call.capture(1));
         let query = call.request.query_string();
-        let kind = path::query(query, "type")?.unwrap_or_default();
+        let content_type = path::query(query, "type")?.unwrap_or_default();
         let signature = path::query(query, "signature")?.unwrap_or_default();
         let until = path::number(query, "until")?;
-        let address = PublicUrl {
+        let url = PublicUrl {
             namespace: &namespace,
             cid,
-            content_type: &kind,
+            content_type: &content_type,
             until,
         };
         let storage = self.platform.storage();
         storage
-            .check_public_url(address, &signature)
+            .check_public_url(url, &signature)
             .map_err(storage::api_error)?;
         let opened = storage.open(caller(call, &namespace), cid).await;
         let (record, file) = opened.map_err(storage::api_error)?;
@@ -54,13 +54,13 @@ impl Api {
         // Files that can run scripts are shown inline only on the namespace's own host. Other origins are shared with
         // other tenants.
         let is_inline =
-            media_type::is_passive(&kind) || call.host_namespace.as_ref() == Some(&namespace);
+            media_type::is_passive(&content_type) || call.host_namespace.as_ref() == Some(&namespace);
         let disposition = if is_inline { "inline" } else { "attachment" };
         let mut response = file_response(
             call,
             &record,
             file,
-            &media_type::header(&kind),
+            &media_type::header(&content_type),
             &cache_control,
             disposition,
         );

@@ -28,12 +28,12 @@ impl Api {
     pub(super) async fn set_push_config(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let request: SetPushConfigRequest = read(&mut call, PUSH_CONFIG_MAX_BYTES).await?;
-        let by = call.principal.wallet();
-        let set = self
+        let updated_by = call.principal.wallet();
+        let update = self
             .platform
             .push()
-            .set_config(&call.request_id, &namespace, request, by);
-        respond::ok(&set.await?)
+            .set_config(&call.request_id, &namespace, request, updated_by);
+        respond::ok(&update.await?)
     }
 
     pub(super) async fn clear_push_config(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -155,9 +155,9 @@ fn failure(report: &PushReport) -> Option<ApiError> {
         })
         .collect();
     (!failures.is_empty()).then(|| {
-        let (failed, all) = (failures.len(), report.devices_attempted);
+        let (failed, attempted) = (failures.len(), report.devices_attempted);
         let text = format!(
-            "{failed} of {all} devices did not get the notification. {}",
+            "{failed} of {attempted} devices did not get the notification. {}",
             failures.join("; ")
         );
         ApiError::new(ErrorCode::UpstreamFailed, text)

@@ -34,21 +34,21 @@ impl Api {
         if quotas.is_empty() || *principal == Principal::Admin || class == LimitClass::Exempt {
             return Ok(());
         }
-        let named = super::backup::named_namespace(call);
-        let own = principal.namespace().or(call.host_namespace.as_ref());
-        let own = own.map(Namespace::as_str);
+        let requested = super::backup::named_namespace(call);
+        let implied = principal.namespace().or(call.host_namespace.as_ref());
+        let implied = implied.map(Namespace::as_str);
         if class != LimitClass::Report {
-            let mut names = [named.as_deref(), own].into_iter().flatten();
+            let mut names = [requested.as_deref(), implied].into_iter().flatten();
             names.try_for_each(|name| quotas.check_suspended(name))?;
         }
-        let Some(namespace) = named.as_deref().or(own) else {
+        let Some(namespace) = requested.as_deref().or(implied) else {
             return Ok(());
         };
         if class == LimitClass::Sql {
             quotas.check_sql(namespace)?;
         }
-        let manages = matches!(class, LimitClass::Report | LimitClass::Management);
-        quotas.admit_request(namespace, manages && principal.key_limits().is_some())
+        let is_management = matches!(class, LimitClass::Report | LimitClass::Management);
+        quotas.admit_request(namespace, is_management && principal.key_limits().is_some())
     }
 
     /// The namespace in the path; `None` on the routes for the cluster's default limits.
@@ -103,13 +103,13 @@ impl Api {
 
     pub(super) fn request_rate_limit(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let (meta, namespace) = (self.platform.meta(), call.namespace()?);
-        let own = meta.own_limits(&namespace);
-        let quota = own.or(meta.default_limits()).quota(Limit::Requests);
+        let overrides = meta.own_limits(&namespace);
+        let quota = overrides.or(meta.default_limits()).quota(Limit::Requests);
         respond::ok(&RequestRateLimit {
             namespace: namespace.into(),
             requests_per_minute: quota.map_or(0, |q| (q.amount * 60).div_ceil(q.period_secs)),
             burst: quota.map_or(0, |quota| quota.amount),
-            source: own[Limit::Requests]
+            source: overrides[Limit::Requests]
                 .map_or("default", |_| "override")
                 .into(),
             scope: "cluster".into(),

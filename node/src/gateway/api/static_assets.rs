@@ -98,13 +98,13 @@ impl Site {
         {
             return Some(self.asset(call, asset).await);
         }
-        let last = full_path.rsplit('/').next().unwrap_or_default();
-        let to = match query {
-            "" => format!("./{last}/"),
-            query => format!("./{last}/?{query}"),
+        let last_segment = full_path.rsplit('/').next().unwrap_or_default();
+        let location = match query {
+            "" => format!("./{last_segment}/"),
+            query => format!("./{last_segment}/?{query}"),
         };
         // The redirect is temporary, because the next version may have a file with this name.
-        has_file.then(|| redirect(StatusCode::TEMPORARY_REDIRECT, &to))
+        has_file.then(|| redirect(StatusCode::TEMPORARY_REDIRECT, &location))
     }
 
     fn rules(&self) -> Option<&AssetRules> {
@@ -164,11 +164,11 @@ impl Site {
 
     /// Gives a browser the single-page app or the site's 404 page, where the function has returned 404 without HTML.
     pub(super) async fn or_fallback(&self, call: &Call, response: HttpResponse) -> HttpResponse {
-        let kind = response.headers().get(CONTENT_TYPE);
-        let wanted = response.status() == StatusCode::NOT_FOUND
+        let content_type = response.headers().get(CONTENT_TYPE);
+        let needs_fallback = response.status() == StatusCode::NOT_FOUND
             && accepts(call.request.headers(), ACCEPT, "text/html")
-            && !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
-        if !wanted {
+            && !content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html"));
+        if !needs_fallback {
             return response;
         }
         let mut response = match (self.file("/"), self.assets.files.get(NOT_FOUND)) {

@@ -16,15 +16,15 @@ const COMMIT: &str = env!("ORAMA_BUILD_COMMIT");
 
 fn contact(cluster: &Cluster) -> Option<Contact> {
     cluster.mesh()?;
-    let own = cluster.node_id();
+    let own_id = cluster.node_id();
     let linked: Vec<NodeId> = cluster.linked().iter().map(|m| m.id).collect();
     let voters = cluster.voters();
     // A worker is not a member.
-    let itself = usize::from(!cluster.is_worker());
-    let is_reachable = |id: &NodeId| *id == own || linked.contains(id);
+    let self_count = usize::from(!cluster.is_worker());
+    let is_reachable = |id: &NodeId| *id == own_id || linked.contains(id);
     Some(Contact {
-        members: cluster.others().len() + itself,
-        linked: linked.len() + itself,
+        members: cluster.others().len() + self_count,
+        linked: linked.len() + self_count,
         majority: is_quorum(
             voters.iter().filter(|id| is_reachable(id)).count(),
             voters.len(),
@@ -32,8 +32,8 @@ fn contact(cluster: &Cluster) -> Option<Contact> {
     })
 }
 
-fn is_quorum(part: usize, whole: usize) -> bool {
-    part > whole / 2
+fn is_quorum(reachable: usize, voters: usize) -> bool {
+    reachable > voters / 2
 }
 
 impl Api {
@@ -53,8 +53,8 @@ impl Api {
         let cluster = contact(self.platform.cluster());
         // This still returns 200. A node without a quorum keeps running functions, so the load balancer should keep
         // using it.
-        let degraded = cluster.as_ref().is_some_and(|c| !c.majority);
-        let status = match degraded {
+        let is_degraded = cluster.as_ref().is_some_and(|c| !c.majority);
+        let status = match is_degraded {
             true => "degraded",
             false => self.health.label(),
         };
@@ -75,7 +75,7 @@ impl Api {
     pub(super) fn network_status(&self) -> Result<HttpResponse, ApiError> {
         let cluster = self.platform.cluster();
         let contact = contact(cluster);
-        let up = Timestamp::now()
+        let uptime_micros = Timestamp::now()
             .0
             .saturating_sub(self.health.started_at().0);
         respond::ok(&NetworkStatus {
@@ -83,7 +83,7 @@ impl Api {
             peer_id: self.facts.node_id.clone(),
             connected: contact.is_none_or(|contact| contact.majority),
             peer_count: cluster.linked().len(),
-            uptime: up / 1_000_000,
+            uptime: uptime_micros / 1_000_000,
         })
     }
 
@@ -128,14 +128,14 @@ mod tests {
         assert_ne!(COMMIT, "unknown");
         let commit = format!("{COMMIT}^{{commit}}");
         let mut git = Command::new("git");
-        let known = git.current_dir(root).args(["cat-file", "-e", &commit]);
-        assert!(known.status().unwrap().success(), "there is no {COMMIT}");
+        let cat_file = git.current_dir(root).args(["cat-file", "-e", &commit]);
+        assert!(cat_file.status().unwrap().success(), "there is no {COMMIT}");
     }
 
     #[test]
     fn half_of_the_voters_is_not_a_quorum() {
-        for (part, whole, majority) in [(1, 1, true), (1, 2, false), (2, 3, true), (2, 4, false)] {
-            assert_eq!(is_quorum(part, whole), majority, "{part} of {whole}");
+        for (reachable, voters, majority) in [(1, 1, true), (1, 2, false), (2, 3, true), (2, 4, false)] {
+            assert_eq!(is_quorum(reachable, voters), majority, "{reachable} of {voters}");
         }
         assert!(!is_quorum(0, 0));
     }

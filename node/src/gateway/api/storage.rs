@@ -29,7 +29,7 @@ use crate::gateway::{path, respond};
 /// The largest body with a file in JSON.
 const JSON_UPLOAD_MAX_BYTES: usize = 16 * MIB;
 /// The maximum size of a form besides its file.
-const FORM_BYTES: u64 = 4 * KIB as u64;
+const FORM_OVERHEAD_BYTES: u64 = 4 * KIB as u64;
 /// The number of chunks that are read ahead. This bounds the memory that a slow client holds.
 const READ_AHEAD_CHUNKS: usize = 2;
 
@@ -77,7 +77,7 @@ impl Api {
                     let content_length = body::content_length(call.request.headers());
                     // The content length includes the form's own overhead.
                     let min_bytes =
-                        content_length.map(|bytes| (bytes as u64).saturating_sub(FORM_BYTES));
+                        content_length.map(|bytes| (bytes as u64).saturating_sub(FORM_OVERHEAD_BYTES));
                     let upload = self.platform.storage().begin(caller, min_bytes).await;
                     let name = file_name(&field);
                     let upload = write_field(field, upload.map_err(storage::api_error)?).await?;
@@ -118,23 +118,23 @@ impl Api {
         store.await.map_err(storage::api_error)
     }
 
-    /// Returns a file. `is_use` updates its last-used time, and is false for backups.
+    /// Returns a file. `updates_last_used` is false for backups.
     pub(super) async fn download(
         &self,
         call: &Call,
-        is_use: bool,
+        updates_last_used: bool,
     ) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let caller = caller(call, &namespace);
         let storage = self.platform.storage();
         let opened = storage.open(caller, call.capture(0)).await;
         let (record, file) = opened.map_err(storage::api_error)?;
-        if is_use {
+        if updates_last_used {
             storage.record_read(&namespace, &record);
         }
         // A content id always has the same contents. Only authorized callers may read them, so shared caches must not
         // store them.
-        let (kind, cache_control) = (
+        let (content_type, cache_control) = (
             "application/octet-stream",
             "private, max-age=31536000, immutable",
         );
@@ -142,7 +142,7 @@ impl Api {
             call,
             &record,
             file,
-            kind,
+            content_type,
             cache_control,
             "attachment",
         ))
@@ -161,7 +161,7 @@ impl Api {
         let after = path::query(query, "after")?.unwrap_or_default();
         let (store, caller) = (self.platform.storage(), caller(call, &namespace));
         let (mut next, mut total_bytes) = (None, None);
-        let found = match path::query(query, "prefix")? {
+        let records = match path::query(query, "prefix")? {
             None => store
                 .list(caller, &after)
                 .await
@@ -170,23 +170,23 @@ impl Api {
                 let limit = page_length(query)?;
                 let (cid, name) = after.split_once('/').unwrap_or_default();
                 let page = store.list_by_name(caller, &prefix, (name, cid), limit + 1);
-                let both = futures::try_join!(page, store.used(caller));
-                let (mut found, used) = both.map_err(storage::api_error)?;
-                if found.len() > limit {
-                    found.truncate(limit);
-                    next = found
+                let page_and_usage = futures::try_join!(page, store.used(caller));
+                let (mut records, used_bytes) = page_and_usage.map_err(storage::api_error)?;
+                if records.len() > limit {
+                    records.truncate(limit);
+                    next = records
                         .last()
                         .map(|last| format!("{}/{}", last.cid, last.name));
                 }
-                total_bytes = Some(used);
-                found
+                total_bytes = Some(used_bytes);
+                records
             }
         };
         let (uses, silent) = match path::flag(query, "used")? {
             true => self.platform.logs().uses(&namespace).await?,
             false => Default::default(),
         };
-        let files = found.into_iter().map(|record| FileStatus {
+        let files = records.into_iter().map(|record| FileStatus {
             last_used: uses.get(&UsedResource::File(record.cid.clone())).copied(),
             ..self.to_status(record)
         });

@@ -51,19 +51,19 @@ impl Client {
     /// Runs the invocation until it starts a response. Returns its result if it ends before that.
     async fn run(&mut self) -> Option<Result<InvokeOutput, ApiError>> {
         let (http, invocation) = (&self.http, self.invocation.as_mut()?);
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased;
-            ended = invocation => Some(ended),
+            result = invocation => Some(result),
             () = http.begun() => None,
             error = suspension(self.tenant.as_ref()) => Some(Err(error)),
         };
-        let Some(ended) = ended else {
+        let Some(result) = result else {
             self.detach();
             return None;
         };
         self.invocation = None;
-        self.http.end(ended.is_ok());
-        (!self.http.has_begun()).then_some(ended)
+        self.http.end(result.is_ok());
+        (!self.http.has_begun()).then_some(result)
     }
 
     /// Moves the invocation to its own task. A response is not polled while its client does not read, but the guest
@@ -78,7 +78,7 @@ impl Client {
                 biased;
                 () = http.abandoned() => false,
                 // The panic hook logs the cause.
-                ended = AssertUnwindSafe(invocation).catch_unwind() => matches!(ended, Ok(Ok(_))),
+                result = AssertUnwindSafe(invocation).catch_unwind() => matches!(result, Ok(Ok(_))),
                 _ = suspension(tenant.as_ref()) => false,
             };
             http.end(is_complete);
@@ -94,7 +94,7 @@ impl Client {
             _ => {
                 // Lets actix write the earlier chunks, which it would otherwise discard with the connection.
                 yield_to_ready_tasks().await;
-                Err(broken())
+                Err(stream_error())
             }
         }
     }
@@ -108,7 +108,7 @@ async fn suspension(tenant: Option<&(Platform, Namespace)>) -> ApiError {
     }
 }
 
-fn broken() -> ApiError {
+fn stream_error() -> ApiError {
     let text = "the function failed during its response; its log has the reason";
     ApiError::new(ErrorCode::FunctionExecutionFailed, text)
 }
@@ -135,13 +135,13 @@ impl Api {
                 platform.invoker().invoke(invoke).await
             })),
         };
-        if let Some(ended) = client.run().await {
-            let ended = ended?;
+        if let Some(result) = client.run().await {
+            let result = result?;
             // See `Api::run`.
-            if ended.duration_ms == 0 {
+            if result.duration_ms == 0 {
                 yield_to_ready_tasks().await;
             }
-            return completed(ended, &request_id, is_head);
+            return completed(result, &request_id, is_head);
         }
         let node = client.http.peer();
         let node = node.unwrap_or_else(|| self.platform.invoker().node_name());
@@ -152,13 +152,13 @@ impl Api {
                 body,
                 duration_ms,
             } => {
-                let whole = InvokeOutput {
+                let output = InvokeOutput {
                     output: body,
                     http: head,
                     duration_ms,
                     node,
                 };
-                completed(whole, &request_id, is_head)
+                completed(output, &request_id, is_head)
             }
             ResponsePart::Head(head) => {
                 let mut response = custom_response(head, Bytes::new(), is_head);
@@ -170,7 +170,7 @@ impl Api {
                 let body = BodyStream::new(stream::try_unfold(client, Client::next));
                 Ok(response.set_body(body).map_into_boxed_body())
             }
-            ResponsePart::Body(_) | ResponsePart::End { .. } => Err(broken()),
+            ResponsePart::Body(_) | ResponsePart::End { .. } => Err(stream_error()),
         }
     }
 }

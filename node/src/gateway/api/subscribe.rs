@@ -63,7 +63,7 @@ impl Api {
         // Subscribes before responding, so that the client gets every message that is published after the socket opens.
         let subscription = pubsub.subscribe(&namespace, &topic).await;
         // Joins the presence list after subscribing, so that the client receives its own join event.
-        let present = match member {
+        let presence_client = match member {
             Some(member) => {
                 let client = self.platform.clients().connect(&namespace);
                 client
@@ -93,7 +93,7 @@ impl Api {
                 .platform
                 .bodies()
                 .for_namespace(&publisher.namespace);
-            let ends = credential.until_invalid_or_denied(|principal| {
+            let access_revoked = credential.until_invalid_or_denied(|principal| {
                 let Publisher {
                     platform, topic, ..
                 } = &publisher;
@@ -102,9 +102,9 @@ impl Api {
                     .check_topic(principal, topic, TopicUse::Listen);
                 allowed.map_err(|_| "the topic is not open any more")
             });
-            let ended = socket.run(bodies, frames, on_messages, ends).await;
+            let ended = socket.run(bodies, frames, on_messages, access_revoked).await;
             let cleanup = async {
-                if let Some(client) = present {
+                if let Some(client) = presence_client {
                     client.leave().await;
                 }
             };
@@ -244,13 +244,13 @@ fn encode_frame(message: &Delivery) -> Bytes {
     }
     // This is the hot path of every message, so the JSON is written directly, without building a map.
     let data = &message.data;
-    let encoded = base64::encoded_len(data.len(), true).unwrap_or_default();
-    let mut frame = Vec::with_capacity(encoded + message.topic.as_str().len() + 64);
+    let base64_len = base64::encoded_len(data.len(), true).unwrap_or_default();
+    let mut frame = Vec::with_capacity(base64_len + message.topic.as_str().len() + 64);
     frame.extend_from_slice(br#"{"data":""#);
-    let begin = frame.len();
-    frame.resize(begin + encoded, 0);
+    let data_start = frame.len();
+    frame.resize(data_start + base64_len, 0);
     // The buffer is large enough, and writing to memory cannot fail.
-    let _ = STANDARD.encode_slice(data, &mut frame[begin..]);
+    let _ = STANDARD.encode_slice(data, &mut frame[data_start..]);
     frame.extend_from_slice(br#"","timestamp":"#);
     let _ = serde_json::to_writer(&mut frame, &millis);
     frame.extend_from_slice(br#","topic":"#);
@@ -272,7 +272,7 @@ struct Publisher {
 impl Publisher {
     /// Publishes a batch of messages. Returns a notice for each rejected message.
     async fn publish(&self, messages: Vec<Received>) -> Vec<Bytes> {
-        let (mut replies, mut published) = (Vec::new(), Vec::with_capacity(messages.len()));
+        let (mut replies, mut batch) = (Vec::new(), Vec::with_capacity(messages.len()));
         let (messages, _shares): (Vec<_>, Vec<_>) = messages.into_iter().unzip();
         for message in messages {
             let data = match message {
@@ -293,11 +293,11 @@ impl Publisher {
             let (quotas, namespace) = (self.platform.quotas(), self.namespace.as_str());
             let admitted = quotas.admit_frame(namespace);
             match admitted.and_then(|()| quotas.admit_messages(namespace, 1)) {
-                Ok(()) => published.push((self.topic.clone(), data)),
+                Ok(()) => batch.push((self.topic.clone(), data)),
                 Err(error) => replies.push(self.rejection(&error)),
             }
         }
-        let count = published.len();
+        let count = batch.len();
         let (platform, namespace) = (&self.platform, &self.namespace);
         let published = async {
             let principal = self.credential.principal();
@@ -307,7 +307,7 @@ impl Publisher {
             platform
                 .events()
                 .topics()
-                .publish_request(&self.request_id, &principal, namespace, published)
+                .publish_request(&self.request_id, &principal, namespace, batch)
                 .await
         };
         if let Err(error) = published.await {
@@ -333,8 +333,8 @@ fn is_ping(text: &str) -> bool {
         #[serde(borrow)]
         r#type: Option<std::borrow::Cow<'a, str>>,
     }
-    let object = text.trim_ascii_start().starts_with('{');
-    let typed = object.then(|| serde_json::from_str::<Typed<'_>>(text));
+    let is_object = text.trim_ascii_start().starts_with('{');
+    let typed = is_object.then(|| serde_json::from_str::<Typed<'_>>(text));
     matches!(typed, Some(Ok(Typed { r#type: Some(kind) })) if kind == "ping")
 }
 

@@ -12,8 +12,8 @@ use crate::gateway::{path, respond};
 impl Api {
     pub(super) async fn own_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         reject_unknown_parameters(call.request.query_string(), &["by"])?;
-        let of = UsageScope::Tenant(call.namespace()?);
-        self.usage_report(call, of).await
+        let scope = UsageScope::Tenant(call.namespace()?);
+        self.usage_report(call, scope).await
     }
 
     pub(super) async fn monthly_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -24,11 +24,11 @@ impl Api {
             Ok(text.map(|text| Namespace::parse(&text)).transpose()?)
         };
         let after = name("after")?;
-        let of = name("namespace")?.map_or(UsageScope::All { after }, UsageScope::Named);
-        self.usage_report(call, of).await
+        let scope = name("namespace")?.map_or(UsageScope::All { after }, UsageScope::Named);
+        self.usage_report(call, scope).await
     }
 
-    async fn usage_report(&self, call: &Call, of: UsageScope) -> Result<HttpResponse, ApiError> {
+    async fn usage_report(&self, call: &Call, scope: UsageScope) -> Result<HttpResponse, ApiError> {
         let invalid =
             |field: &str, reason: &str| ApiError::validation(format!("{field}: {reason}"));
         let month = call.capture(0).parse();
@@ -39,7 +39,7 @@ impl Api {
                 .transpose()
                 .map_err(|reason| invalid("by", reason))?
                 .unwrap_or_default(),
-            scope: of,
+            scope,
         };
         respond::ok(&self.platform.usage().report(query).await?)
     }

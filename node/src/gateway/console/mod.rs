@@ -42,7 +42,7 @@ impl Console {
         options: &ConsoleOptions,
         sign_in: &Arc<SignIn>,
     ) -> Result<(Self, TcpListener), GatewayError> {
-        let failed = |source| GatewayError::ListenConsole {
+        let listen_error = |source| GatewayError::ListenConsole {
             addr: options.addr,
             source,
         };
@@ -52,9 +52,9 @@ impl Console {
             }
             bound => bound,
         };
-        let listener = listener.map_err(failed)?;
+        let listener = listener.map_err(listen_error)?;
         let console = Self {
-            addr: listener.local_addr().map_err(failed)?,
+            addr: listener.local_addr().map_err(listen_error)?,
             hosts: options.hosts.clone(),
             sign_in: Arc::clone(sign_in),
         };
@@ -68,15 +68,15 @@ impl Console {
         body: Payload,
     ) -> HttpResponse {
         let path = request.path();
-        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-        let is_own = matches!(path, "/" | "/console") || path.starts_with(assets::PREFIX);
+        let is_get_or_head = matches!(*request.method(), Method::GET | Method::HEAD);
+        let is_console_path = matches!(path, "/" | "/console") || path.starts_with(assets::PREFIX);
         let result = match origin::check(&request, &self.hosts) {
             Err(error) => Err(error),
-            Ok(()) if !is_own => {
+            Ok(()) if !is_console_path => {
                 request.extensions_mut().insert(NoSites);
                 Ok(pipeline.handle(request.clone(), body).await)
             }
-            Ok(()) if reads => match assets::serve(&request) {
+            Ok(()) if is_get_or_head => match assets::serve(&request) {
                 Some(file) => return file,
                 None => Err(ApiError::not_found("the console has no such file")),
             },

@@ -70,13 +70,13 @@ impl SignIn {
 
     /// Exchanges a code for the credentials. A wrong code leaves the current code valid, so that an old tab cannot
     /// invalidate a new link.
-    fn redeem(&self, given: &str, now: Instant) -> Option<Value> {
+    fn redeem(&self, submitted: &str, now: Instant) -> Option<Value> {
         let mut enabled = self.0.lock();
         let enabled = enabled.as_mut()?;
-        let is_given = |code: &str| bool::from(code.as_bytes().ct_eq(given.as_bytes()));
+        let matches_submitted = |code: &str| bool::from(code.as_bytes().ct_eq(submitted.as_bytes()));
         enabled
             .code
-            .take_if(|(code, expiry)| is_given(code) && now < *expiry)?;
+            .take_if(|(code, expiry)| matches_submitted(code) && now < *expiry)?;
         Some(json!({"api_key": *enabled.api_key, "admin_token": *enabled.admin_token}))
     }
 

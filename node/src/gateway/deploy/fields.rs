@@ -51,12 +51,12 @@ impl Fields {
     /// Checks that a field is known and was not sent before.
     pub(super) fn admit(&mut self, name: &str) -> Result<&'static str, ApiError> {
         let Some(known) = FIELDS.iter().find(|field| **field == name) else {
-            let shown: String = name.chars().take(80).collect();
+            let excerpt: String = name.chars().take(80).collect();
             let hint = nearest(name, FIELDS)
                 .map(|field| format!(", did you mean '{field}'?"))
                 .unwrap_or_default();
             return Err(ApiError::validation(format!(
-                "Failed to parse form: unknown part {shown:?}{hint}"
+                "Failed to parse form: unknown part {excerpt:?}{hint}"
             )));
         };
         if self.seen.contains(known) {
@@ -166,13 +166,13 @@ fn number(field: &str, text: &str) -> Result<u32, ApiError> {
 }
 
 fn invalid(field: &str, rule: &str, given: &str) -> ApiError {
-    let shown: String = given.chars().take(40).collect();
+    let excerpt: String = given.chars().take(40).collect();
     let range = match field {
         "memory_limit_mb" => " between 1 and 256 MB",
         "timeout_seconds" => " between 1 and 300 seconds",
         _ => "",
     };
-    ApiError::validation(format!("{field} must be {rule}{range} (got {shown:?})"))
+    ApiError::validation(format!("{field} must be {rule}{range} (got {excerpt:?})"))
 }
 
 #[cfg(test)]

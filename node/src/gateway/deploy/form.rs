@@ -19,7 +19,7 @@ use crate::gateway::body;
 use crate::gateway::multipart::{STALL_TIMEOUT, Source, is_form, with_stall_timeout};
 
 /// The maximum size of all parts other than the module and the static assets.
-const REST_MAX_BYTES: usize = 2 * MIB;
+const OTHER_PARTS_MAX_BYTES: usize = 2 * MIB;
 /// How long an upload may take.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -76,7 +76,7 @@ where
     let content_length = body::content_length(request.headers());
     let size = content_length
         .unwrap_or(usize::MAX)
-        .min(WASM_MAX_BYTES + ASSETS_MAX_BYTES + REST_MAX_BYTES);
+        .min(WASM_MAX_BYTES + ASSETS_MAX_BYTES + OTHER_PARTS_MAX_BYTES);
     let share = memory.for_namespace(namespace).take(size).await?;
 
     let mut parts = Multipart::new(request.headers(), source.clone());
@@ -107,10 +107,10 @@ where
             let remaining = content_length.map(|bytes| bytes.saturating_sub(received));
             *file = Some(part(field, part_name, limit, remaining).await?);
         } else {
-            let known = fields.admit(&name)?;
-            let part_name = format!("the part '{known}'");
+            let field_name = fields.admit(&name)?;
+            let part_name = format!("the part '{field_name}'");
             let text = part(field, &part_name, DEPLOY_FIELD_MAX_BYTES, None).await?;
-            fields.set(known, &text)?;
+            fields.set(field_name, &text)?;
         }
     }
     let function = fields.finish(namespace)?;
@@ -133,7 +133,7 @@ async fn not_multipart<S>(request: &HttpRequest, mut source: Source<S>) -> ApiEr
 where
     S: Stream<Item = Result<Bytes, PayloadError>> + Unpin + 'static,
 {
-    let json = request
+    let is_json = request
         .headers()
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
@@ -147,10 +147,10 @@ where
             _ => break,
         }
     }
-    let base64 = b"\"wasm_base64\"";
-    ApiError::validation(if start.windows(base64.len()).any(|w| w == base64) {
+    let base64_key = b"\"wasm_base64\"";
+    ApiError::validation(if start.windows(base64_key.len()).any(|w| w == base64_key) {
         "Base64 WASM upload not supported, use multipart/form-data"
-    } else if json || start.is_empty() {
+    } else if is_json || start.is_empty() {
         "WASM bytecode required: send multipart/form-data with a part 'wasm'"
     } else {
         "Failed to parse form: the Content-Type must be multipart/form-data with a part 'wasm'"
@@ -165,12 +165,12 @@ async fn part(
     content_length: Option<usize>,
 ) -> Result<Bytes, ApiError> {
     // The content length bounds the part's size, so the buffer is allocated once.
-    let mut all = BytesMut::with_capacity(content_length.unwrap_or(4 * KIB).min(limit));
+    let mut buffer = BytesMut::with_capacity(content_length.unwrap_or(4 * KIB).min(limit));
     while let Some(chunk) = with_stall_timeout(field.try_next()).await? {
-        if all.len() + chunk.len() > limit {
+        if buffer.len() + chunk.len() > limit {
             return Err(body::too_large(part_name, limit));
         }
-        all.extend_from_slice(&chunk);
+        buffer.extend_from_slice(&chunk);
     }
-    Ok(all.freeze())
+    Ok(buffer.freeze())
 }

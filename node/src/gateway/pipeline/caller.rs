@@ -21,8 +21,8 @@ impl<B: Backend> Pipeline<B> {
     ) -> Result<(Arc<Principal>, Option<Namespace>), ApiError> {
         let policy = route.policy;
         if policy == Policy::Public {
-            let selected = self.host_namespace(request).unwrap_or_default();
-            return Ok((self.anonymous.clone(), selected));
+            let host_namespace = self.host_namespace(request).unwrap_or_default();
+            return Ok((self.anonymous.clone(), host_namespace));
         }
         let in_query = match route.kind.is_socket() {
             true => credential::in_query(request.query_string())?,
@@ -33,26 +33,26 @@ impl<B: Backend> Pipeline<B> {
             None => Credentials::find(request.headers()),
         };
         let authenticate = |text: &str| self.backend.authenticate(text);
-        let found = match credentials
+        let caller = match credentials
             .clone()
             .and_then(|given| credential::identify(given, authenticate))
         {
             Err(error) if error.code == ErrorCode::Unauthorized => {
                 Box::pin(self.identify_again(request, route, credentials)).await?
             }
-            known => known?,
+            result => result?,
         };
-        let principal = found.map_or_else(|| self.anonymous.clone(), Arc::new);
+        let principal = caller.map_or_else(|| self.anonymous.clone(), Arc::new);
         policy.check(&principal)?;
-        let selected = self.host_namespace(request)?;
-        if let (Some(host), Some(own)) = (&selected, principal.namespace())
-            && host != own
+        let host_namespace = self.host_namespace(request)?;
+        if let (Some(host), Some(caller_namespace)) = (&host_namespace, principal.namespace())
+            && host != caller_namespace
         {
             return Err(forbidden(
                 "the host name and the credential select different namespaces",
             ));
         }
-        Ok((principal, selected))
+        Ok((principal, host_namespace))
     }
 
     /// The slow path of authentication, for credentials that the check against local metadata rejected.
@@ -62,17 +62,17 @@ impl<B: Backend> Pipeline<B> {
         route: &Route,
         credentials: Result<Credentials<'_>, ApiError>,
     ) -> Result<Option<Principal>, ApiError> {
-        let named = self.named_namespace(request, route);
+        let namespace = self.named_namespace(request, route);
         let function = self.public_function(request);
         if !function.is_some_and(|function| function.spec.options.own_auth) {
-            return self.identify_confirmed(credentials?, named.as_ref()).await;
+            return self.identify_confirmed(credentials?, namespace.as_ref()).await;
         }
         // With `own_auth`, either header may carry the application's own credential, so invalid credentials are
         // skipped.
         for text in Credentials::each(request.headers()) {
             if let Ok(principal) = self
                 .backend
-                .authenticate_confirmed(text, named.as_ref())
+                .authenticate_confirmed(text, namespace.as_ref())
                 .await
             {
                 return Ok(Some(principal));
@@ -115,8 +115,8 @@ impl<B: Backend> Pipeline<B> {
             return Namespace::parse(request.path().split('/').nth(3)?).ok();
         }
         self.host_namespace(request).ok()?.or_else(|| {
-            let named = path::query(request.query_string(), "namespace").ok()??;
-            Namespace::parse(&named).ok()
+            let name = path::query(request.query_string(), "namespace").ok()??;
+            Namespace::parse(&name).ok()
         })
     }
 
@@ -135,7 +135,7 @@ impl<B: Backend> Pipeline<B> {
             checked.push((text, confirmed));
         }
         credential::identify(credentials, |text| {
-            let found = checked.iter().find(|(known, _)| *known == text);
+            let found = checked.iter().find(|(checked_text, _)| *checked_text == text);
             found
                 .map(|(_, principal)| principal.clone())
                 .ok_or_else(|| unauthorized("invalid API key or token"))

@@ -38,17 +38,17 @@ impl Table {
 
     /// Finds the route for `path`, which is still percent-encoded.
     pub(crate) fn find(&self, method: &Method, path: &str) -> RouteMatch {
-        let mut given = [""; SEGMENTS_MAX + 1];
+        let mut path_segments = [""; SEGMENTS_MAX + 1];
         let mut count = 0;
         let segments = path.strip_prefix('/').unwrap_or(path).split('/');
         // The one extra segment reveals a path that is longer than every pattern.
-        for (slot, segment) in given.iter_mut().zip(segments) {
+        for (slot, segment) in path_segments.iter_mut().zip(segments) {
             *slot = segment;
             count += 1;
         }
-        let given = &given[..count];
-        match self.segments.iter().position(|s| matches_pattern(s, given)) {
-            Some(first) => self.with_method(method, first, given),
+        let path_segments = &path_segments[..count];
+        match self.segments.iter().position(|s| matches_pattern(s, path_segments)) {
+            Some(first) => self.with_method(method, first, path_segments),
             None => RouteMatch::Nothing,
         }
     }
@@ -62,19 +62,19 @@ impl Table {
     }
 
     /// Finds the route with this method and the same pattern as route `first`.
-    fn with_method(&self, method: &Method, first: usize, given: &[&str]) -> RouteMatch {
+    fn with_method(&self, method: &Method, first: usize, path_segments: &[&str]) -> RouteMatch {
         let pattern = ROUTES[first].pattern;
         let wanted = if method == Method::HEAD { GET } else { method };
-        let same = || {
+        let same_pattern = || {
             ROUTES
                 .iter()
                 .enumerate()
                 .filter(|(_, r)| r.pattern == pattern)
         };
-        match same().find(|(_, route)| route.method == wanted) {
-            Some((index, _)) => RouteMatch::Route(index, captures(&self.segments[index], given)),
+        match same_pattern().find(|(_, route)| route.method == wanted) {
+            Some((index, _)) => RouteMatch::Route(index, captures(&self.segments[index], path_segments)),
             None => {
-                let mut allow: Vec<&str> = same().map(|(_, r)| r.method.as_str()).collect();
+                let mut allow: Vec<&str> = same_pattern().map(|(_, r)| r.method.as_str()).collect();
                 if allow.contains(&"GET") {
                     allow.push("HEAD");
                 }
@@ -85,28 +85,28 @@ impl Table {
     }
 }
 
-fn matches_pattern(pattern: &[&str], given: &[&str]) -> bool {
-    let (pattern, given) = match pattern.split_last() {
+fn matches_pattern(pattern: &[&str], path_segments: &[&str]) -> bool {
+    let (pattern, path_segments) = match pattern.split_last() {
         // The site route is selected by host name, never by path.
         Some((&REST, [])) => return false,
-        Some((&REST, above)) if given.len() > above.len() => (above, &given[..above.len()]),
-        _ => (pattern, given),
+        Some((&REST, prefix)) if path_segments.len() > prefix.len() => (prefix, &path_segments[..prefix.len()]),
+        _ => (pattern, path_segments),
     };
-    pattern.len() == given.len()
-        && pattern.iter().zip(given).all(|(want, have)| {
-            if want.starts_with('{') {
-                !have.is_empty()
+    pattern.len() == path_segments.len()
+        && pattern.iter().zip(path_segments).all(|(expected, actual)| {
+            if expected.starts_with('{') {
+                !actual.is_empty()
             } else {
-                want == have
+                expected == actual
             }
         })
 }
 
-fn captures(pattern: &[&'static str], given: &[&str]) -> Result<Vec<String>, ApiError> {
+fn captures(pattern: &[&'static str], path_segments: &[&str]) -> Result<Vec<String>, ApiError> {
     pattern
         .iter()
-        .zip(given)
-        .filter(|(want, _)| want.starts_with('{') && **want != REST)
-        .map(|(_, have)| path::decode(have, false).map(std::borrow::Cow::into_owned))
+        .zip(path_segments)
+        .filter(|(expected, _)| expected.starts_with('{') && **expected != REST)
+        .map(|(_, actual)| path::decode(actual, false).map(std::borrow::Cow::into_owned))
         .collect()
 }

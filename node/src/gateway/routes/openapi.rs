@@ -130,13 +130,13 @@ fn operation_id(route: &Route, names: &mut BTreeSet<String>) -> String {
         let (first, rest) = word.split_at(word.len().min(1));
         first.to_uppercase() + &rest.to_lowercase()
     };
-    let end = route.pattern.rsplit('/').next().unwrap_or_default();
-    let by_path = name.clone() + &capitalised(end.trim_matches(['{', '}']));
+    let last_segment = route.pattern.rsplit('/').next().unwrap_or_default();
+    let by_path = name.clone() + &capitalised(last_segment.trim_matches(['{', '}']));
     let by_method = name.clone() + &capitalised(route.method.as_str());
     let by_both = by_path.clone() + &capitalised(route.method.as_str());
-    let all = [name, by_method, by_path, by_both];
-    let free = all.iter().find(|name| !names.contains(*name));
-    let chosen = free.unwrap_or(&all[0]).clone();
+    let candidates = [name, by_method, by_path, by_both];
+    let unused = candidates.iter().find(|name| !names.contains(*name));
+    let chosen = unused.unwrap_or(&candidates[0]).clone();
     names.insert(chosen.clone());
     chosen
 }
@@ -178,7 +178,7 @@ impl Route {
 
 fn parameters(route: &Route) -> Vec<Value> {
     let text = json!({"type": "string"});
-    let of_path = route.captures().map(|name| {
+    let path_parameters = route.captures().map(|name| {
         let description = CAPTURES.iter().find(|(known, _)| *known == name);
         let description = description.map_or("", |(_, description)| description);
         json!({"in": "path", "name": name, "description": description, "required": true, "schema": text})
@@ -191,7 +191,7 @@ fn parameters(route: &Route) -> Vec<Value> {
             "schema": text,
         })
     });
-    of_path.chain(others).collect()
+    path_parameters.chain(others).collect()
 }
 
 fn security(policy: Policy) -> Value {
@@ -236,9 +236,9 @@ mod tests {
         let names: Vec<&str> = operations
             .filter_map(|operation| operation["operationId"].as_str())
             .collect();
-        let different: BTreeSet<&str> = names.iter().copied().collect();
-        assert_eq!(different.len(), names.len());
-        assert!(names.len() > 100 && different.contains("InvokeIn"));
+        let unique_names: BTreeSet<&str> = names.iter().copied().collect();
+        assert_eq!(unique_names.len(), names.len());
+        assert!(names.len() > 100 && unique_names.contains("InvokeIn"));
         let pin = &document["components"]["schemas"]["UploadForm"]["properties"]["pin"];
         assert_eq!(pin["type"], json!(["string"]));
         assert_eq!(

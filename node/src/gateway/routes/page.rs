@@ -50,27 +50,27 @@ fn access_text(policy: Policy) -> String {
 }
 
 /// A schema as text, where a type's name links to its table.
-fn kind(schema: &Value) -> String {
+fn type_text(schema: &Value) -> String {
     if let Some(name) = schema["$ref"].as_str() {
         let name = name.rsplit('/').next().unwrap_or_default();
         return format!("[{name}](#{})", name.to_lowercase());
     }
-    if let Some(either) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
-        let kinds: Vec<String> = either
+    if let Some(variants) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
+        let type_texts: Vec<String> = variants
             .iter()
-            .filter(|one| one["type"] != "null")
-            .map(kind)
+            .filter(|variant| variant["type"] != "null")
+            .map(type_text)
             .collect();
-        return kinds.join(" or ");
+        return type_texts.join(" or ");
     }
     let names: Vec<&str> = match &schema["type"] {
         Value::Array(names) => names.iter().filter_map(Value::as_str).collect(),
         name => name.as_str().into_iter().collect(),
     };
     match names.into_iter().find(|name| *name != "null") {
-        Some("array") => format!("array of {}", kind(&schema["items"])),
+        Some("array") => format!("array of {}", type_text(&schema["items"])),
         Some("object") if schema["additionalProperties"].is_object() => {
-            format!("object of {}", kind(&schema["additionalProperties"]))
+            format!("object of {}", type_text(&schema["additionalProperties"]))
         }
         Some(name) => name.to_owned(),
         None => "any JSON".to_owned(),
@@ -83,8 +83,8 @@ fn body(content: &Value) -> String {
         return "no body".to_owned();
     };
     match media.as_str() {
-        "application/json" => kind(&content["schema"]),
-        "multipart/form-data" => format!("a form, {}", kind(&content["schema"])),
+        "application/json" => type_text(&content["schema"]),
+        "multipart/form-data" => format!("a form, {}", type_text(&content["schema"])),
         media => format!("`{media}`"),
     }
 }
@@ -138,13 +138,13 @@ fn write_type(page: &mut String, name: &str, schema: &Value) {
         page.push_str("\n| Field | Type | Description |\n|---|---|---|\n");
     }
     for (field, schema) in fields.into_iter().flatten() {
-        let needed = required.is_some_and(|all| all.iter().any(|one| one == field.as_str()));
-        let optional = if needed { "" } else { ", optional" };
+        let is_required = required.is_some_and(|all| all.iter().any(|one| one == field.as_str()));
+        let optional = if is_required { "" } else { ", optional" };
         let description = sentence(&schema["description"]).replace('|', "\\|");
         let _ = writeln!(
             page,
             "| `{field}` | {}{optional} | {description} |",
-            kind(schema)
+            type_text(schema)
         );
     }
     // An enum whose variants are described is a choice of constants.
@@ -189,8 +189,8 @@ fn page() -> String {
 fn the_page_is_current_with_the_route_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/http-api.md");
     let page = page();
-    let there = std::fs::read_to_string(&path).unwrap_or_default();
-    if there != page {
+    let on_disk = std::fs::read_to_string(&path).unwrap_or_default();
+    if on_disk != page {
         std::fs::write(&path, page).unwrap();
         panic!(
             "docs/reference/http-api.md was out of date. It has been regenerated: review and commit it."

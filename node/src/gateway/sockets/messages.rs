@@ -58,15 +58,15 @@ impl Messages {
                 return Some(Err(reason));
             }
             let message = match Parser::parse(&mut self.buffer, true, self.limit) {
-                Ok(Some((last, kind, data))) => {
-                    self.handle_frame(last, kind, data.unwrap_or_default())
+                Ok(Some((is_final, kind, data))) => {
+                    self.handle_frame(is_final, kind, data.unwrap_or_default())
                 }
                 Ok(None) => {
                     // A connection error also ends the stream.
-                    let more = self.payload.next().await?.ok()?;
+                    let chunk = self.payload.next().await?.ok()?;
                     match self.buffer.is_empty() {
-                        true => self.buffer = more.into(),
-                        false => self.buffer.extend_from_slice(&more),
+                        true => self.buffer = chunk.into(),
+                        false => self.buffer.extend_from_slice(&chunk),
                     }
                     continue;
                 }
@@ -84,14 +84,14 @@ impl Messages {
         let Some(length) = payload_length(&self.buffer) else {
             return Ok(());
         };
-        let before = match &self.unfinished {
+        let earlier_bytes = match &self.unfinished {
             Some((_, data)) if !is_control(&self.buffer) => data.len(),
             _ => 0,
         };
-        if before.saturating_add(length) > self.limit {
+        if earlier_bytes.saturating_add(length) > self.limit {
             return Err(close_reason(CloseCode::Size, "the message is too long"));
         }
-        let received = before + length.min(self.buffer.len());
+        let received = earlier_bytes + length.min(self.buffer.len());
         let reserved = bodies.extend(&mut self.share, received).await;
         reserved.map_err(|_| {
             let text = "the node has no memory for this message; try again";
@@ -102,25 +102,25 @@ impl Messages {
     /// Parses a complete frame. Returns the message that ends with it.
     fn handle_frame(
         &mut self,
-        last: bool,
+        is_final: bool,
         kind: OpCode,
         data: BytesMut,
     ) -> Result<Option<Received>, CloseReason> {
         let control = match kind {
-            OpCode::Ping if last => AggregatedMessage::Ping(data.freeze()),
-            OpCode::Pong if last => AggregatedMessage::Pong(data.freeze()),
-            OpCode::Close if last => {
+            OpCode::Ping if is_final => AggregatedMessage::Ping(data.freeze()),
+            OpCode::Pong if is_final => AggregatedMessage::Pong(data.freeze()),
+            OpCode::Close if is_final => {
                 let reason = Parser::try_parse_close_payload(&data);
                 AggregatedMessage::Close(reason.map_err(|_| protocol_error())?)
             }
-            _ => return self.handle_data_frame(last, kind, data),
+            _ => return self.handle_data_frame(is_final, kind, data),
         };
         Ok(Some((control, None)))
     }
 
     fn handle_data_frame(
         &mut self,
-        last: bool,
+        is_final: bool,
         kind: OpCode,
         data: BytesMut,
     ) -> Result<Option<Received>, CloseReason> {
@@ -132,7 +132,7 @@ impl Messages {
             }
             _ => return Err(protocol_error()),
         };
-        if !last {
+        if !is_final {
             self.unfinished = Some((kind, data));
             return Ok(None);
         }

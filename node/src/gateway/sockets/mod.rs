@@ -68,7 +68,7 @@ const INSTANCES: LimitNames = LimitNames {
 pub struct Sockets {
     stopping: watch::Sender<bool>,
     /// How long a stopping node waits for its connections.
-    drain: Duration,
+    drain_timeout: Duration,
     slots: SocketLimit,
     instances: SocketLimit,
 }
@@ -78,7 +78,7 @@ pub(crate) struct Socket {
     session: Session,
     messages: Messages,
     stopping: watch::Receiver<bool>,
-    drain: Duration,
+    drain_timeout: Duration,
     /// How long frames are still sent when the node stops.
     flush_timeout: Duration,
     _permit: SocketPermit,
@@ -149,18 +149,18 @@ impl EndedSocket {
 
 impl Sockets {
     /// Creates the socket limits and registers their metrics. `connections` is the gateway's connection limit,
-    /// `instances` limits dedicated function instances, and `drain` is the shutdown timeout.
+    /// `instances` limits dedicated function instances, and `drain_timeout` is the shutdown timeout.
     pub(crate) fn register(
         connections: usize,
         instances: usize,
-        drain: Duration,
+        drain_timeout: Duration,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         // A quarter of the connections is reserved for plain HTTP requests.
         let sockets = (connections / 4 * 3).max(1);
         Ok(Self {
             stopping: watch::Sender::new(false),
-            drain,
+            drain_timeout,
             slots: SocketLimit::register(&SOCKETS, sockets, registry)?,
             instances: SocketLimit::register(&INSTANCES, instances, registry)?,
         })
@@ -198,7 +198,7 @@ impl Sockets {
             session,
             messages: Messages::new(body, limit),
             stopping: self.stopping.subscribe(),
-            drain: self.drain,
+            drain_timeout: self.drain_timeout,
             flush_timeout: Duration::ZERO,
             _permit: self.slots.take(namespace)?,
             _active_request: ActiveRequest::begin(request),
@@ -216,7 +216,7 @@ impl Socket {
     /// Keeps sending frames during shutdown, within the drain timeout, because they are responses to the client's
     /// earlier messages.
     pub(crate) fn flush_on_shutdown(mut self) -> Self {
-        self.flush_timeout = self.drain.saturating_sub(CLOSE_TIMEOUT);
+        self.flush_timeout = self.drain_timeout.saturating_sub(CLOSE_TIMEOUT);
         self
     }
 
@@ -234,13 +234,13 @@ impl Socket {
             session,
             messages,
             mut stopping,
-            drain: _,
+            drain_timeout: _,
             flush_timeout,
             _permit,
             _active_request,
         } = self;
         let client_closed = Cell::new(false);
-        let mut written = pin!(write(session.clone(), frames));
+        let mut writing = pin!(write(session.clone(), frames));
         let ended = {
             let mut read = pin!(read(
                 session.clone(),
@@ -250,7 +250,7 @@ impl Socket {
             ));
             // Reading and writing run concurrently, because a client that does not read may still send.
             tokio::select! {
-                reason = &mut written => {
+                reason = &mut writing => {
                     if reason.is_none() {
                         // The client has disconnected. Messages that it sent earlier are still handled.
                         let _ = timeout(CLOSE_TIMEOUT, &mut read).await;
@@ -266,7 +266,7 @@ impl Socket {
         let reason = match ended {
             Some(reason) => reason,
             // `on_messages` has been dropped, so the handler knows that no more messages will come.
-            None => match timeout(flush_timeout, written).await {
+            None => match timeout(flush_timeout, writing).await {
                 Ok(reason) => reason,
                 Err(_) => Some(close_reason(
                     CloseCode::Restart,
@@ -304,8 +304,8 @@ pub(crate) async fn reject_expired(
     let (response, session, _) = opened.ok()?;
     let active_request = ActiveRequest::begin(request);
     actix_web::rt::spawn(async move {
-        let ignored = async { while let Some(Ok(_)) = frames.next().await {} };
-        let _ = timeout(FIRST_FRAME_DELAY, ignored).await;
+        let discard_frames = async { while let Some(Ok(_)) = frames.next().await {} };
+        let _ = timeout(FIRST_FRAME_DELAY, discard_frames).await;
         active_request.closing(false);
         // Errors are ignored: they mean that the connection is already closed.
         let _ = timeout(CLOSE_TIMEOUT, session.close(Some(expired()))).await;
@@ -314,8 +314,8 @@ pub(crate) async fn reject_expired(
 }
 
 /// A close reason with a text.
-pub(crate) fn close_reason(code: CloseCode, why: &str) -> CloseReason {
-    let description = (!why.is_empty()).then(|| why.to_owned());
+pub(crate) fn close_reason(code: CloseCode, text: &str) -> CloseReason {
+    let description = (!text.is_empty()).then(|| text.to_owned());
     CloseReason { code, description }
 }
 

@@ -67,11 +67,11 @@ impl Current {
         let token = credential.as_deref().filter(|_| is_token);
         let key_id = token.and_then(|token| platform.auth().key_of_token(token));
         // If `describe_token` fails, the token has expired since authentication, so its expiry is set to 0.
-        let facts = token.map(|token| platform.auth().describe_token(token).unwrap_or_default());
+        let identity = token.map(|token| platform.auth().describe_token(token).unwrap_or_default());
         Self {
             principal,
             key_id,
-            expires_at: facts.map(|facts| facts.expires_at.unwrap_or(0)),
+            expires_at: identity.map(|identity| identity.expires_at.unwrap_or(0)),
             credential: credential.map(Zeroizing::new),
         }
     }
@@ -83,10 +83,10 @@ impl Current {
             let seconds = at.saturating_add(RENEWAL_TIMEOUT.as_secs());
             Timestamp(seconds.saturating_mul(1_000_000))
         });
-        let Some(end) = key_expiry.into_iter().chain(token_expiry).min() else {
+        let Some(expiry) = key_expiry.into_iter().chain(token_expiry).min() else {
             return std::future::pending().await;
         };
-        while let remaining @ 1.. = end.0.saturating_sub(Timestamp::now().0) {
+        while let remaining @ 1.. = expiry.0.saturating_sub(Timestamp::now().0) {
             sleep(Duration::from_micros(remaining)).await;
         }
     }
@@ -141,12 +141,12 @@ impl SocketCredential {
         if kind != RENEW {
             return None;
         }
-        let done = match jwt {
+        let result = match jwt {
             // Boxed, so that idle sockets do not hold memory for this large future.
             Some(token) => Box::pin(self.renew(&token)).await,
             None => Err("`jwt` is missing"),
         };
-        let response = match done {
+        let response = match result {
             Ok(subject) => json!({ "__orama_ack": RENEW, "ok": true, "subject": subject }),
             Err(error) => json!({ "__orama_ack": RENEW, "ok": false, "error": error }),
         };
@@ -193,11 +193,11 @@ impl SocketCredential {
         self.until_invalid_or_denied(|_| Ok(())).await
     }
 
-    /// Like [`Self::until_invalid`], but also ends when `allowed` rejects the caller. It is called after each metadata
-    /// change.
+    /// Like [`Self::until_invalid`], but also ends when `check_access` rejects the caller. It is called after each
+    /// metadata change.
     pub(crate) async fn until_invalid_or_denied(
         &self,
-        allowed: impl Fn(&Principal) -> Result<(), &'static str>,
+        check_access: impl Fn(&Principal) -> Result<(), &'static str>,
     ) -> CloseReason {
         loop {
             let current = self.current.read().clone();
@@ -206,7 +206,7 @@ impl SocketCredential {
                 biased;
                 () = self.renewed.notified() => {}
                 () = current.expires() => return expired(),
-                reason = self.until_revoked(&current, &allowed) => return reason,
+                reason = self.until_revoked(&current, &check_access) => return reason,
                 reason = self.until_provider_rejects(&current) => return reason,
                 () = self.platform.cluster().wait_until_stale(), if current.principal.namespace().is_some() => {
                     return close_reason(CloseCode::Again, "this node is cut off from its cluster; reconnect");
@@ -220,11 +220,11 @@ impl SocketCredential {
         else {
             return std::future::pending().await;
         };
-        let rejected = self
+        let rejection = self
             .platform
             .auth()
             .oidc_token_rejected(&self.namespace, token, subject);
-        match rejected.await.code {
+        match rejection.await.code {
             ErrorCode::Unauthorized => close_reason(
                 REVOKED,
                 "the token's OIDC provider or signing key was removed or changed",
@@ -240,7 +240,7 @@ impl SocketCredential {
     async fn until_revoked(
         &self,
         current: &Current,
-        allowed: impl Fn(&Principal) -> Result<(), &'static str>,
+        check_access: impl Fn(&Principal) -> Result<(), &'static str>,
     ) -> CloseReason {
         let mut changes = self.platform.meta().changes();
         loop {
@@ -258,7 +258,7 @@ impl SocketCredential {
             if current.key_id.as_deref().is_some_and(|id| !has_key(id)) {
                 return close_reason(REVOKED, "the token's API key was revoked");
             }
-            if let Err(reason) = allowed(&current.principal) {
+            if let Err(reason) = check_access(&current.principal) {
                 return close_reason(REVOKED, reason);
             }
             // Tokens are not authenticated again, because verifying a signature after each metadata change is too
@@ -268,11 +268,11 @@ impl SocketCredential {
                 .as_ref()
                 .filter(|_| current.expires_at.is_none());
             let checked = key.map(|key| self.platform.auth().authenticate(key));
-            let rejected = checked.and_then(Result::err);
-            if rejected.as_ref().is_some_and(is_expiry) {
+            let rejection = checked.and_then(Result::err);
+            if rejection.as_ref().is_some_and(is_expiry) {
                 return expired();
             }
-            if rejected.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
+            if rejection.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
                 return close_reason(REVOKED, "the credential was revoked");
             }
             sleep(CHECK_INTERVAL).await;

@@ -79,13 +79,13 @@ impl SocketLimit {
             let text = format!("this node has {limit} {resource}, the limit");
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text).after(RETRY_AFTER_SECS));
         }
-        let own = counts.entry(namespace.clone()).or_default();
-        if *own >= namespace_limit {
+        let count = counts.entry(namespace.clone()).or_default();
+        if *count >= namespace_limit {
             namespace_rejections.inc();
-            let text = format!("the namespace has {own} {resource} on this node, the limit");
+            let text = format!("the namespace has {count} {resource} on this node, the limit");
             return Err(ApiError::new(ErrorCode::RateLimited, text).after(RETRY_AFTER_SECS));
         }
-        *own += 1;
+        *count += 1;
         self.0.open.inc();
         Ok(SocketPermit {
             namespace: namespace.clone(),
@@ -97,9 +97,9 @@ impl SocketLimit {
 impl Drop for SocketPermit {
     fn drop(&mut self) {
         let mut counts = self.slots.counts.lock();
-        if let Some(own) = counts.get_mut(&self.namespace) {
-            *own -= 1;
-            if *own == 0 {
+        if let Some(count) = counts.get_mut(&self.namespace) {
+            *count -= 1;
+            if *count == 0 {
                 counts.remove(&self.namespace);
             }
         }
@@ -115,10 +115,10 @@ mod tests {
     fn namespace_and_node_limits_apply_until_permits_are_dropped() {
         let slots = SocketLimit::register(&super::super::SOCKETS, 12, &Registry::new()).unwrap();
         let take = |name: &str| slots.take(&Namespace::parse(name).unwrap());
-        let mut held = Vec::new();
+        let mut permits = Vec::new();
         for name in ["n1", "n2"] {
             for _ in 0..6 {
-                held.push(take(name).map_err(|e| e.message).unwrap());
+                permits.push(take(name).map_err(|e| e.message).unwrap());
             }
             if name == "n1" {
                 assert_eq!(take("n1").err().unwrap().code, ErrorCode::RateLimited);
@@ -128,11 +128,11 @@ mod tests {
             take("n3").err().unwrap().code,
             ErrorCode::ServiceUnavailable
         );
-        held.pop();
-        held.push(take("n3").map_err(|e| e.message).unwrap());
+        permits.pop();
+        permits.push(take("n3").map_err(|e| e.message).unwrap());
         let rejected = slots.0.rejected.each_ref().map(IntCounter::get);
         assert_eq!((rejected, slots.0.open.get()), ([1, 1], 12));
-        drop(held);
+        drop(permits);
         assert!(slots.0.counts.lock().is_empty());
         assert_eq!(slots.0.open.get(), 0);
     }

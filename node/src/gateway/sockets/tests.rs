@@ -49,7 +49,7 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                     Ok(opened) => opened,
                     Err(error) => return HttpResponse::BadRequest().body(error.message),
                 };
-                let count = stream::iter(0..50).map(|n| Frame::Data(n.to_string().into()));
+                let numbers = stream::iter(0..50).map(|n| Frame::Data(n.to_string().into()));
                 actix_web::rt::spawn(async move {
                     let bodies = memory.for_namespace(&namespace);
                     let echo = async |messages: Vec<Received>| {
@@ -65,7 +65,7 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                     };
                     let never = std::future::pending();
                     let ended = match request.path() {
-                        "/end" => socket.run(bodies, count, echo, never).await,
+                        "/end" => socket.run(bodies, numbers, echo, never).await,
                         "/flood" => {
                             let frame = Bytes::from("x".repeat(LIMIT));
                             let flood = stream::repeat_with(move || Frame::Data(frame.clone()));
@@ -84,12 +84,12 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                                     close: None,
                                 }
                             };
-                            let count = count.chain(stream::pending());
-                            socket.run(bodies, count, on_messages, never).await
+                            let numbers = numbers.chain(stream::pending());
+                            socket.run(bodies, numbers, on_messages, never).await
                         }
                         _ => {
-                            let count = count.chain(stream::pending());
-                            socket.run(bodies, count, echo, never).await
+                            let numbers = numbers.chain(stream::pending());
+                            socket.run(bodies, numbers, echo, never).await
                         }
                     };
                     ended.close(async {}).await;
@@ -112,7 +112,7 @@ async fn connect(addr: SocketAddr, path: &str) -> Result<Client, tungstenite::Er
 }
 
 /// A client that has received the fifty numbers.
-async fn counted(addr: SocketAddr, path: &str) -> Client {
+async fn connect_and_read_numbers(addr: SocketAddr, path: &str) -> Client {
     let mut client = connect(addr, path).await.unwrap();
     for n in 0..50 {
         assert_eq!(next(&mut client).await, WsMessage::text(n.to_string()));
@@ -126,7 +126,7 @@ async fn next(client: &mut Client) -> WsMessage {
 }
 
 /// The gateway's close code. Also checks that the connection ends then.
-async fn closed(client: &mut Client) -> Option<u16> {
+async fn close_code(client: &mut Client) -> Option<u16> {
     let code = match next(client).await {
         WsMessage::Close(frame) => frame.map(|frame| frame.code.into()),
         other => panic!("{other:?}"),
@@ -139,7 +139,7 @@ async fn closed(client: &mut Client) -> Option<u16> {
 #[actix_web::test]
 async fn socket_exchanges_messages_in_order_and_closes_cleanly() {
     let (addr, sockets) = serve().await;
-    let mut client = counted(addr, "/").await;
+    let mut client = connect_and_read_numbers(addr, "/").await;
     client.send(WsMessage::text("grüße")).await.unwrap();
     assert_eq!(next(&mut client).await, WsMessage::text("grüße"));
     client.send(WsMessage::binary(vec![0; 7])).await.unwrap();
@@ -161,7 +161,7 @@ async fn socket_exchanges_messages_in_order_and_closes_cleanly() {
     assert_eq!(next(&mut client).await, WsMessage::Pong("q".into()));
     assert_eq!(next(&mut client).await, WsMessage::text("ab"));
     client.close(None).await.unwrap();
-    assert_eq!(closed(&mut client).await, None);
+    assert_eq!(close_code(&mut client).await, None);
     // Its slot is free again.
     while sockets.slots.open() > 0 {
         sleep(Duration::from_millis(1)).await;
@@ -171,7 +171,7 @@ async fn socket_exchanges_messages_in_order_and_closes_cleanly() {
 #[actix_web::test]
 async fn messages_before_a_close_frame_are_handled() {
     let (addr, _sockets) = serve().await;
-    let mut client = counted(addr, "/").await;
+    let mut client = connect_and_read_numbers(addr, "/").await;
     for sent in [
         WsMessage::text("a"),
         WsMessage::text("b"),
@@ -182,7 +182,7 @@ async fn messages_before_a_close_frame_are_handled() {
     client.flush().await.unwrap();
     assert_eq!(next(&mut client).await, WsMessage::text("a"));
     assert_eq!(next(&mut client).await, WsMessage::text("b"));
-    assert_eq!(closed(&mut client).await, None);
+    assert_eq!(close_code(&mut client).await, None);
 }
 
 #[actix_web::test]
@@ -206,29 +206,29 @@ async fn messages_before_an_abrupt_disconnect_are_handled() {
 #[actix_web::test]
 async fn close_code_matches_the_cause() {
     let (addr, sockets) = serve().await;
-    let mut ended = counted(addr, "/end").await;
-    assert_eq!(closed(&mut ended).await, Some(1000));
+    let mut ended = connect_and_read_numbers(addr, "/end").await;
+    assert_eq!(close_code(&mut ended).await, Some(1000));
     let long = "x".repeat(LIMIT + 1);
-    let halves = |code| WsMessage::Frame(Raw::message("x".repeat(600), OpCode::Data(code), false));
-    let broken = Raw::message(vec![0xff], OpCode::Data(Data::Text), true);
-    for (wrong, code) in [
+    let fragment = |code| WsMessage::Frame(Raw::message("x".repeat(600), OpCode::Data(code), false));
+    let invalid_utf8 = Raw::message(vec![0xff], OpCode::Data(Data::Text), true);
+    for (messages, code) in [
         (vec![WsMessage::text(long)], 1009),
-        (vec![halves(Data::Text), halves(Data::Continue)], 1009),
-        (vec![WsMessage::Frame(broken)], 1007),
-        (vec![halves(Data::Continue)], 1002),
+        (vec![fragment(Data::Text), fragment(Data::Continue)], 1009),
+        (vec![WsMessage::Frame(invalid_utf8)], 1007),
+        (vec![fragment(Data::Continue)], 1002),
     ] {
-        let mut client = counted(addr, "/").await;
-        for message in wrong {
+        let mut client = connect_and_read_numbers(addr, "/").await;
+        for message in messages {
             client.send(message).await.unwrap();
         }
-        assert_eq!(closed(&mut client).await, Some(code));
+        assert_eq!(close_code(&mut client).await, Some(code));
     }
-    let mut open = counted(addr, "/").await;
+    let mut open = connect_and_read_numbers(addr, "/").await;
     sockets.close();
-    assert_eq!(closed(&mut open).await, Some(1012));
+    assert_eq!(close_code(&mut open).await, Some(1012));
     // Sockets that are opened during shutdown are closed too.
     let mut late = connect(addr, "/").await.unwrap();
-    assert_eq!(closed(&mut late).await, Some(1012));
+    assert_eq!(close_code(&mut late).await, Some(1012));
 }
 
 /// The header of a client's frame, with a mask that changes nothing.
@@ -239,25 +239,25 @@ fn header(first: u8, length: u64) -> Vec<u8> {
 #[actix_web::test]
 async fn oversized_message_is_rejected_at_its_frame_header() {
     let (addr, _sockets) = serve().await;
-    let (text, more, ping) = (0x01, 0x00, 0x89);
+    let (text, continuation, ping) = (0x01, 0x00, 0x89);
     let first_fragment = [header(text, 600), vec![b'x'; 600]].concat();
     for frames in [
         header(text, 1 << 40),
         header(text, u64::MAX),
-        [first_fragment.clone(), header(more, 401)].concat(),
+        [first_fragment.clone(), header(continuation, 401)].concat(),
         // A control frame between the fragments of a message is checked separately.
         [first_fragment, header(ping, 1 << 40)].concat(),
     ] {
-        let mut client = counted(addr, "/").await;
+        let mut client = connect_and_read_numbers(addr, "/").await;
         client.get_mut().write_all(&frames).await.unwrap();
-        assert_eq!(closed(&mut client).await, Some(1009));
+        assert_eq!(close_code(&mut client).await, Some(1009));
     }
     // A message of exactly the maximum size, with a ping before its last fragment.
-    let mut client = counted(addr, "/").await;
+    let mut client = connect_and_read_numbers(addr, "/").await;
     let parts = [
         [header(text, 600), vec![b'x'; 600]].concat(),
         [header(ping, 1), vec![b'p']].concat(),
-        [header(more | 0x80, 400), vec![b'x'; 400]].concat(),
+        [header(continuation | 0x80, 400), vec![b'x'; 400]].concat(),
     ];
     client.get_mut().write_all(&parts.concat()).await.unwrap();
     assert_eq!(next(&mut client).await, WsMessage::Pong("p".into()));
@@ -333,9 +333,9 @@ async fn plain_requests_and_excess_sockets_are_rejected() {
     assert!(reply.starts_with("HTTP/1.1 400 "), "{reply}");
     assert!(reply.contains("this is a WebSocket: "), "{reply}");
     // Three slots for one namespace.
-    let mut held = Vec::new();
+    let mut clients = Vec::new();
     for _ in 0..3 {
-        held.push(counted(addr, "/").await);
+        clients.push(connect_and_read_numbers(addr, "/").await);
     }
     let rejected = connect(addr, "/").await.unwrap_err();
     assert!(

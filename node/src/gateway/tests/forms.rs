@@ -12,7 +12,7 @@ enum Part<'a> {
     File(&'a str, usize),
 }
 
-fn form(parts: &[Part<'_>], closed: bool) -> Vec<u8> {
+fn form(parts: &[Part<'_>], has_final_boundary: bool) -> Vec<u8> {
     let mut body = Vec::new();
     for part in parts {
         body.extend_from_slice(format!("--{BOUNDARY}\r\n").as_bytes());
@@ -30,7 +30,7 @@ fn form(parts: &[Part<'_>], closed: bool) -> Vec<u8> {
             }
         }
     }
-    if closed {
+    if has_final_boundary {
         body.extend_from_slice(format!("--{BOUNDARY}--\r\n").as_bytes());
     }
     body
@@ -40,9 +40,9 @@ async fn upload(body: Vec<u8>) -> Response {
     upload_as(&format!("multipart/form-data; boundary={BOUNDARY}"), body).await
 }
 
-async fn upload_as(kind: &str, body: Vec<u8>) -> Response {
+async fn upload_as(content_type: &str, body: Vec<u8>) -> Response {
     let request = with_key(TestRequest::post().uri("/v1/functions"))
-        .insert_header(("content-type", kind))
+        .insert_header(("content-type", content_type))
         .set_payload(body);
     send(request).await
 }
@@ -145,14 +145,14 @@ async fn invalid_form_errors_name_the_problem() {
 
 #[actix_web::test]
 async fn form_truncated_at_any_byte_is_rejected() {
-    let whole = form(&[Part::Text("name", "echo"), Part::File("wasm", 50)], true);
+    let body = form(&[Part::Text("name", "echo"), Part::File("wasm", 50)], true);
     // The last line end may be missing.
-    for length in 0..whole.len() - 2 {
-        let response = upload(whole[..length].to_vec()).await;
+    for length in 0..body.len() - 2 {
+        let response = upload(body[..length].to_vec()).await;
         assert_eq!(response.status, 400, "{length}: {:?}", response.body);
         response.error();
     }
-    assert_eq!(upload(whole[..whole.len() - 2].to_vec()).await.status, 200);
+    assert_eq!(upload(body[..body.len() - 2].to_vec()).await.status, 200);
 }
 
 #[actix_web::test]
@@ -168,7 +168,7 @@ async fn truncation_is_detected_when_parts_have_a_content_length() {
 
 #[actix_web::test]
 async fn non_multipart_bodies_get_upstream_error_messages() {
-    let message = async |kind: &str, body: &str| upload_as(kind, body.into()).await.error().message;
+    let message = async |content_type: &str, body: &str| upload_as(content_type, body.into()).await.error().message;
     let json = "application/json";
     assert!(
         message(json, r#"{"name":"x","wasm_base64":"AGFzbQ=="}"#)

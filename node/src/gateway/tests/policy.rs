@@ -48,28 +48,28 @@ impl Caller {
 
     /// The status with which a policy rejects this caller, if it does.
     fn rejection(self, policy: Policy) -> Option<u16> {
-        let open = matches!(policy, Policy::AnyCredential | Policy::Optional);
-        let unless = |allowed: bool, status: u16| (!allowed).then_some(status);
+        let allows_anonymous = matches!(policy, Policy::AnyCredential | Policy::Optional);
+        let reject_unless = |allowed: bool, status: u16| (!allowed).then_some(status);
         match (self, policy) {
             (_, Policy::Public) => None,
             (Self::WrongCredential, _) => Some(401),
-            (Self::Anonymous, _) => unless(open, 401),
+            (Self::Anonymous, _) => reject_unless(allows_anonymous, 401),
             (Self::Key(_) | Self::OtherNamespace | Self::Operator, Policy::User) => Some(401),
             (Self::OtherNamespace, _) => Some(403),
             (Self::Operator, Policy::OwnerOrAdmin) => None,
-            (Self::Operator, _) => unless(open || policy == Policy::Admin, 403),
+            (Self::Operator, _) => reject_unless(allows_anonymous || policy == Policy::Admin, 403),
             (Self::EndUser(_), Policy::User | Policy::Topic(_)) => None,
-            (Self::EndUser(_), _) => unless(open, 403),
+            (Self::EndUser(_), _) => reject_unless(allows_anonymous, 403),
             (_, Policy::Admin) => Some(403),
             (_, Policy::AnyCredential) => None,
-            (Self::Key(has) | Self::TokenOfKey(has), _) => {
-                let fits = match policy {
-                    Policy::Optional => has == Scope::Invoke,
-                    Policy::Key(scopes) => scopes.contains(&has),
-                    Policy::Topic(scope) => has == scope,
+            (Self::Key(key_scope) | Self::TokenOfKey(key_scope), _) => {
+                let has_required_scope = match policy {
+                    Policy::Optional => key_scope == Scope::Invoke,
+                    Policy::Key(scopes) => scopes.contains(&key_scope),
+                    Policy::Topic(scope) => key_scope == scope,
                     _ => false,
                 };
-                unless(fits || has == Scope::Admin, 403)
+                reject_unless(has_required_scope || key_scope == Scope::Admin, 403)
             }
         }
     }
@@ -99,9 +99,9 @@ async fn every_route_enforces_its_policy() {
 /// Mirrors the table in docs/guides/authentication.md. Add a new end-user route both here and there.
 #[test]
 fn end_user_tokens_access_only_the_listed_endpoints() {
-    let opened = ROUTES.iter();
-    let opened = opened.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
-    let opened: Vec<&str> = opened.map(|route| route.operation).collect();
+    let end_user_routes = ROUTES.iter();
+    let end_user_routes = end_user_routes.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
+    let end_user_routes: Vec<&str> = end_user_routes.map(|route| route.operation).collect();
     let expected = [
         "Publish",
         "Subscribe",
@@ -110,7 +110,7 @@ fn end_user_tokens_access_only_the_listed_endpoints() {
         "RegisterDevice",
         "DeleteDevice",
     ];
-    assert_eq!(opened, expected);
+    assert_eq!(end_user_routes, expected);
 }
 
 #[actix_web::test]

@@ -87,8 +87,8 @@ type body struct {
 	ctx    context.Context
 	frames io.ReadCloser
 	stop   func() bool
-	// left is the unread length of the current frame.
-	left int
+	// remaining is the unread length of the current frame.
+	remaining int
 	// err, once set, is returned by every later Read.
 	err error
 }
@@ -103,7 +103,7 @@ func (b *body) response(request *http.Request) (*http.Response, error) {
 	if err := b.nextFrame(); err != nil {
 		return nil, b.fail(err)
 	}
-	text := make([]byte, b.left)
+	text := make([]byte, b.remaining)
 	if _, err := io.ReadFull(b, text); err != nil {
 		return nil, err
 	}
@@ -138,11 +138,11 @@ func (b *body) nextFrame() error {
 	if _, err := io.ReadFull(b.frames, header[:]); err != nil {
 		return err
 	}
-	b.left = int(binary.LittleEndian.Uint32(header[1:]))
+	b.remaining = int(binary.LittleEndian.Uint32(header[1:]))
 	if header[0] != failure {
 		return nil
 	}
-	message := make([]byte, b.left)
+	message := make([]byte, b.remaining)
 	if _, err := io.ReadFull(b.frames, message); err != nil {
 		return err
 	}
@@ -153,13 +153,13 @@ func (b *body) Read(buffer []byte) (int, error) {
 	if b.err != nil || len(buffer) == 0 {
 		return 0, b.err
 	}
-	for b.left == 0 {
+	for b.remaining == 0 {
 		if err := b.nextFrame(); err != nil {
 			return 0, b.fail(err)
 		}
 	}
-	n, err := b.frames.Read(buffer[:min(len(buffer), b.left)])
-	b.left -= n
+	n, err := b.frames.Read(buffer[:min(len(buffer), b.remaining)])
+	b.remaining -= n
 	if err != nil {
 		err = b.fail(err)
 	}

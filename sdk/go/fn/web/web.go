@@ -78,7 +78,7 @@ func asRequest(incoming fn.IncomingRequest, body []byte) (*http.Request, error) 
 }
 
 // Once a response has started, at most this many bytes are buffered until the next Flush.
-const buffered = 32 << 10
+const bufferMax = 32 << 10
 
 // response buffers a handler's output until it is flushed or the handler returns.
 type response struct {
@@ -113,7 +113,7 @@ func (r *response) Write(data []byte) (int, error) {
 		return 0, r.writeErr
 	}
 	r.body.Write(data)
-	if r.flushed && r.body.Len() >= buffered {
+	if r.flushed && r.body.Len() >= bufferMax {
 		return len(data), r.FlushError()
 	}
 	return len(data), nil

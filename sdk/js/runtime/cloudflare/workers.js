@@ -4,10 +4,10 @@ export { WorkerEntrypoint } from "../handlers.js";
 export { waitUntil } from "../loop.js";
 
 /** A class that can be imported and extended, since libraries do that for optional features, but not instantiated. */
-const absent = (name, instead) =>
+const absent = (name, alternative) =>
   class {
     constructor() {
-      throw new Error(`${name} of cloudflare:workers is not available on Orama: ${instead}`);
+      throw new Error(`${name} of cloudflare:workers is not available on Orama: ${alternative}`);
     }
   };
 

@@ -48,9 +48,9 @@ export function count(parameters, name, max = 2 ** 32 - 1) {
 
 /** The registered spelling of an algorithm's name. */
 export function known(algorithm, names = NAMES) {
-  const given = `${typeof algorithm === "string" ? algorithm : required(algorithm, "name")}`;
-  const name = names.includes(given) ? given : names.find((name) => name.toUpperCase() === given.toUpperCase());
-  if (!name) throw unsupported(`The algorithm ${given}`);
+  const input = `${typeof algorithm === "string" ? algorithm : required(algorithm, "name")}`;
+  const name = names.includes(input) ? input : names.find((name) => name.toUpperCase() === input.toUpperCase());
+  if (!name) throw unsupported(`The algorithm ${input}`);
   return name;
 }
 
@@ -61,10 +61,10 @@ export const hashBits = (parameters) => Number(hashOf(parameters).slice(4));
  * The `algorithm` property of a key that is generated or imported with these parameters, without its length.
  * @returns {KeyAlgorithm}
  */
-export function keyAlgorithm(given) {
-  const name = known(given);
-  if (name.startsWith("EC")) return { name, namedCurve: known(`${required(given, "namedCurve")}`, ["P-256", "P-384"]) };
-  return name in JWA_PREFIXES ? { name, hash: { name: hashOf(given) } } : { name };
+export function keyAlgorithm(params) {
+  const name = known(params);
+  if (name.startsWith("EC")) return { name, namedCurve: known(`${required(params, "namedCurve")}`, ["P-256", "P-384"]) };
+  return name in JWA_PREFIXES ? { name, hash: { name: hashOf(params) } } : { name };
 }
 
 /** @param {KeyAlgorithm} algorithm */
@@ -81,22 +81,22 @@ export function jwaName(algorithm) {
 }
 
 /** The length in bits of a secret key that is generated or derived with these parameters. */
-export function secretLength(name, given) {
+export function secretLength(name, params) {
   if (isKdf(name)) return null;
   if (name !== "HMAC" && !isAes(name)) throw unsupported(`Deriving a key for ${name}`);
-  const isDefault = name === "HMAC" && given.length === undefined;
-  const length = isDefault ? (hashBits(given) > 256 ? 1024 : 512) : count(given, "length");
+  const isDefault = name === "HMAC" && params.length === undefined;
+  const length = isDefault ? (hashBits(params) > 256 ? 1024 : 512) : count(params, "length");
   if (isAes(name) ? [128, 192, 256].includes(length) : length > 0) return length;
   throw new DOMException(`A key for ${name} cannot have ${length} bits`, "OperationError");
 }
 
 /** Validates and deduplicates the usages of a new key, or of a key pair if `type` is "pair". */
-export function checkedUsages(name, type, given) {
-  const usages = [...new Set(given)];
-  if (!given || usages.some((usage) => !USAGES.includes(usage))) throw new TypeError("invalid key usages");
-  const other = { public: "private", private: "public" }[type];
-  const fits = (usage) => ALGORITHMS[name].includes(usage) && other !== (usage === "verify" ? "public" : "private");
-  if (usages.every(fits) && (usages.length > 0 || type === "public")) return usages;
+export function checkedUsages(name, type, requested) {
+  const usages = [...new Set(requested)];
+  if (!requested || usages.some((usage) => !USAGES.includes(usage))) throw new TypeError("invalid key usages");
+  const otherType = { public: "private", private: "public" }[type];
+  const isAllowed = (usage) => ALGORITHMS[name].includes(usage) && otherType !== (usage === "verify" ? "public" : "private");
+  if (usages.every(isAllowed) && (usages.length > 0 || type === "public")) return usages;
   throw new DOMException(`Unsupported key usage for ${name}`, "SyntaxError");
 }
 
@@ -117,8 +117,8 @@ export function makeKey(algorithm, material, extractable, usages) {
 }
 
 /** Checks that the algorithm has this usage and that the key allows it. Returns the algorithm's name. */
-export function checkUse(given, key, usage) {
-  const name = known(given);
+export function checkUse(params, key, usage) {
+  const name = known(params);
   if (!ALGORITHMS[name].includes(usage)) throw unsupported(`${usage} with ${name}`);
   if (!(key instanceof CryptoKey)) throw new TypeError("the key is not a CryptoKey");
   if (name !== key.algorithm.name || !key.usages.includes(usage))

@@ -30,7 +30,7 @@ export class CryptoKey {
 
 tag(CryptoKey);
 
-export const unsupported = (what) => new DOMException(`${what} is not supported`, "NotSupportedError");
+export const unsupported = (feature) => new DOMException(`${feature} is not supported`, "NotSupportedError");
 
 const oid = (hex) => element(OID, Uint8Array.fromHex(hex));
 

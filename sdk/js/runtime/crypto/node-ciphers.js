@@ -67,21 +67,21 @@ class Cipher {
     if (isCbc && this.#isDecipher && !this.#options.unpadded) length = Math.max(length - 1, 0);
     if (isCbc) length -= length % BLOCK;
     // In CTR and GCM, decryption is the same operation as encryption. `final` checks the GCM tag.
-    const all = this.#run(isCbc && this.#isDecipher, this.#input.subarray(0, length), { unpadded: true });
-    const fresh = all.subarray(this.#returned, length);
-    const whole = fresh.subarray(0, wholeCharacters(fresh, outputEncoding));
-    this.#returned += whole.length;
-    return output(whole, outputEncoding);
+    const result = this.#run(isCbc && this.#isDecipher, this.#input.subarray(0, length), { unpadded: true });
+    const unreturned = result.subarray(this.#returned, length);
+    const chunk = unreturned.subarray(0, wholeCharacters(unreturned, outputEncoding));
+    this.#returned += chunk.length;
+    return output(chunk, outputEncoding);
   }
 
   final(encoding) {
     const isGcm = this.#options.name === "AES-GCM";
     this.#check(!this.#isFinal && !(isGcm && this.#isDecipher && !this.#tag));
     this.#isFinal = true;
-    let all = this.#run(this.#isDecipher, concat([this.#input, this.#tag ?? []]));
+    let result = this.#run(this.#isDecipher, concat([this.#input, this.#tag ?? []]));
     if (isGcm && !this.#isDecipher)
-      [all, this.#tag] = [all.slice(0, this.#input.length), all.slice(this.#input.length)];
-    return output(all.subarray(this.#returned), encoding);
+      [result, this.#tag] = [result.slice(0, this.#input.length), result.slice(this.#input.length)];
+    return output(result.subarray(this.#returned), encoding);
   }
 
   setAAD(data, options) {

@@ -20,8 +20,8 @@ const PEM_TYPES = {
 };
 
 export const coded = (Class, code, message) => Object.assign(new Class(message), { code });
-export const absent = (what) =>
-  coded(Error, "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM", `node:crypto: ${what} is not supported`);
+export const absent = (feature) =>
+  coded(Error, "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM", `node:crypto: ${feature} is not supported`);
 
 /** Converts a string or binary argument. */
 export const bytesFrom = (data, encoding) =>
@@ -34,9 +34,9 @@ export function output(bytes, encoding) {
 }
 
 /** Converts a name such as "sha256" or "RSA-SHA256" to "SHA-256". */
-export function hashName(given) {
-  const name = `${given}`.toUpperCase().replace(/^(?:RSA-)?SHA-?/, "SHA-");
-  if (!HASHES.includes(name)) throw absent(`The digest ${given}`);
+export function hashName(algorithm) {
+  const name = `${algorithm}`.toUpperCase().replace(/^(?:RSA-)?SHA-?/, "SHA-");
+  if (!HASHES.includes(name)) throw absent(`The digest ${algorithm}`);
   return name;
 }
 
@@ -87,8 +87,8 @@ export class KeyObject {
   }
 
   equals(other) {
-    const written = ({ kind, material }) => JSON.stringify(writeKey(kind, "jwk", material));
-    return primitives.isEqual(written(this.#parts), written(partsOf(other)));
+    const toJwk = ({ kind, material }) => JSON.stringify(writeKey(kind, "jwk", material));
+    return primitives.isEqual(toJwk(this.#parts), toJwk(partsOf(other)));
   }
 }
 
@@ -116,10 +116,10 @@ function readDer(type, der) {
 }
 
 /** Reads any form in which Node accepts an asymmetric key. */
-function asymmetricKey(given) {
-  if (given instanceof KeyObject) return given;
-  if (given instanceof CryptoKey) return new KeyObject(kindOf(given.algorithm), materialOf(given));
-  const { key, format, type, encoding } = typeof given === "string" || isBinary(given) ? { key: given } : given;
+function asymmetricKey(input) {
+  if (input instanceof KeyObject) return input;
+  if (input instanceof CryptoKey) return new KeyObject(kindOf(input.algorithm), materialOf(input));
+  const { key, format, type, encoding } = typeof input === "string" || isBinary(input) ? { key: input } : input;
   if (key instanceof KeyObject || key instanceof CryptoKey) return asymmetricKey(key);
   if (format === "der") return readDer(type, bytesFrom(key, encoding));
   if (format === "jwk") {
@@ -133,14 +133,14 @@ function asymmetricKey(given) {
   return readDer(PEM_TYPES[pem[1]], Uint8Array.fromBase64(pem[2]));
 }
 
-export function createPrivateKey(given) {
-  const key = asymmetricKey(given);
+export function createPrivateKey(input) {
+  const key = asymmetricKey(input);
   if (key.type !== "private") throw coded(TypeError, "ERR_CRYPTO_INVALID_KEY_OBJECT_TYPE", "expected a private key");
   return key;
 }
 
-export function createPublicKey(given) {
-  const { kind, material } = partsOf(asymmetricKey(given));
+export function createPublicKey(input) {
+  const { kind, material } = partsOf(asymmetricKey(input));
   if (kind === SECRET) throw coded(TypeError, "ERR_CRYPTO_INVALID_KEY_OBJECT_TYPE", "expected an asymmetric key");
   return new KeyObject(kind, publicPart(kind, material));
 }
@@ -170,10 +170,10 @@ export function sign(hash, data, key) {
   return output(element(SEQUENCE, ...halves.map((half) => integer(unsigned(half)))));
 }
 
-export function verify(hash, data, key, given) {
+export function verify(hash, data, key, signatureInput) {
   const parts = partsOf(createPublicKey(key));
   const name = signatureName(hash, parts, key);
-  let signature = bytesOf(given);
+  let signature = bytesOf(signatureInput);
   if (isDer(name, key)) {
     try {
       const halves = sequence(signature).map((half) => unsigned(content(half, INTEGER)));

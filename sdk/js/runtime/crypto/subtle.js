@@ -8,31 +8,31 @@ import { CryptoKey, KINDS, SECRET, materialOf, publicPart, readKey, unsupported,
 import { pbkdf2 } from "./password-hash.js";
 import { base64, digest, hkdf, isEqual, randomBytes, sign, verify } from "./primitives.js";
 
-const failed = (message) => new DOMException(message, "OperationError");
+const operationError = (message) => new DOMException(message, "OperationError");
 
 /** The host's name for a signature algorithm. */
-function signatureName(given, key, usage) {
-  const name = checkUse(given, key, usage);
+function signatureName(params, key, usage) {
+  const name = checkUse(params, key, usage);
   const { algorithm } = key;
-  if (name === "ECDSA" && `P-${hashBits(given)}` !== algorithm.namedCurve)
+  if (name === "ECDSA" && `P-${hashBits(params)}` !== algorithm.namedCurve)
     throw unsupported("A hash of another size than the curve");
-  if (name === "RSA-PSS" && given.saltLength * 8 !== hashBits(algorithm))
+  if (name === "RSA-PSS" && params.saltLength * 8 !== hashBits(algorithm))
     throw unsupported("A salt of another length than the hash");
   if (algorithm.modulusLength < 2048) throw unsupported("An RSA key of less than 2048 bits");
   if (algorithm.modulusLength && algorithm.hash.name === "SHA-1") throw unsupported("RSA with SHA-1");
   return jwaName(algorithm);
 }
 
-function cipher(operation, usage, given, key, data) {
-  const name = checkUse(given, key, usage);
+function cipher(operation, usage, params, key, data) {
+  const name = checkUse(params, key, usage);
   const options = { name };
   if (name === "AES-CTR") {
-    options.iv = base64(required(given, "counter"));
-    options.counterLength = count(given, "length", 255);
-  } else if (name !== "AES-KW") options.iv = base64(required(given, "iv"));
+    options.iv = base64(required(params, "counter"));
+    options.counterLength = count(params, "length", 255);
+  } else if (name !== "AES-KW") options.iv = base64(required(params, "iv"));
   if (name === "AES-GCM") {
-    options.tagLength = given.tagLength === undefined ? 128 : count(given, "tagLength", 255);
-    if (given.additionalData !== undefined) options.additionalData = base64(given.additionalData);
+    options.tagLength = params.tagLength === undefined ? 128 : count(params, "tagLength", 255);
+    if (params.additionalData !== undefined) options.additionalData = base64(params.additionalData);
   }
   return webCall(operation, options, materialOf(key).k, bytesOf(data));
 }
@@ -44,25 +44,25 @@ function firstBits(bytes, length) {
   return first;
 }
 
-function agree(name, given, key, length) {
-  const other = required(given, "public");
-  if (!(other instanceof CryptoKey)) throw new TypeError("the algorithm's public is not a CryptoKey");
+function agree(name, params, key, length) {
+  const peerKey = required(params, "public");
+  if (!(peerKey instanceof CryptoKey)) throw new TypeError("the algorithm's public is not a CryptoKey");
   const kind = kindOf(key.algorithm);
-  if (other.type !== "public" || other.algorithm.name !== name || kindOf(other.algorithm) !== kind)
+  if (peerKey.type !== "public" || peerKey.algorithm.name !== name || kindOf(peerKey.algorithm) !== kind)
     throw new DOMException("The public key does not fit the private key", "InvalidAccessError");
-  const secret = webCall("crypto.agree", kind.jwk.crv, materialOf(key).d, kind.writePublic(materialOf(other)));
-  if (length > secret.length * 8) throw failed(`The shared secret has only ${secret.length * 8} bits`);
+  const secret = webCall("crypto.agree", kind.jwk.crv, materialOf(key).d, kind.writePublic(materialOf(peerKey)));
+  if (length > secret.length * 8) throw operationError(`The shared secret has only ${secret.length * 8} bits`);
   return firstBits(secret, length ?? secret.length * 8);
 }
 
 /** `length` is in bits, or null. */
-function derive(usage, given, key, length) {
-  const name = checkUse(given, key, usage);
-  if (!isKdf(name)) return agree(name, given, key, length);
-  const [hash, salt] = [hashOf(given), bytesOf(required(given, "salt"))];
-  if (length === null || length % 8) throw failed("The length must be a multiple of 8");
-  if (name === "HKDF") return hkdf(hash, materialOf(key).k, salt, required(given, "info"), length / 8);
-  return pbkdf2(materialOf(key).k, salt, { hash, iterations: count(given, "iterations"), length: length / 8 });
+function derive(usage, params, key, length) {
+  const name = checkUse(params, key, usage);
+  if (!isKdf(name)) return agree(name, params, key, length);
+  const [hash, salt] = [hashOf(params), bytesOf(required(params, "salt"))];
+  if (length === null || length % 8) throw operationError("The length must be a multiple of 8");
+  if (name === "HKDF") return hkdf(hash, materialOf(key).k, salt, required(params, "info"), length / 8);
+  return pbkdf2(materialOf(key).k, salt, { hash, iterations: count(params, "iterations"), length: length / 8 });
 }
 
 function checkJwk(jwk, key) {
@@ -70,17 +70,17 @@ function checkJwk(jwk, key) {
   const isForSignatures = !isAes(name) && name !== "ECDH" && name !== "X25519";
   const { use, ext = true, key_ops = key.usages, alg } = jwk;
   const names = [undefined, jwaName(key.algorithm), name === "Ed25519" ? "EdDSA" : undefined];
-  const fits =
+  const isCompatible =
     (names.includes(alg) || !(isForSignatures || isAes(name))) &&
     (use === undefined || key.usages.length === 0 || use === (isForSignatures ? "sig" : "enc")) &&
     (ext || !key.extractable) &&
     key.usages.every((usage) => key_ops.includes(usage));
-  if (!fits) throw new DOMException("The JWK is not meant for this algorithm or these usages", "DataError");
+  if (!isCompatible) throw new DOMException("The JWK is not meant for this algorithm or these usages", "DataError");
 }
 
-function importKey(format, data, given, extractable, usages) {
-  const algorithm = keyAlgorithm(given);
-  if (algorithm.name === "HMAC" && given.length !== undefined) algorithm.length = count(given, "length");
+function importKey(format, data, params, extractable, usages) {
+  const algorithm = keyAlgorithm(params);
+  if (algorithm.name === "HMAC" && params.length !== undefined) algorithm.length = count(params, "length");
   if (isKdf(algorithm.name)) {
     if (format !== "raw") throw unsupported(`The format ${format} for such a key`);
     if (extractable) throw new DOMException(`${algorithm.name} keys are not extractable`, "SyntaxError");
@@ -95,10 +95,10 @@ function exportKey(format, key) {
   if (!(key instanceof CryptoKey)) throw new TypeError("the key is not a CryptoKey");
   if (!key.extractable) throw new DOMException("key is not extractable", "InvalidAccessError");
   const { algorithm } = key;
-  const written = writeKey(kindOf(algorithm), format, materialOf(key));
-  if (format !== "jwk") return written.buffer;
+  const exported = writeKey(kindOf(algorithm), format, materialOf(key));
+  if (format !== "jwk") return exported.buffer;
   const alg = algorithm.namedCurve || algorithm.name === "X25519" ? {} : { alg: jwaName(algorithm) };
-  return { key_ops: [...key.usages], ext: true, ...written, ...alg };
+  return { key_ops: [...key.usages], ext: true, ...exported, ...alg };
 }
 
 function parseJwk(bytes) {
@@ -167,18 +167,18 @@ export class SubtleCrypto {
     return importKey(format, format === "jwk" ? parseJwk(data) : data, unwrappedAlgorithm, extractable, usages);
   }
 
-  async generateKey(given, extractable, usages) {
-    const algorithm = keyAlgorithm(given);
+  async generateKey(params, extractable, usages) {
+    const algorithm = keyAlgorithm(params);
     const kind = kindOf(algorithm);
     if (kind === KINDS.RSA || isKdf(algorithm.name)) throw unsupported(`Generating keys for ${algorithm.name}`);
-    const all = checkedUsages(algorithm.name, "pair", usages);
+    const validUsages = checkedUsages(algorithm.name, "pair", usages);
     if (kind === SECRET) {
-      const length = secretLength(algorithm.name, given) ?? 0;
+      const length = secretLength(algorithm.name, params) ?? 0;
       const k = firstBits(randomBytes(Math.ceil(length / 8)), length);
-      return makeKey({ ...algorithm, length }, { k }, extractable, all);
+      return makeKey({ ...algorithm, length }, { k }, extractable, validUsages);
     }
     const pair = kind.pairOf(randomBytes(kind.size));
-    const usagesOf = (isPublic) => all.filter((usage) => (usage === "verify") === isPublic);
+    const usagesOf = (isPublic) => validUsages.filter((usage) => (usage === "verify") === isPublic);
     return {
       publicKey: makeKey(algorithm, publicPart(kind, pair), true, usagesOf(true)),
       privateKey: makeKey(algorithm, pair, extractable, usagesOf(false)),

@@ -27,18 +27,18 @@ const CALLERS = { any: ANY, date: DATE, time: TIME, all: { ...ANY, defaults: [..
 function readOptions(options, caller) {
   // ICU4X has phrases such as "in the morning" only for locales whose patterns use them.
   if (options.dayPeriod !== undefined) throw unsupported("dayPeriod");
-  const read = {};
-  for (const name in COMPONENTS) read[name] = choice(options, name, COMPONENTS[name]);
-  read.fractionalSecondDigits = integer(options, "fractionalSecondDigits", 1, 3);
+  const values = {};
+  for (const name in COMPONENTS) values[name] = choice(options, name, COMPONENTS[name]);
+  values.fractionalSecondDigits = integer(options, "fractionalSecondDigits", 1, 3);
   choice(options, "formatMatcher", ["basic", "best fit"]);
   const styles = { dateStyle: choice(options, "dateStyle", STYLES), timeStyle: choice(options, "timeStyle", STYLES) };
   if (styles.dateStyle || styles.timeStyle) {
-    const conflict = styles[caller.rejects] ? caller.rejects : Object.keys(read).find((name) => read[name]);
+    const conflict = styles[caller.rejects] ? caller.rejects : Object.keys(values).find((name) => values[name]);
     if (conflict) throw new TypeError(`Intl: the option ${conflict} cannot be used here`);
     return styles;
   }
-  if (!caller.enough.some((name) => read[name])) for (const name of caller.defaults) read[name] = "numeric";
-  return read;
+  if (!caller.enough.some((name) => values[name])) for (const name of caller.defaults) values[name] = "numeric";
+  return values;
 }
 
 /** Builds a formatter. Libraries create the same one for every date, so the result is cached. */
@@ -72,8 +72,8 @@ const build = memoized((json) => {
   };
 });
 
-function formatter(locales, given, caller) {
-  const options = optionsOf(given);
+function formatter(locales, rawOptions, caller) {
+  const options = optionsOf(rawOptions);
   const hour12 = flag(options.hour12);
   const hc = choice(options, "hourCycle", [...Object.values(HOUR_CYCLES), ...(hour12 === undefined ? [] : ["h24"])]);
   const locale = resolveLocale(locales, options, { ca: options.calendar, hc, nu: options.numberingSystem });
@@ -87,9 +87,9 @@ function partsOf({ resolved, literals, types, forHost }, date = Date.now()) {
   types.forEach((type, at) => {
     const digits = type === "second" && resolved.fractionalSecondDigits;
     if (digits) {
-      const all = [...values[at]];
-      parts.push([type, all.slice(0, -digits - 1).join("")], ["literal", all.at(-digits - 1)]);
-      parts.push(["fractionalSecond", all.slice(-digits).join("")]);
+      const chars = [...values[at]];
+      parts.push([type, chars.slice(0, -digits - 1).join("")], ["literal", chars.at(-digits - 1)]);
+      parts.push(["fractionalSecond", chars.slice(-digits).join("")]);
     } else parts.push([type, values[at]]);
     if (literals[at + 1]) parts.push(["literal", literals[at + 1]]);
   });

@@ -24,14 +24,14 @@ export const intl = define(Object.defineProperty({}, Symbol.toStringTag, { value
 
 const RECENT_MAX = 8;
 
-function isSame(earlier, tags, options) {
-  if (earlier.tags !== tags) return false;
+function isSame(cached, tags, options) {
+  if (cached.tags !== tags) return false;
   let count = 0;
   for (const name in options) {
-    if (options[name] !== earlier.options[name]) return false;
+    if (options[name] !== cached.options[name]) return false;
     if (options[name] !== undefined) count++;
   }
-  return count === earlier.count;
+  return count === cached.count;
 }
 
 /** Returns a function that reuses instances, because these methods are called for each row or comparison. */
@@ -42,8 +42,8 @@ function shared(Class) {
     const tags = typeof locales === "object" ? `[${getCanonicalLocales(locales)}]` : locales;
     for (let at = 0; at < recent.length; at++) if (isSame(recent[at], tags, options)) return recent[at].instance;
     const instance = new Class(locales, options);
-    const given = defined(options ?? {});
-    if (recent.unshift({ tags, options: given, count: Object.keys(given).length, instance }) > RECENT_MAX) recent.pop();
+    const copy = defined(options ?? {});
+    if (recent.unshift({ tags, options: copy, count: Object.keys(copy).length, instance }) > RECENT_MAX) recent.pop();
     return instance;
   };
 }

@@ -12,9 +12,9 @@ function subtags(baseName) {
 export class Locale {
   #tag;
 
-  constructor(tag, given = undefined) {
+  constructor(tag, rawOptions = undefined) {
     if (typeof tag !== "string" && Object(tag) !== tag) throw new TypeError("Intl.Locale needs a language tag");
-    const options = optionsOf(given);
+    const options = optionsOf(rawOptions);
     const parsed = describe(`${tag}`);
     const baseName = Object.entries(subtags(parsed.baseName)).flatMap(([name, value]) => options[name] ?? value ?? []);
     choice(options, "hourCycle", ["h11", "h12", "h23", "h24"]);

@@ -13,22 +13,22 @@ const patternOf = memoized((options) => webJson("intl.numberPattern", JSON.parse
 
 /** The numbering system that is in effect for a resolved tag. */
 export const numberingSystem = memoized((tag) => {
-  const wanted = /-nu-(\w+)/.exec(tag)?.[1];
-  const own = patternOf(JSON.stringify({ locale: tag })).numberingSystem;
-  if (!wanted || wanted === own) return own;
+  const requested = /-nu-(\w+)/.exec(tag)?.[1];
+  const localeDefault = patternOf(JSON.stringify({ locale: tag })).numberingSystem;
+  if (!requested || requested === localeDefault) return localeDefault;
   const zero = (locale) => toText(webJson("intl.formatNumber", { locale }, "0")[1]);
   // For an unknown numbering system, ICU4X uses the locale's own.
-  if (zero(tag) === zero(tag.split("-u-")[0])) throw unsupported(`The numbering system ${wanted}`);
-  return wanted;
+  if (zero(tag) === zero(tag.split("-u-")[0])) throw unsupported(`The numbering system ${requested}`);
+  return requested;
 });
 
 /** Resolves the digit options of ECMA-402. `min` and `max` are the default numbers of fraction digits. */
 export function digitOptions(options, min, max, isCompact = false) {
   const minimumIntegerDigits = integer(options, "minimumIntegerDigits", 1, 21) ?? 1;
-  let least = integer(options, "minimumFractionDigits", 0, 100);
-  let most = integer(options, "maximumFractionDigits", 0, 100);
-  const leastSignificant = integer(options, "minimumSignificantDigits", 1, 21);
-  const mostSignificant = integer(options, "maximumSignificantDigits", leastSignificant ?? 1, 21);
+  let minFraction = integer(options, "minimumFractionDigits", 0, 100);
+  let maxFraction = integer(options, "maximumFractionDigits", 0, 100);
+  const minSignificant = integer(options, "minimumSignificantDigits", 1, 21);
+  const maxSignificant = integer(options, "maximumSignificantDigits", minSignificant ?? 1, 21);
   const roundingIncrement = integer(options, "roundingIncrement", 1, 5000) ?? 1;
   if (!INCREMENTS.includes(roundingIncrement)) throw new RangeError("roundingIncrement value is out of range");
   const rounding = {
@@ -37,15 +37,15 @@ export function digitOptions(options, min, max, isCompact = false) {
     roundingPriority: choice(options, "roundingPriority", ["auto", "morePrecision", "lessPrecision"], "auto"),
     trailingZeroDisplay: choice(options, "trailingZeroDisplay", ["auto", "stripIfInteger"], "auto"),
   };
-  const hasSignificant = (leastSignificant ?? mostSignificant) !== undefined;
-  const hasFraction = (least ?? most) !== undefined;
+  const hasSignificant = (minSignificant ?? maxSignificant) !== undefined;
+  const hasFraction = (minFraction ?? maxFraction) !== undefined;
   const usesBoth = rounding.roundingPriority !== "auto";
-  least ??= Math.min(min, most ?? min);
-  most ??= Math.max(roundingIncrement === 1 ? max : min, least);
-  let fraction = { minimumFractionDigits: least, maximumFractionDigits: most };
+  minFraction ??= Math.min(min, maxFraction ?? min);
+  maxFraction ??= Math.max(roundingIncrement === 1 ? max : min, minFraction);
+  let fraction = { minimumFractionDigits: minFraction, maximumFractionDigits: maxFraction };
   let significant = {
-    minimumSignificantDigits: leastSignificant ?? 1,
-    maximumSignificantDigits: mostSignificant ?? 21,
+    minimumSignificantDigits: minSignificant ?? 1,
+    maximumSignificantDigits: maxSignificant ?? 21,
   };
   if (usesBoth) return checked({ minimumIntegerDigits, ...fraction, ...significant, ...rounding });
   if (hasSignificant) return checked({ minimumIntegerDigits, ...significant, ...rounding });
@@ -56,10 +56,10 @@ export function digitOptions(options, min, max, isCompact = false) {
 }
 
 function checked(digits) {
-  const { minimumFractionDigits: least, maximumFractionDigits: most } = digits;
+  const { minimumFractionDigits: minFraction, maximumFractionDigits: maxFraction } = digits;
   const hasIncrement = digits.roundingIncrement !== 1;
   if (hasIncrement && digits.maximumSignificantDigits) throw new TypeError("roundingIncrement needs fraction digits");
-  if (least > most || (hasIncrement && least !== most))
+  if (minFraction > maxFraction || (hasIncrement && minFraction !== maxFraction))
     throw new RangeError("maximumFractionDigits value is out of range");
   return digits;
 }
@@ -72,10 +72,10 @@ export function decimal(value) {
   return Object.is(+value, -0) ? "-0" : `${+value}`;
 }
 
-function grouping(given, fallback) {
-  if (given === undefined || given === "true" || given === "false") return fallback;
-  if (given === true) return "always";
-  return given ? choice({ useGrouping: given }, "useGrouping", ["min2", "auto", "always"]) : false;
+function grouping(value, fallback) {
+  if (value === undefined || value === "true" || value === "false") return fallback;
+  if (value === true) return "always";
+  return value ? choice({ useGrouping: value }, "useGrouping", ["min2", "auto", "always"]) : false;
 }
 
 /** Splits text into parts of this type and the spaces and direction marks around them. */
@@ -94,8 +94,8 @@ export class NumberFormat {
   #pattern;
   #format;
 
-  constructor(locales = undefined, given = undefined) {
-    const options = optionsOf(given);
+  constructor(locales = undefined, rawOptions = undefined) {
+    const options = optionsOf(rawOptions);
     const { locale, tag } = resolveLocale(locales, options, { nu: options.numberingSystem });
     const style = choice(options, "style", ["decimal", "percent", "currency"], "decimal");
     const code = options.currency === undefined ? undefined : `${options.currency}`.toUpperCase();
@@ -136,11 +136,11 @@ export class NumberFormat {
     const [isZero, digits] = this.#digits(text);
     const { signDisplay } = this.#resolved;
     const isNegative = text[0] === "-";
-    const shows = { auto: isNegative, always: true, exceptZero: !isZero, negative: isNegative && !isZero };
+    const showsSign = { auto: isNegative, always: true, exceptZero: !isZero, negative: isNegative && !isZero };
     const { unsigned, signed, minusSign, plusSign, currency } = this.#pattern;
     let pattern = unsigned;
     // An accounting pattern has parentheses instead of a sign.
-    if (shows[signDisplay]) pattern = signed && (isNegative || /[-−]/.test(signed)) ? signed : `-${unsigned}`;
+    if (showsSign[signDisplay]) pattern = signed && (isNegative || /[-−]/.test(signed)) ? signed : `-${unsigned}`;
     if (pattern === "#") return digits;
     return pattern.split(/([#¤−%٪-])/).flatMap((token) => {
       if (token === "#") return digits;

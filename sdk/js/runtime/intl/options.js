@@ -28,11 +28,11 @@ export const describe = memoized((tag) => {
   return { ...describe("und"), tag: name, baseName: name, maximal: name, minimal: name };
 });
 
-export const unsupported = (what) => new RangeError(`Intl: ${what} is not supported`);
+export const unsupported = (feature) => new RangeError(`Intl: ${feature} is not supported`);
 
-export function optionsOf(given) {
-  if (given === null) throw new TypeError("Intl: the options are null");
-  return given === undefined ? { __proto__: null } : Object(given);
+export function optionsOf(value) {
+  if (value === null) throw new TypeError("Intl: the options are null");
+  return value === undefined ? { __proto__: null } : Object(value);
 }
 
 /**
@@ -44,16 +44,16 @@ export function optionsOf(given) {
  * @returns {any}
  */
 export function choice(options, name, values, fallback) {
-  const given = options[name];
-  if (given === undefined) return fallback;
-  if (values.includes(`${given}`)) return `${given}`;
-  throw new RangeError(`Intl: ${name} must be one of ${values.join(", ")}; ${given} is not supported`);
+  const value = options[name];
+  if (value === undefined) return fallback;
+  if (values.includes(`${value}`)) return `${value}`;
+  throw new RangeError(`Intl: ${name} must be one of ${values.join(", ")}; ${value} is not supported`);
 }
 
 export function integer(options, name, min, max) {
-  const given = options[name];
-  if (given === undefined) return undefined;
-  if (+given >= min && +given <= max) return Math.floor(given);
+  const value = options[name];
+  if (value === undefined) return undefined;
+  if (+value >= min && +value <= max) return Math.floor(value);
   throw new RangeError(`${name} value is out of range`);
 }
 
@@ -67,8 +67,8 @@ export const defined = (object) =>
 export function getCanonicalLocales(locales) {
   if (locales === undefined) return [];
   if (locales === null) throw new TypeError("Incorrect locale information provided");
-  const isOne = typeof locales === "string" || locales[Symbol.toStringTag] === "Intl.Locale";
-  const tags = Array.from(isOne ? [locales] : locales, (tag) => {
+  const isSingle = typeof locales === "string" || locales[Symbol.toStringTag] === "Intl.Locale";
+  const tags = Array.from(isSingle ? [locales] : locales, (tag) => {
     if (typeof tag !== "string" && Object(tag) !== tag) throw new TypeError("Incorrect locale information provided");
     return describe(`${tag}`).tag;
   });
@@ -83,8 +83,8 @@ export function keywordsOf(tag) {
 }
 
 export function withKeywords(baseName, keywords) {
-  const written = Object.entries(defined(keywords)).map(([key, value]) => `-${key}-${value}`);
-  return written.length > 0 ? describe(`${baseName}-u${written.join("")}`).tag : baseName;
+  const subtags = Object.entries(defined(keywords)).map(([key, value]) => `-${key}-${value}`);
+  return subtags.length > 0 ? describe(`${baseName}-u${subtags.join("")}`).tag : baseName;
 }
 
 /**
@@ -93,16 +93,16 @@ export function withKeywords(baseName, keywords) {
  */
 export function resolveLocale(locales, options, overrides = {}) {
   choice(options, "localeMatcher", ["lookup", "best fit"]);
-  const chosen = getCanonicalLocales(locales).find((tag) => describe(tag).supported);
-  const baseName = chosen ? describe(chosen).baseName : DEFAULT_LOCALE;
-  const inTag = chosen?.includes("-u-") ? keywordsOf(chosen) : {};
+  const match = getCanonicalLocales(locales).find((tag) => describe(tag).supported);
+  const baseName = match ? describe(match).baseName : DEFAULT_LOCALE;
+  const inTag = match?.includes("-u-") ? keywordsOf(match) : {};
   /** @type {Record<string, string>[]} */
-  const [keywords, kept] = [{}, {}];
+  const [keywords, retained] = [{}, {}];
   for (const [key, option] of Object.entries(overrides)) {
     keywords[key] = option === undefined ? inTag[key] : `${option}`;
-    if (keywords[key] === inTag[key]) kept[key] = inTag[key];
+    if (keywords[key] === inTag[key]) retained[key] = inTag[key];
   }
-  return { locale: withKeywords(baseName, kept), baseName, keywords, tag: withKeywords(baseName, keywords) };
+  return { locale: withKeywords(baseName, retained), baseName, keywords, tag: withKeywords(baseName, keywords) };
 }
 
 export const toParts = (pairs) => pairs.map(([type, value]) => ({ type, value }));

@@ -26,8 +26,8 @@ export class Collator {
   #keys = new Map();
   #keyBytes = 0;
 
-  constructor(locales = undefined, given = undefined) {
-    const options = optionsOf(given);
+  constructor(locales = undefined, rawOptions = undefined) {
+    const options = optionsOf(rawOptions);
     const kf = choice(options, "caseFirst", ["upper", "lower", "false"]);
     const overrides = { co: options.collation, kf, kn: flag(options.numeric) };
     const { locale, keywords, tag } = resolveLocale(locales, options, overrides);
@@ -64,8 +64,8 @@ export class Collator {
 export class PluralRules {
   #options;
 
-  constructor(locales = undefined, given = undefined) {
-    const options = optionsOf(given);
+  constructor(locales = undefined, rawOptions = undefined) {
+    const options = optionsOf(rawOptions);
     const { locale } = resolveLocale(locales, options);
     choice(options, "notation", ["standard"]);
     const type = choice(options, "type", ["cardinal", "ordinal"], "cardinal");
@@ -86,8 +86,8 @@ export class RelativeTimeFormat {
   #resolved;
   #tag;
 
-  constructor(locales = undefined, given = undefined) {
-    const options = optionsOf(given);
+  constructor(locales = undefined, rawOptions = undefined) {
+    const options = optionsOf(rawOptions);
     const { locale, tag } = resolveLocale(locales, options, { nu: options.numberingSystem });
     const style = choice(options, "style", STYLES, "long");
     const numeric = choice(options, "numeric", ["always", "auto"], "always");
@@ -117,8 +117,8 @@ export class RelativeTimeFormat {
 export class ListFormat {
   #options;
 
-  constructor(locales = undefined, given = undefined) {
-    const options = optionsOf(given);
+  constructor(locales = undefined, rawOptions = undefined) {
+    const options = optionsOf(rawOptions);
     this.#options = {
       locale: resolveLocale(locales, options).locale,
       type: choice(options, "type", ["conjunction", "disjunction", "unit"], "conjunction"),

@@ -108,9 +108,9 @@ export class ByteSource extends Source {
   #fill(target) {
     const { queue } = this;
     const available = Math.min(target.length, target.filled + queue.total);
-    const whole = available - (available % target.unit);
-    const isReady = whole >= target.min;
-    for (const end = isReady ? whole : available; target.filled < end; ) {
+    const aligned = available - (available % target.unit);
+    const isReady = aligned >= target.min;
+    for (const end = isReady ? aligned : available; target.filled < end; ) {
       const { first } = queue;
       const count = Math.min(end - target.filled, first.size);
       unfilled(target).set(first.value.subarray(0, count));

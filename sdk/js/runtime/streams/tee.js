@@ -26,15 +26,15 @@ export function tee(source, copies = false) {
   function pull(index) {
     if (isReading) return void (pullsAgain[index] = true);
     isReading = true;
-    const [own, other] = [branches[index], branches[1 - index]];
+    const [current, other] = [branches[index], branches[1 - index]];
     // The buffer of a branch's reader is passed on to the source.
-    const view = own.byobRequest?.view;
+    const view = current.byobRequest?.view;
 
     function forward(chunk) {
       pullsAgain.fill(false);
       const copy = isBytes || copies ? copyOf(chunk) : chunk;
       if (view) {
-        if (own.isOpen) own.respond(chunk.byteLength, chunk);
+        if (current.isOpen) current.respond(chunk.byteLength, chunk);
         other.enqueue(copy);
       } else {
         branches[0].enqueue(chunk);
@@ -52,9 +52,9 @@ export function tee(source, copies = false) {
           branch.close();
         } catch {}
       }
-      for (const branch of [own, other])
+      for (const branch of [current, other])
         if (branch.status === "closed" && branch.targets?.length > 0)
-          branch.respond(0, branch === own ? empty : undefined);
+          branch.respond(0, branch === current ? empty : undefined);
       ended();
     }
 

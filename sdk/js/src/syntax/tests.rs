@@ -37,10 +37,10 @@ fn unmark(marked: &str) -> (String, String) {
     let (mut text, mut blanked) = (String::new(), String::new());
     for part in marked.split('«') {
         let (types, code) = part.split_once('»').unwrap_or(("", part));
-        let first = if types.starts_with(';') { ";" } else { "" };
-        let types = &types[first.len()..];
+        let semicolon = if types.starts_with(';') { ";" } else { "" };
+        let types = &types[semicolon.len()..];
         text += &format!("{types}{code}");
-        blanked += &format!("{first:<0$}{code}", types.len());
+        blanked += &format!("{semicolon:<0$}{code}", types.len());
     }
     (text, blanked)
 }
@@ -135,10 +135,10 @@ fn random_tokens() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn stripping_does_not_depend_on_statement_order(
-        chosen in prop::sample::subsequence(MARKED, 1..6).prop_shuffle(),
-        between in prop::sample::select(&["\n", " ", " /* é\n */ ", " // '\n"][..]),
+        samples in prop::sample::subsequence(MARKED, 1..6).prop_shuffle(),
+        separator in prop::sample::select(&["\n", " ", " /* é\n */ ", " // '\n"][..]),
     ) {
-        let (text, blanked) = unmark(&chosen.join(between));
+        let (text, blanked) = unmark(&samples.join(separator));
         prop_assert_eq!(javascript(&text), blanked.clone());
         prop_assert_eq!(read(&blanked, Dialect::JavaScript).unwrap().0, blanked);
     }

@@ -17,12 +17,12 @@ pub fn issue_token(user: &str, claims: &[(&str, &str)], ttl: Option<Duration>) -
         request.push(("expires_in".to_owned(), Json::from(seconds)));
     }
     let request = Json::Object(request).to_string();
-    let rejected = |problem: &str| Error::new("issue token", problem.to_owned());
+    let token_error = |problem: &str| Error::new("issue token", problem.to_owned());
     let response = Json::parse(&take_result(call!(issue_token(request))));
-    let response = response.map_err(|_| rejected("the platform returned no response"))?;
+    let response = response.map_err(|_| token_error("the platform returned no response"))?;
     let problem = response["error"].as_str().unwrap_or_default();
     let token = response["access_token"].as_str();
-    token.map(str::to_owned).ok_or_else(|| rejected(problem))
+    token.map(str::to_owned).ok_or_else(|| token_error(problem))
 }
 
 /// Returns a password hash to store.

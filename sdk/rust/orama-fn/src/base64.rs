@@ -4,12 +4,12 @@ const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 
 pub fn encode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for three in bytes.chunks(3) {
-        let at = |index: usize| u32::from(*three.get(index).unwrap_or(&0));
-        let bits = at(0) << 16 | at(1) << 8 | at(2);
-        for letter in 0..4 {
-            text.push(match letter <= three.len() {
-                true => char::from(ALPHABET[(bits >> (18 - 6 * letter)) as usize & 63]),
+    for triplet in bytes.chunks(3) {
+        let byte_at = |index: usize| u32::from(*triplet.get(index).unwrap_or(&0));
+        let bits = byte_at(0) << 16 | byte_at(1) << 8 | byte_at(2);
+        for position in 0..4 {
+            text.push(match position <= triplet.len() {
+                true => char::from(ALPHABET[(bits >> (18 - 6 * position)) as usize & 63]),
                 false => '=',
             });
         }
@@ -18,20 +18,20 @@ pub fn encode(bytes: &[u8]) -> String {
 }
 
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    let letters = text.trim_end_matches('=').as_bytes();
-    let mut bytes = Vec::with_capacity(letters.len() * 3 / 4);
-    for four in letters.chunks(4) {
+    let symbols = text.trim_end_matches('=').as_bytes();
+    let mut bytes = Vec::with_capacity(symbols.len() * 3 / 4);
+    for quartet in symbols.chunks(4) {
         let mut bits = 0;
         for index in 0..4 {
-            let value = match four.get(index) {
-                Some(letter) => ALPHABET.iter().position(|known| known == letter)?,
+            let value = match quartet.get(index) {
+                Some(symbol) => ALPHABET.iter().position(|candidate| candidate == symbol)?,
                 None => 0,
             };
             bits = bits << 6 | value as u32;
         }
-        let [_, three @ ..] = bits.to_be_bytes();
+        let [_, triplet @ ..] = bits.to_be_bytes();
         // Two characters encode one byte, and three encode two.
-        bytes.extend_from_slice(three.get(..four.len().checked_sub(1)?)?);
+        bytes.extend_from_slice(triplet.get(..quartet.len().checked_sub(1)?)?);
     }
     Some(bytes)
 }

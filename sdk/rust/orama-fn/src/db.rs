@@ -94,10 +94,10 @@ impl Row {
             return Err(Error::new("query", format!("there is no column {column}")));
         };
         T::from_column(value).ok_or_else(|| {
-            let wanted = std::any::type_name::<T>();
+            let target_type = std::any::type_name::<T>();
             Error::new(
                 "query",
-                format!("column {column}: {value} does not fit into {wanted}"),
+                format!("column {column}: {value} does not fit into {target_type}"),
             )
         })
     }
@@ -409,10 +409,10 @@ mod tests {
             "transaction, statement 2: no (CONSTRAINT_VIOLATION)"
         );
         assert!(envelope("query", b"").is_err());
-        let cut = Json::parse(br#"{"error":"too many","code":"PAYLOAD_TOO_LARGE"}"#).unwrap();
-        let cut = super::check_error("snapshot, statement 1", &cut).unwrap_err();
+        let too_large = Json::parse(br#"{"error":"too many","code":"PAYLOAD_TOO_LARGE"}"#).unwrap();
+        let too_large = super::check_error("snapshot, statement 1", &too_large).unwrap_err();
         assert_eq!(
-            cut.to_string(),
+            too_large.to_string(),
             "snapshot, statement 1: too many (PAYLOAD_TOO_LARGE)"
         );
         assert!(

@@ -29,7 +29,7 @@ impl Response {
     /// The first value of a header. The name is case-insensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.headers.iter();
-        let found = headers.find(|(known, _)| known.eq_ignore_ascii_case(name));
+        let found = headers.find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
 
@@ -64,7 +64,7 @@ fn fields(headers: &[(&str, &str)]) -> String {
         };
         match fields
             .iter_mut()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
         {
             Some((_, values)) => {
                 values.push_str(separator);
@@ -86,7 +86,7 @@ fn lists(headers: &[(&str, &str)]) -> String {
         let value = Json::from(*value);
         match fields
             .iter_mut()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
         {
             Some((_, Json::Array(values))) => values.push(value),
             _ => fields.push((name.to_string(), Json::Array(vec![value]))),
@@ -155,7 +155,7 @@ fn parse_response(json: &[u8]) -> Result<Response> {
 pub fn set_response(status: u16, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Result<()> {
     let (headers, body) = (response_lists(headers), body.as_ref());
     // SAFETY: the platform reads each argument before it returns, and nothing else.
-    let set = unsafe {
+    let success = unsafe {
         host::set_http_response(
             status.into(),
             headers.as_ptr(),
@@ -164,7 +164,7 @@ pub fn set_response(status: u16, headers: &[(&str, &str)], body: impl AsRef<[u8]
             body.len(),
         )
     };
-    check_success("set response", set)
+    check_success("set response", success)
 }
 
 /// Appends to the body of the response that [`set_response`] started. With `stream: true` in function.yaml the data

@@ -102,7 +102,7 @@ impl Index<&str> for Json {
     fn index(&self, name: &str) -> &Json {
         let mut fields = self.fields().iter();
         fields
-            .find(|(known, _)| known == name)
+            .find(|(key, _)| key == name)
             .map_or(&Json::Null, |(_, value)| value)
     }
 }
@@ -239,13 +239,13 @@ impl<'a> Parser<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn unexpected(&mut self, wanted: &str) -> String {
+    fn unexpected(&mut self, expected: &str) -> String {
         match self.peek() {
             Some(_) => {
                 let found = self.text[self.at..].chars().next().unwrap_or_default();
-                format!("{found:?} at byte {}, expected {wanted}", self.at)
+                format!("{found:?} at byte {}, expected {expected}", self.at)
             }
-            None => format!("it ends where {wanted} is expected"),
+            None => format!("it ends where {expected} is expected"),
         }
     }
 
@@ -332,15 +332,15 @@ impl<'a> Parser<'a> {
 
     fn string(&mut self) -> Result<String, String> {
         let text = self.text;
-        let begin = self.at;
-        let mut characters = text[begin + 1..].char_indices();
+        let start = self.at;
+        let mut characters = text[start + 1..].char_indices();
         let mut string = String::new();
-        let unterminated = || format!("the text at byte {begin} does not end");
+        let unterminated = || format!("the text at byte {start} does not end");
         loop {
             let (at, c) = characters.next().ok_or_else(unterminated)?;
             let c = match c {
                 '"' => {
-                    self.at = begin + 1 + at + 1;
+                    self.at = start + 1 + at + 1;
                     return Ok(string);
                 }
                 '\\' => match characters.next().ok_or_else(unterminated)?.1 {
@@ -351,10 +351,10 @@ impl<'a> Parser<'a> {
                     'f' => '\x0c',
                     c @ ('"' | '\\' | '/') => c,
                     'u' => escaped(&mut characters)
-                        .ok_or_else(|| format!("a wrong \\u in the text at byte {begin}"))?,
-                    c => return Err(format!("\\{c} in the text at byte {begin}")),
+                        .ok_or_else(|| format!("a wrong \\u in the text at byte {start}"))?,
+                    c => return Err(format!("\\{c} in the text at byte {start}")),
                 },
-                c if c < ' ' => return Err(format!("{c:?} in the text at byte {begin}")),
+                c if c < ' ' => return Err(format!("{c:?} in the text at byte {start}")),
                 c => c,
             };
             string.push(c);

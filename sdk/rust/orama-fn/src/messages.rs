@@ -103,9 +103,9 @@ pub fn invoke_async(name: &str, input: impl AsRef<[u8]>) -> Result<()> {
 
 /// The error of the call that has just failed, with a code such as `NOT_FOUND`.
 fn invoke_error(message: &str) -> Error {
-    let last = Json::parse(&take_result(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
+    let last_error = Json::parse(&take_result(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
     Error {
-        code: last["code"].as_str().unwrap_or_default().to_owned(),
+        code: last_error["code"].as_str().unwrap_or_default().to_owned(),
         ..Error::new("invoke", format!("{message}; the log has the reason"))
     }
 }
@@ -132,17 +132,17 @@ fn parse_deliveries(response: &[u8]) -> Result<Json> {
     if report["ok"] == Json::Bool(true) {
         return Ok(report["results"].clone());
     }
-    let yes = Json::Bool(true);
-    let missed = report["results"]
+    let json_true = Json::Bool(true);
+    let failed_device = report["results"]
         .items()
         .iter()
-        .find(|device| device["success"] != yes && device["unregistered"] != yes);
-    let text = match (report["error"].as_str(), missed) {
+        .find(|device| device["success"] != json_true && device["unregistered"] != json_true);
+    let text = match (report["error"].as_str(), failed_device) {
         (Some(problem), _) => problem.to_owned(),
         (None, Some(device)) => {
-            let word = |name: &str| device[name].as_str().filter(|word| !word.is_empty());
-            let id = word("device_id").map_or("a device".to_owned(), |id| format!("device {id}"));
-            let reason = word("message").or(word("reason"));
+            let field = |name: &str| device[name].as_str().filter(|field| !field.is_empty());
+            let id = field("device_id").map_or("a device".to_owned(), |id| format!("device {id}"));
+            let reason = field("message").or(field("reason"));
             let reason = reason.unwrap_or("no reason was given");
             format!("{id} was not reached: {reason}")
         }
@@ -160,13 +160,13 @@ mod tests {
         let report = br#"{"ok":false,"results":[
             {"device_id":"old","success":false,"unregistered":true,"message":"gone"},
             {"device_id":"tablet","success":false,"reason":"refused","message":"ntfy: forbidden"}]}"#;
-        let failed = parse_deliveries(report).unwrap_err().to_string();
+        let message = parse_deliveries(report).unwrap_err().to_string();
         assert_eq!(
-            failed,
+            message,
             "push: device tablet was not reached: ntfy: forbidden"
         );
-        let nothing = push("ada", &object! {}).unwrap_err().to_string();
-        assert_eq!(nothing, "push: the platform returned no response");
+        let no_response = push("ada", &object! {}).unwrap_err().to_string();
+        assert_eq!(no_response, "push: the platform returned no response");
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl IncomingRequest {
     /// The first value of a header. The name is case-insensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.headers.iter();
-        let found = headers.find(|(known, _)| known.eq_ignore_ascii_case(name));
+        let found = headers.find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
 
@@ -60,11 +60,11 @@ impl IncomingRequest {
     /// The value of a cookie.
     pub fn cookie(&self, name: &str) -> Option<&str> {
         let lines = self.headers.iter();
-        let lines = lines.filter(|(known, _)| known == "Cookie");
+        let lines = lines.filter(|(key, _)| key == "Cookie");
         let mut cookies = lines.flat_map(|(_, line)| line.split(';'));
         cookies.find_map(|cookie| {
-            let (known, value) = cookie.trim().split_once('=')?;
-            (known == name).then(|| value.trim_matches('"'))
+            let (key, value) = cookie.trim().split_once('=')?;
+            (key == name).then(|| value.trim_matches('"'))
         })
     }
 }

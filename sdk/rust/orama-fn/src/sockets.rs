@@ -104,10 +104,10 @@ impl<S: Socket> Connection<S> {
     }
 
     pub fn open(&self, start: usize, length: usize) -> i32 {
-        let hello = Json::parse(&take_argument(start, length)).unwrap_or(Json::Null);
-        let protocol = hello["protocol"].as_str().unwrap_or_default();
+        let event = Json::parse(&take_argument(start, length)).unwrap_or(Json::Null);
+        let protocol = event["protocol"].as_str().unwrap_or_default();
         PROTOCOL.with(|current| current.replace(protocol.to_owned()));
-        match S::open(hello["client_id"].as_str().unwrap_or_default()) {
+        match S::open(event["client_id"].as_str().unwrap_or_default()) {
             Ok(socket) => {
                 *self.0.borrow_mut() = Some(socket);
                 0
@@ -215,8 +215,8 @@ pub fn set_state(
 ) -> Result<()> {
     let payload = payload.as_ref();
     let ttl = ttl.map_or(0, |ttl| ttl.as_millis() as i64);
-    let set = call!(ephemeral_state_set(topic, key, payload; ttl));
-    check_success("set state", set)
+    let success = call!(ephemeral_state_set(topic, key, payload; ttl));
+    check_success("set state", success)
 }
 
 /// Removes state that [`set_state`] has set. It does not affect the state of other clients.
@@ -226,12 +226,12 @@ pub fn clear_state(topic: &str, key: &str) -> Result<()> {
 
 /// The current ephemeral state on a topic, by key. Subscribers are notified of every change.
 pub fn states(topic: &str) -> Result<Vec<State>> {
-    let failed = |why: &dyn fmt::Display| Error::new("states", why.to_string());
+    let states_error = |reason: &dyn fmt::Display| Error::new("states", reason.to_string());
     let response = take_result(call!(ephemeral_state_list(topic)));
     if response.is_empty() {
-        return Err(failed(&"refused; the log has the reason"));
+        return Err(states_error(&"refused; the log has the reason"));
     }
-    let response = Json::parse(&response).map_err(|error| failed(&error))?;
+    let response = Json::parse(&response).map_err(|error| states_error(&error))?;
     let text = |entry: &Json, name: &str| entry[name].as_str().unwrap_or_default().to_owned();
     let entries = response["entries"].items().iter();
     let state = |entry: &Json| State {

@@ -17,7 +17,7 @@ pub struct StreamingResponse {
     pub headers: Vec<(String, String)>,
     frames: Descriptor,
     /// The unread length of the current frame.
-    left: usize,
+    remaining: usize,
     /// Why the body is incomplete. Every further read fails too.
     failure: Option<String>,
 }
@@ -38,7 +38,7 @@ pub fn fetch_stream(request: Request<'_>) -> Result<StreamingResponse> {
         status: 0,
         headers: Vec::new(),
         frames: frames.map_err(|problem| Error::new("fetch", problem))?,
-        left: 0,
+        remaining: 0,
         failure: None,
     };
     let head = response.read_head();
@@ -51,13 +51,13 @@ impl StreamingResponse {
     /// The first value of a header. The name is case-insensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.headers.iter();
-        let found = headers.find(|(known, _)| known.eq_ignore_ascii_case(name));
+        let found = headers.find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
 
     fn read_head(&mut self) -> io::Result<Json> {
         self.next_frame()?;
-        let mut head = vec![0; self.left];
+        let mut head = vec![0; self.remaining];
         self.read_exact(&mut head)?;
         Json::parse(&head).map_err(|problem| io::Error::other(problem.to_string()))
     }
@@ -77,21 +77,21 @@ impl StreamingResponse {
                 .read_to_string(self.failure.insert(String::new()))?;
             return self.next_frame();
         }
-        self.left = u32::from_le_bytes(length) as usize;
+        self.remaining = u32::from_le_bytes(length) as usize;
         Ok(true)
     }
 }
 
 impl Read for StreamingResponse {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.left == 0 {
+        while self.remaining == 0 {
             if buffer.is_empty() || !self.next_frame()? {
                 return Ok(0);
             }
         }
-        let wanted = buffer.len().min(self.left);
-        let read = self.frames.read(&mut buffer[..wanted])?;
-        self.left -= read;
+        let length = buffer.len().min(self.remaining);
+        let read = self.frames.read(&mut buffer[..length])?;
+        self.remaining -= read;
         Ok(read)
     }
 }
@@ -107,7 +107,7 @@ extern "C" {
     fn fd_read(fd: u32, buffers: *const [usize; 2], count: usize, read: *mut usize) -> i32;
     fn fd_close(fd: u32) -> i32;
     fn poll_oneoff(
-        wanted: *const [u64; 6],
+        subscription: *const [u64; 6],
         events: *mut [u64; 4],
         count: usize,
         stored: *mut usize,
@@ -121,14 +121,14 @@ impl Read for Descriptor {
         const FD_READ: u64 = 1;
         let buffers = [buffer.as_mut_ptr() as usize, buffer.len()];
         // WASI's `subscription`: user data, the kind of event, the descriptor, and padding.
-        let wanted = [0, FD_READ, self.0.into(), 0, 0, 0];
+        let subscription = [0, FD_READ, self.0.into(), 0, 0, 0];
         let mut count = 0;
         loop {
             // SAFETY: the platform writes only to the buffer and to `count`.
             match unsafe { fd_read(self.0, &buffers, 1, &mut count) } {
                 0 => return Ok(count),
                 // SAFETY: the arrays have the sizes of one subscription and one event.
-                AGAIN => unsafe { poll_oneoff(&wanted, &mut [0; 4], 1, &mut count) },
+                AGAIN => unsafe { poll_oneoff(&subscription, &mut [0; 4], 1, &mut count) },
                 errno => return Err(io::Error::from_raw_os_error(errno)),
             };
         }

@@ -110,10 +110,10 @@ impl Row {
     /// Deserializes the row as [`query`] does.
     pub fn to<T: DeserializeOwned>(&self) -> Result<T> {
         T::deserialize(Columns(self.json().fields())).map_err(|problem| {
-            let wanted = std::any::type_name::<T>();
+            let target_type = std::any::type_name::<T>();
             Error::new(
                 "query",
-                format!("a row does not fit into {wanted}: {problem}"),
+                format!("a row does not fit into {target_type}: {problem}"),
             )
         })
     }
@@ -442,11 +442,11 @@ mod tests {
             height: 2.0,
         };
         assert_eq!(user, expected);
-        let one = |json: &str| Row::new(Json::parse(json.as_bytes()).unwrap());
-        assert_eq!(one(r#"{"count(*)":3}"#).to(), Ok(3u8));
-        assert_eq!(one(r#"{"max(n)":null}"#).to(), Ok(None::<i64>));
-        assert_eq!(one(r#"{"a":"x","b":0}"#).to(), Ok(("x".to_owned(), false)));
-        let mismatch = one(r#"{"a":1,"b":2}"#).to::<i64>().unwrap_err();
+        let parse_row = |json: &str| Row::new(Json::parse(json.as_bytes()).unwrap());
+        assert_eq!(parse_row(r#"{"count(*)":3}"#).to(), Ok(3u8));
+        assert_eq!(parse_row(r#"{"max(n)":null}"#).to(), Ok(None::<i64>));
+        assert_eq!(parse_row(r#"{"a":"x","b":0}"#).to(), Ok(("x".to_owned(), false)));
+        let mismatch = parse_row(r#"{"a":1,"b":2}"#).to::<i64>().unwrap_err();
         assert!(mismatch.message.contains("2 columns"), "{mismatch}");
     }
 

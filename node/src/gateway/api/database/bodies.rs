@@ -51,12 +51,12 @@ pub(super) fn exec(body: &[u8]) -> Result<SqlOp, ApiError> {
 /// Parses the body of `find`, or of `find-one` if `one` is set. Options may also be top-level fields, but `options`
 /// takes precedence.
 pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshness), ApiError> {
-    let known = &[
+    let known_fields = &[
         &["table", "criteria", "options"],
         OPTIONS,
         freshness::FIELDS,
     ];
-    let fields = request(body, known)?;
+    let fields = request(body, known_fields)?;
     let read = || -> Result<Select<'_>, SqlError> {
         let top_level = options(&fields)?;
         let nested = match fields.raw("options") {
@@ -84,8 +84,8 @@ pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshne
 
 /// Parses the body of `select`. The flag is true if only one row is requested.
 pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool), ApiError> {
-    let known = &[&["table", "alias", "one"], OPTIONS, freshness::FIELDS];
-    let fields = request(body, known)?;
+    let known_fields = &[&["table", "alias", "one"], OPTIONS, freshness::FIELDS];
+    let fields = request(body, known_fields)?;
     let read = || -> Result<Select<'_>, SqlError> {
         Ok(Select {
             table: fields.text("table")?.unwrap_or_default(),
@@ -112,7 +112,7 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
     for flag in flags {
         fields.flag(flag).map_err(to_api_error)?;
     }
-    let results = fields.flag("return_results").map_err(to_api_error)?;
+    let return_results = fields.flag("return_results").map_err(to_api_error)?;
     let statements = fields
         .texts("statements", SQL_TRANSACTION_OPS_MAX)
         .map_err(to_api_error)?;
@@ -136,7 +136,7 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
             statements.into_iter().enumerate().map(op).collect()
         }
     };
-    Ok((ops?, results.unwrap_or_default()))
+    Ok((ops?, return_results.unwrap_or_default()))
 }
 
 /// Parses the body of `create-table`, which accepts any `CREATE` statement.
@@ -197,8 +197,8 @@ pub(super) fn time(text: &str) -> Result<Timestamp, ApiError> {
     })
 }
 
-fn request<'a>(body: &'a [u8], known: &[&[&'static str]]) -> Result<Fields<'a>, ApiError> {
-    Fields::from_request(body, known, UnknownFields::Rejected).map_err(to_api_error)
+fn request<'a>(body: &'a [u8], known_fields: &[&[&'static str]]) -> Result<Fields<'a>, ApiError> {
+    Fields::from_request(body, known_fields, UnknownFields::Rejected).map_err(to_api_error)
 }
 
 fn required(fields: &Fields<'_>, name: &str) -> Result<String, ApiError> {
@@ -218,7 +218,7 @@ fn exec_op(sql: String) -> SqlOp {
 fn options<'a>(fields: &Fields<'a>) -> Result<Options<'a>, SqlError> {
     let texts = |name| fields.texts(name, LIST_MAX);
     let nested =
-        |raw, path, known| Fields::from_object(raw, path, &[known], UnknownFields::Rejected);
+        |raw, path, known_fields| Fields::from_object(raw, path, &[known_fields], UnknownFields::Rejected);
     let joins = fields.list("joins", LIST_MAX, |raw, path| {
         let fields = nested(raw, path, &["kind", "table", "on"])?;
         Ok(Join {

@@ -127,8 +127,8 @@ fn error_messages_truncate_long_input() {
         format!(r#"{{"ops":[{{"{long}":"exec","sql":"A"}}]}}"#),
     ] {
         let error = transaction(&body).unwrap_err();
-        let shown = error.message.chars().filter(|c| *c == 'é').count();
-        assert_eq!(shown, 100, "{error}");
+        let echoed_chars = error.message.chars().filter(|c| *c == 'é').count();
+        assert_eq!(echoed_chars, 100, "{error}");
     }
 }
 
@@ -147,10 +147,10 @@ fn transaction_flags_must_be_booleans() {
 /// These bodies are parsed by hand, and the types that describe them are only for the reference.
 #[test]
 fn documented_fields_match_parsed_fields() {
-    use orama_proto::api::database as described;
+    use orama_proto::api::database as documented;
     use schemars::{JsonSchema, schema_for};
 
-    fn same<T: JsonSchema, O>(read: impl Fn(&[u8]) -> Result<O, ApiError>) {
+    fn assert_same_fields<T: JsonSchema, O>(read: impl Fn(&[u8]) -> Result<O, ApiError>) {
         let error = read(br#"{"?":1}"#).err().expect("an unknown field");
         let (_, read) = error.message.split_once("known are ").unwrap();
         let mut read: Vec<&str> = read.split(", ").collect();
@@ -161,13 +161,13 @@ fn documented_fields_match_parsed_fields() {
         fields.sort_unstable();
         assert_eq!(fields, read, "{}", T::schema_name());
     }
-    same::<described::SqlQueryRequest, _>(query);
-    same::<described::SqlExecRequest, _>(exec);
-    same::<described::FindRequest, _>(|body| find(body, false));
-    same::<described::SelectRequest, _>(select);
-    same::<described::TransactionRequest, _>(super::transaction);
-    same::<described::CreateTableRequest, _>(create_table);
-    same::<described::DropTableRequest, _>(drop_table);
-    same::<described::PastQueryRequest, _>(past_query);
-    same::<described::DatabaseRestoreRequest, _>(restore);
+    assert_same_fields::<documented::SqlQueryRequest, _>(query);
+    assert_same_fields::<documented::SqlExecRequest, _>(exec);
+    assert_same_fields::<documented::FindRequest, _>(|body| find(body, false));
+    assert_same_fields::<documented::SelectRequest, _>(select);
+    assert_same_fields::<documented::TransactionRequest, _>(super::transaction);
+    assert_same_fields::<documented::CreateTableRequest, _>(create_table);
+    assert_same_fields::<documented::DropTableRequest, _>(drop_table);
+    assert_same_fields::<documented::PastQueryRequest, _>(past_query);
+    assert_same_fields::<documented::DatabaseRestoreRequest, _>(restore);
 }

@@ -89,12 +89,12 @@ impl Api {
     pub(super) async fn db_find(
         &self,
         mut call: Call,
-        one: bool,
+        is_single_row: bool,
     ) -> Result<HttpResponse, ApiError> {
         let (body, _share) = self.sql_body(&mut call).await?;
-        let (query, requested) = bodies::find(&body, one)?;
+        let (query, requested) = bodies::find(&body, is_single_row)?;
         let rows = self.rows(&call, query, requested).await?;
-        if one {
+        if is_single_row {
             responses::object(rows)
         } else {
             responses::items(rows, "items")
@@ -103,9 +103,9 @@ impl Api {
 
     pub(super) async fn db_select(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let (body, _share) = self.sql_body(&mut call).await?;
-        let (query, requested, one) = bodies::select(&body)?;
+        let (query, requested, is_single_row) = bodies::select(&body)?;
         let rows = self.rows(&call, query, requested).await?;
-        if one {
+        if is_single_row {
             responses::object_and_items(rows)
         } else {
             responses::items(rows, "items")
@@ -154,9 +154,9 @@ impl Api {
 
     pub(super) async fn db_transaction(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let (body, _share) = self.sql_body(&mut call).await?;
-        let (ops, results) = bodies::transaction(&body)?;
+        let (ops, return_results) = bodies::transaction(&body)?;
         match self.execute(&call, ops).await? {
-            SqlOutcome::Committed(done) => responses::committed(done, results),
+            SqlOutcome::Committed(op_results) => responses::committed(op_results, return_results),
             // Not reported as a rollback, because no statement is at fault: the namespace was just deleted.
             SqlOutcome::RolledBack { error, .. } if error.code == SqlCode::Unavailable => {
                 Err(to_api_error(error))
@@ -181,8 +181,8 @@ impl Api {
 
     pub(super) async fn db_scrub(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
-        let within = admin.scrub_database(&call.request_id, &namespace).await?;
-        let micros = u64::try_from(within.as_micros()).unwrap_or(u64::MAX);
+        let erasure_delay = admin.scrub_database(&call.request_id, &namespace).await?;
+        let micros = u64::try_from(erasure_delay.as_micros()).unwrap_or(u64::MAX);
         respond::ok(&DatabaseScrubbed {
             erased_by: Timestamp(Timestamp::now().0.saturating_add(micros)),
         })
@@ -190,17 +190,17 @@ impl Api {
 
     pub(super) async fn group_databases(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let group = parse_group(call.capture(0))?;
-        let found = self.platform.admin().databases(group).await?;
-        let databases: Vec<DatabaseInfo> = found
+        let replicas = self.platform.admin().databases(group).await?;
+        let databases: Vec<DatabaseInfo> = replicas
             .into_iter()
-            .map(|one| DatabaseInfo {
-                namespace: one.database.namespace.into(),
-                born: one.database.created_at,
-                node: one.node.to_string(),
-                applied: one.applied,
-                hash: one.hash,
-                bytes: one.bytes,
-                fenced: one.fenced,
+            .map(|replica| DatabaseInfo {
+                namespace: replica.database.namespace.into(),
+                born: replica.database.created_at,
+                node: replica.node.to_string(),
+                applied: replica.applied,
+                hash: replica.hash,
+                bytes: replica.bytes,
+                fenced: replica.fenced,
             })
             .collect();
         respond::ok(&DatabaseList {

@@ -56,10 +56,10 @@ pub(super) fn object_and_items(rows: Rows) -> Result<HttpResponse, ApiError> {
     if columns.iter().any(|column| column == "items") {
         return Ok(respond::json_bytes(StatusCode::OK, row));
     }
-    let open = row.slice(..row.len() - 1);
+    let unclosed_row = row.slice(..row.len() - 1);
     let comma: &[u8] = if columns.is_empty() { b"" } else { b"," };
     let parts = vec![
-        open,
+        unclosed_row,
         Bytes::from_static(comma),
         Bytes::from_static(b"\"items\":["),
         row,
@@ -106,23 +106,23 @@ fn push_rows(body: &mut Vec<u8>, rows: Option<Rows>) {
 }
 
 /// `{"status":"ok","results":[…]}`. An `exec` has the fields of [`executed`], a `query` its rows.
-pub(super) fn committed(done: Vec<OpDone>, results: bool) -> Result<HttpResponse, ApiError> {
-    if !results {
+pub(super) fn committed(op_results: Vec<OpDone>, return_results: bool) -> Result<HttpResponse, ApiError> {
+    if !return_results {
         return respond::ok(&serde_json::json!({"status": "ok"}));
     }
     let mut body = b"{\"status\":\"ok\",\"results\":[".to_vec();
-    for (index, one) in done.into_iter().enumerate() {
+    for (index, op) in op_results.into_iter().enumerate() {
         if index > 0 {
             body.push(b',');
         }
-        match one.kind {
-            OpKind::Query | OpKind::Own => match one.rows {
+        match op.kind {
+            OpKind::Query | OpKind::Own => match op.rows {
                 Some(rows) => body.extend_from_slice(&rows.json),
                 None => body.extend_from_slice(b"[]"),
             },
             OpKind::Exec => {
-                body.extend_from_slice(effect(&one).as_bytes());
-                push_rows(&mut body, one.rows);
+                body.extend_from_slice(effect(&op).as_bytes());
+                push_rows(&mut body, op.rows);
                 body.push(b'}');
             }
         }
@@ -230,9 +230,9 @@ mod tests {
 
     #[test]
     fn truncated_result_is_rejected_with_the_limits() {
-        let mut cut = rows("[]", &[], 0);
-        cut.truncated = true;
-        let error = items(cut, "items").unwrap_err();
+        let mut truncated = rows("[]", &[], 0);
+        truncated.truncated = true;
+        let error = items(truncated, "items").unwrap_err();
         assert_eq!(error.code.status(), 413);
         assert!(error.message.contains("100000 rows"), "{error}");
         assert!(error.message.contains("33554432 bytes"), "{error}");

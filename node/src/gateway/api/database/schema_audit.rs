@@ -16,12 +16,12 @@ const CONDITIONS: [&str; 3] = ["IF", "NOT", "EXISTS"];
 /// Gives the current request an audit record if a statement changes the schema.
 pub(super) fn describe(ops: &[SqlOp]) {
     let mut changes: Vec<_> = ops.iter().filter_map(|op| change(&op.sql)).collect();
-    let all = changes.len();
+    let total_changes = changes.len();
     changes.retain(|(verb, name)| verb != "CREATE TABLE" || *name != MIGRATIONS_TABLE);
-    if all == 0 {
+    if total_changes == 0 {
         return;
     }
-    let action = match changes.len() < all {
+    let action = match changes.len() < total_changes {
         true => MIGRATION,
         false => SCHEMA_CHANGE,
     };
@@ -29,8 +29,8 @@ pub(super) fn describe(ops: &[SqlOp]) {
         action.clone_into(&mut record.action);
         if let Some((_, name)) = changes.first() {
             record.resource = (*name).to_owned();
-            let each = changes.iter().map(|(verb, name)| format!("{verb} {name}"));
-            record.detail("statements", each.collect::<Vec<_>>().join("; "));
+            let descriptions = changes.iter().map(|(verb, name)| format!("{verb} {name}"));
+            record.detail("statements", descriptions.collect::<Vec<_>>().join("; "));
         }
     });
 }
@@ -42,14 +42,14 @@ fn change(sql: &str) -> Option<(String, &str)> {
         "" => sql_statements(sql).next()?.sql,
         _ => sql,
     };
-    let is = |word: &str, any: &[&str]| any.iter().any(|one| one.eq_ignore_ascii_case(word));
+    let is_any_of = |word: &str, keywords: &[&str]| keywords.iter().any(|keyword| keyword.eq_ignore_ascii_case(word));
     let verb = take_word(&mut rest);
-    if !is(verb, &["CREATE", "ALTER", "DROP"]) {
+    if !is_any_of(verb, &["CREATE", "ALTER", "DROP"]) {
         return None;
     }
     let mut next = |skipped: &[&str]| loop {
         let word = take_word(&mut rest);
-        if !is(word, skipped) {
+        if !is_any_of(word, skipped) {
             break word;
         }
     };

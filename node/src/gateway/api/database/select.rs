@@ -124,23 +124,23 @@ impl Select<'_> {
         args: &mut Vec<SqlValue>,
         table: &Table<'_>,
     ) -> Result<(), ApiError> {
-        let mut all = Vec::new();
+        let mut comparisons = Vec::new();
         for (key, value) in &self.criteria {
             let column = table.column(key)?;
             let path = || format!("criteria.{}", abbreviate(key));
             match argument(value, path).map_err(to_api_error)? {
-                SqlValue::Null => all.push(format!("{column} IS NULL")),
+                SqlValue::Null => comparisons.push(format!("{column} IS NULL")),
                 value => {
-                    all.push(format!("{column} = ?"));
+                    comparisons.push(format!("{column} = ?"));
                     args.push(value);
                 }
             }
         }
-        let criteria = all.join(" AND ");
+        let criteria = comparisons.join(" AND ");
         let mut wheres = String::new();
-        for (index, one) in self.options.wheres.iter().flatten().enumerate() {
+        for (index, condition) in self.options.wheres.iter().flatten().enumerate() {
             let path = format!("where[{index}]");
-            let and = match one.conj.trim() {
+            let operator = match condition.conj.trim() {
                 "" => "AND",
                 conj if conj.eq_ignore_ascii_case("AND") => "AND",
                 conj if conj.eq_ignore_ascii_case("OR") => "OR",
@@ -151,11 +151,11 @@ impl Select<'_> {
                 }
             };
             if index > 0 {
-                push(&mut wheres, format_args!(" {and} "));
+                push(&mut wheres, format_args!(" {operator} "));
             }
-            let expr = non_empty(&one.expr, &format!("{path}.expr"))?;
+            let expr = non_empty(&condition.expr, &format!("{path}.expr"))?;
             push(&mut wheres, format_args!("({expr}\n)"));
-            args.extend_from_slice(&one.args);
+            args.extend_from_slice(&condition.args);
         }
         let conditions = match (criteria.is_empty(), wheres.is_empty()) {
             (true, true) => return Ok(()),
@@ -222,15 +222,15 @@ impl<'a> Table<'a> {
         let text = non_empty(text, field)?;
         let words: Vec<&str> = text.split_whitespace().collect();
         let (name, alias) = match (words.as_slice(), alias) {
-            ([name, other], None) if is_bare_identifier(name) && is_bare_identifier(other) => {
-                (*name, Some(*other))
+            ([name, inline_alias], None) if is_bare_identifier(name) && is_bare_identifier(inline_alias) => {
+                (*name, Some(*inline_alias))
             }
-            ([name, word, other], None)
+            ([name, word, inline_alias], None)
                 if is_bare_identifier(name)
                     && word.eq_ignore_ascii_case("AS")
-                    && is_bare_identifier(other) =>
+                    && is_bare_identifier(inline_alias) =>
             {
-                (*name, Some(*other))
+                (*name, Some(*inline_alias))
             }
             _ => (text, alias),
         };
@@ -304,15 +304,15 @@ pub(super) fn non_empty<'a>(text: &'a str, field: &str) -> Result<&'a str, ApiEr
 
 /// Joins SQL fragments with commas; `None` when there are none.
 fn list(items: Option<&[Cow<'_, str>]>, field: &str) -> Result<Option<String>, ApiError> {
-    let mut all = String::new();
+    let mut sql = String::new();
     for (index, item) in items.into_iter().flatten().enumerate() {
         if index > 0 {
-            all.push_str(", ");
+            sql.push_str(", ");
         }
-        all.push_str(non_empty(item, &format!("{field}[{index}]"))?);
-        all.push('\n');
+        sql.push_str(non_empty(item, &format!("{field}[{index}]"))?);
+        sql.push('\n');
     }
-    Ok(Some(all).filter(|all| !all.is_empty()))
+    Ok(Some(sql).filter(|sql| !sql.is_empty()))
 }
 
 #[cfg(test)]

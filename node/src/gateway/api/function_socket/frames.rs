@@ -15,14 +15,14 @@ use serde_json::json;
 use crate::gateway::sockets::{Frame, close_reason};
 
 /// Converts an outgoing message to a frame.
-pub(super) fn to_frame(outgoing: Outgoing, stamped: bool) -> Frame {
+pub(super) fn to_frame(outgoing: Outgoing, is_stamped: bool) -> Frame {
     match outgoing {
         Outgoing::Frame {
             frame,
             binary: true,
         } => Frame::Binary(frame),
         Outgoing::Frame { frame, .. } => Frame::Data(frame),
-        Outgoing::Message(message) => Frame::Data(bridged(&message, stamped)),
+        Outgoing::Message(message) => Frame::Data(bridged(&message, is_stamped)),
         Outgoing::Dropped(count) => {
             let notice = json!({ "_orama": "pubsub.dropped", "count": count });
             Frame::Data(notice.to_string().into())
@@ -31,8 +31,8 @@ pub(super) fn to_frame(outgoing: Outgoing, stamped: bool) -> Frame {
     }
 }
 
-fn bridged(message: &Delivery, stamped: bool) -> Bytes {
-    if !stamped || message.kind != MessageKind::Plain {
+fn bridged(message: &Delivery, is_stamped: bool) -> Bytes {
+    if !is_stamped || message.kind != MessageKind::Plain {
         return message.data.clone();
     }
     let frame = json!({
@@ -120,12 +120,12 @@ mod tests {
 
     #[test]
     fn response_frame_embeds_output_as_json_or_text() {
-        let success = |rest: Value| {
-            let mut all = json!({ "request_id": "r", "status": "success", "duration_ms": 3 });
-            all.as_object_mut()
+        let success = |extra_fields: Value| {
+            let mut frame = json!({ "request_id": "r", "status": "success", "duration_ms": 3 });
+            frame.as_object_mut()
                 .unwrap()
-                .extend(rest.as_object().unwrap().clone());
-            all
+                .extend(extra_fields.as_object().unwrap().clone());
+            frame
         };
         assert_eq!(frame_for(b""), success(json!({})));
         assert_eq!(

@@ -91,7 +91,7 @@ impl Api {
         let function = self.admit(&call, &namespace, &requested).await?;
         let options = function.spec.options.clone();
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
-        let stamped = delivery.as_deref() == Some("stamped");
+        let is_stamped = delivery.as_deref() == Some("stamped");
         let instance = match options.ws_persistent {
             true => Some(self.sockets.instance(&namespace)?),
             false => None,
@@ -121,12 +121,12 @@ impl Api {
             let (queue, frames) = mpsc::channel(options.queue());
             let (platform, namespace) = (session.platform.clone(), session.namespace.clone());
             let requested = session.requested.clone();
-            let handled = actix_web::rt::spawn(async move {
+            let frame_task = actix_web::rt::spawn(async move {
                 let _instance = instance;
                 session.handle_frames(frames, || health.is_draining()).await;
             });
             let outgoing = stream::unfold((), |()| async { Some((client.next().await, ())) });
-            let outgoing = pin!(outgoing.map(|outgoing| to_frame(outgoing, stamped)));
+            let outgoing = pin!(outgoing.map(|outgoing| to_frame(outgoing, is_stamped)));
             let revoked = pin!(async {
                 tokio::select! {
                     reason = credential.until_invalid() => reason,
@@ -155,7 +155,7 @@ impl Api {
             let ended = running.await;
             let cleanup = async {
                 // A join error means that the function's task has already ended.
-                let _ = tokio::join!(Box::pin(client.leave()), handled);
+                let _ = tokio::join!(Box::pin(client.leave()), frame_task);
             };
             ended.close(cleanup).await;
         });
@@ -216,17 +216,17 @@ async fn enqueue(queue: &mpsc::Sender<ClientFrame>, frame: ClientFrame) -> Resul
 
 impl Session {
     /// Passes frames to the function, one after the other, until there are no more.
-    async fn handle_frames(self, frames: mpsc::Receiver<ClientFrame>, stopping: impl Fn() -> bool) {
+    async fn handle_frames(self, frames: mpsc::Receiver<ClientFrame>, is_stopping: impl Fn() -> bool) {
         match self.function.spec.options.ws_persistent {
-            true => Box::pin(self.run_persistent(frames, stopping)).await,
-            false => self.invoke_each(frames, stopping).await,
+            true => Box::pin(self.run_persistent(frames, is_stopping)).await,
+            false => self.invoke_each(frames, is_stopping).await,
         }
     }
 
     async fn next(
         &self,
         frames: &mut mpsc::Receiver<ClientFrame>,
-        stopping: &impl Fn() -> bool,
+        is_stopping: &impl Fn() -> bool,
     ) -> Result<ClientFrame, CloseCause> {
         let idle = self.function.spec.options.ws_idle_timeout_sec;
         let next = match idle {
@@ -238,7 +238,7 @@ impl Session {
                     .map_err(|_| CloseCause::Idle)?
             }
         };
-        next.ok_or_else(|| match stopping() {
+        next.ok_or_else(|| match is_stopping() {
             true => CloseCause::Shutdown,
             false => CloseCause::ClientLeft,
         })
@@ -247,10 +247,10 @@ impl Session {
     async fn invoke_each(
         self,
         mut frames: mpsc::Receiver<ClientFrame>,
-        stopping: impl Fn() -> bool,
+        is_stopping: impl Fn() -> bool,
     ) {
         loop {
-            let frame = match self.next(&mut frames, &stopping).await {
+            let frame = match self.next(&mut frames, &is_stopping).await {
                 Ok(frame) => frame,
                 Err(cause) => return self.close_normally(cause),
             };
@@ -287,7 +287,7 @@ impl Session {
     async fn run_persistent(
         self,
         mut frames: mpsc::Receiver<ClientFrame>,
-        stopping: impl Fn() -> bool,
+        is_stopping: impl Fn() -> bool,
     ) {
         let principal = self.credential.principal();
         let function = Arc::clone(&self.function);
@@ -316,7 +316,7 @@ impl Session {
                     frames.close();
                     continue;
                 }
-                next = self.next(&mut frames, &stopping) => next,
+                next = self.next(&mut frames, &is_stopping) => next,
             };
             let frame = match next {
                 Ok(frame) => frame,
@@ -363,8 +363,8 @@ impl Session {
             let current =
                 meta.resolve(&self.namespace, name, version.filter(|number| *number != 0));
             if current.is_some_and(|current| current.version != self.function.version) {
-                let share = f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);
-                return sleep(REPLACEMENT_SPREAD.mul_f64(share)).await;
+                let fraction = f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);
+                return sleep(REPLACEMENT_SPREAD.mul_f64(fraction)).await;
             }
             if changes.changed().await.is_err() {
                 return std::future::pending().await;
