@@ -26,8 +26,8 @@ pub(crate) fn from_file_name(name: &str) -> &'static str {
 /// Parses a type without parameters, in lower case. A list is rejected, because browsers would use its last entry.
 pub(crate) fn parse(text: &str) -> Option<String> {
     let is_name = |name: &str| {
-        let is_letter = |b: u8| b.is_ascii_alphanumeric() || b"+-._".contains(&b);
-        !name.is_empty() && name.bytes().all(is_letter)
+        let is_name_byte = |b: u8| b.is_ascii_alphanumeric() || b"+-._".contains(&b);
+        !name.is_empty() && name.bytes().all(is_name_byte)
     };
     let (kind, subtype) = text.split_once('/')?;
     let valid = text.len() <= TYPE_MAX_BYTES && is_name(kind) && is_name(subtype);

@@ -41,9 +41,9 @@ fn client(guest: &Guest) -> Option<Arc<HttpExchange>> {
 fn finish(caller: &mut Caller<'_, Guest>, is_complete: u32) {
     let guest = caller.data_mut();
     let (client, is_complete) = (client(guest), is_complete != 0);
-    let applies = guest.is_workers() && !guest.has_responded;
+    let can_finish = guest.is_workers() && !guest.has_responded;
     // Reactors cannot finish early, because their result is only known when they return.
-    let (true, Stdout::Result(output)) = (applies, &mut guest.stdout) else {
+    let (true, Stdout::Result(output)) = (can_finish, &mut guest.stdout) else {
         return;
     };
     guest.has_responded = is_complete;

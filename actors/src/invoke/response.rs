@@ -104,8 +104,8 @@ fn read_response(
             body.len
         ));
     }
-    let kept = caller.data().account.keep(body.len as usize);
-    kept.map_err(|stop| stop.to_string())?;
+    let reserved = caller.data().account.keep(body.len as usize);
+    reserved.map_err(|stop| stop.to_string())?;
     let body = split(caller).0.get(body).map(<[u8]>::to_vec);
     Ok(GuestResponse {
         head: HttpHead {
@@ -120,25 +120,25 @@ fn read_response(
 /// Appends to the body of the response. Returns 1, or logs the error and returns 0.
 async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     let http = caller.data().http_request.clone();
-    let added = match (
+    let appended = match (
         http.filter(|http| http.streams()),
         caller.data_mut().http.take(),
     ) {
         (_, None) => Err("call set_http_response first, to set the status and headers".to_owned()),
         (http, Some(mut response)) => {
-            let added = match http {
+            let appended = match http {
                 _ if caller.data().has_responded => Err("the response is finished".to_owned()),
                 Some(http) => send(&mut caller, &http, &mut response, data).await,
                 None => keep(&mut caller, &mut response, data),
             };
             caller.data_mut().http = Some(response);
-            added
+            appended
         }
     };
-    if let Err(problem) = &added {
+    if let Err(problem) = &appended {
         warn(&mut caller, &format!("stream_http_response: {problem}"));
     }
-    Ok(u32::from(added.is_ok()))
+    Ok(u32::from(appended.is_ok()))
 }
 
 /// Sends the unsent head and body, and then `data`. The guest blocks while the client does not read.
@@ -152,23 +152,23 @@ async fn send(
         return Err("a response with this status cannot have a body".into());
     }
     split(caller).0.get(data).map_err(|_| NOT_IN_MEMORY)?;
-    let set = std::mem::take(&mut response.body);
-    response.sent += set.len() as u64 + u64::from(data.len);
+    let buffered = std::mem::take(&mut response.body);
+    response.sent += buffered.len() as u64 + u64::from(data.len);
     let head = (!http.has_begun()).then(|| ResponsePart::Head(response.head.clone()));
-    let set = set.chunks(CHUNK_BYTES as usize);
-    let mut first = head
+    let buffered = buffered.chunks(CHUNK_BYTES as usize);
+    let mut unsent_parts = head
         .into_iter()
-        .chain(set.map(|chunk| ResponsePart::Body(Bytes::copy_from_slice(chunk))));
+        .chain(buffered.map(|chunk| ResponsePart::Body(Bytes::copy_from_slice(chunk))));
     let mut offsets = (0..data.len).step_by(CHUNK_BYTES as usize);
     loop {
-        let part = match first.next() {
+        let part = match unsent_parts.next() {
             Some(part) => part,
             None => {
-                let Some(at) = offsets.next() else {
+                let Some(offset) = offsets.next() else {
                     return Ok(());
                 };
                 let (memory, _) = split(caller);
-                let chunk = memory.read(data.ptr + at, CHUNK_BYTES.min(data.len - at));
+                let chunk = memory.read(data.ptr + offset, CHUNK_BYTES.min(data.len - offset));
                 ResponsePart::Body(Bytes::copy_from_slice(chunk.map_err(|_| NOT_IN_MEMORY)?))
             }
         };
@@ -197,13 +197,13 @@ fn keep(
     if !warned && !guest.function.spec.options.stream {
         guest.log.warn("without `stream: true` in function.yaml the response is buffered until the function returns");
     }
-    let all = response.body.len() + data.len as usize;
-    if all > OUTPUT_MAX_BYTES {
+    let total_bytes = response.body.len() + data.len as usize;
+    if total_bytes > OUTPUT_MAX_BYTES {
         return Err(format!(
-            "the body would have {all} bytes, the limit is {OUTPUT_MAX_BYTES}"
+            "the body would have {total_bytes} bytes, the limit is {OUTPUT_MAX_BYTES}"
         ));
     }
-    guest.account.keep(all).map_err(|stop| stop.to_string())?;
+    guest.account.keep(total_bytes).map_err(|stop| stop.to_string())?;
     let data = memory.get(data).map_err(|_| NOT_IN_MEMORY)?;
     response.body.extend_from_slice(data);
     Ok(())

@@ -110,15 +110,15 @@ impl Visibility {
         if members.is_empty() {
             return;
         }
-        let since = Instant::now();
+        let started = Instant::now();
         let index = self.cluster.meta().applied_index();
         let request = &VisibleRequest { index };
         let call = |node| async move {
-            let response = VISIBLE.call(mesh, node, request, since + VISIBLE_TIMEOUT);
+            let response = VISIBLE.call(mesh, node, request, started + VISIBLE_TIMEOUT);
             member_state(response.await, index)
         };
         let late = self.late.settle(members, call).await;
-        let elapsed = since.elapsed().as_secs_f64();
+        let elapsed = started.elapsed().as_secs_f64();
         self.metrics.seconds.observe(elapsed);
         if late > 0 {
             self.metrics.late.inc_by(late as u64);
@@ -174,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn stalled_member_delays_only_the_first_change() {
-        let visible = LateMembers::default();
+        let late_members = LateMembers::default();
         let members = || vec![NodeId(1), NodeId(2)];
         let calls = AtomicUsize::new(0);
         let call = |node: NodeId| {
@@ -186,16 +186,16 @@ mod tests {
                 MemberState::Responded
             }
         };
-        let since = Instant::now();
-        assert_eq!(visible.settle(members(), call).await, 1);
-        assert!(since.elapsed() >= VISIBLE_TIMEOUT);
-        let since = Instant::now();
+        let started = Instant::now();
+        assert_eq!(late_members.settle(members(), call).await, 1);
+        assert!(started.elapsed() >= VISIBLE_TIMEOUT);
+        let started = Instant::now();
         for _ in 0..10 {
-            assert_eq!(visible.settle(members(), call).await, 0);
+            assert_eq!(late_members.settle(members(), call).await, 0);
         }
-        assert!(since.elapsed() < VISIBLE_TIMEOUT);
+        assert!(started.elapsed() < VISIBLE_TIMEOUT);
         assert_eq!(calls.load(Ordering::Relaxed), 12);
-        assert_eq!(visible.settle(Vec::new(), call).await, 0);
+        assert_eq!(late_members.settle(Vec::new(), call).await, 0);
     }
 
     #[test]

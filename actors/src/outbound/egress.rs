@@ -114,14 +114,14 @@ impl FromStr for AllowRule {
         if let Ok(address) = text.parse::<IpAddr>() {
             return Ok(Self::Network(address.into()));
         }
-        let name = plain_name(text);
-        let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
+        let name = normalize_name(text);
+        let is_name_byte = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
         // Names do not end with a number, so `10.0.0` and `10.0.0.256` are mistakes.
-        let number = name
+        let ends_with_number = name
             .rsplit('.')
             .next()
             .is_none_or(|last| last.bytes().all(|b| b.is_ascii_digit()));
-        if name.len() > 253 || number || !name.bytes().all(plain) {
+        if name.len() > 253 || ends_with_number || !name.bytes().all(is_name_byte) {
             return Err(
                 "is neither a network such as 10.1.0.0/16, nor an address, nor the name of a host",
             );
@@ -131,7 +131,7 @@ impl FromStr for AllowRule {
 }
 
 /// Normalises a name for comparison: neither case nor a dot at the end matters.
-fn plain_name(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
@@ -150,13 +150,13 @@ pub struct BlockedAddress {
 /// The rules of a node.
 #[derive(Debug, Default)]
 pub struct Egress {
-    open: Vec<AllowRule>,
+    allowlist: Vec<AllowRule>,
 }
 
 impl Egress {
     /// Allows these destinations in addition to the public Internet.
-    pub fn new(open: Vec<AllowRule>) -> Self {
-        Self { open }
+    pub fn new(allowlist: Vec<AllowRule>) -> Self {
+        Self { allowlist }
     }
 
     /// Checks a URL whose host is an IP literal, which bypasses the resolver's check. [`Url`] has already normalised
@@ -177,34 +177,34 @@ impl Egress {
     pub(super) fn allowed_addresses(
         &self,
         name: &str,
-        found: Vec<IpAddr>,
+        resolved: Vec<IpAddr>,
     ) -> Result<Vec<IpAddr>, BlockedAddress> {
-        let plain = plain_name(name);
-        let by_name = |open: &AllowRule| matches!(open, AllowRule::Host(host) if *host == plain);
-        if self.open.iter().any(by_name) {
-            return Ok(found);
+        let normalized = normalize_name(name);
+        let matches_name = |rule: &AllowRule| matches!(rule, AllowRule::Host(host) if *host == normalized);
+        if self.allowlist.iter().any(matches_name) {
+            return Ok(resolved);
         }
-        if let Some(reason) = well_known(&plain).and_then(|address| self.reason(address)) {
+        if let Some(reason) = well_known(&normalized).and_then(|address| self.reason(address)) {
             return Err(blocked_address(name, reason));
         }
         let mut reason = None;
-        let mut open = found;
-        open.retain(|address| {
+        let mut allowed = resolved;
+        allowed.retain(|address| {
             let blocked = self.reason(*address);
             reason = reason.or(blocked);
             blocked.is_none()
         });
         match reason {
-            Some(reason) if open.is_empty() => Err(blocked_address(name, reason)),
-            _ => Ok(open),
+            Some(reason) if allowed.is_empty() => Err(blocked_address(name, reason)),
+            _ => Ok(allowed),
         }
     }
 
     /// Why the client may not connect to an address.
     fn reason(&self, address: IpAddr) -> Option<&'static str> {
         let address = without_nat64(address);
-        let opens = |open: &AllowRule| matches!(open, AllowRule::Network(network) if network.contains(&address));
-        blocked(address).filter(|_| !self.open.iter().any(opens))
+        let allows = |rule: &AllowRule| matches!(rule, AllowRule::Network(network) if network.contains(&address));
+        blocked(address).filter(|_| !self.allowlist.iter().any(allows))
     }
 }
 
@@ -219,20 +219,20 @@ fn blocked_address(host: &str, reason: &'static str) -> BlockedAddress {
 mod tests {
     use super::*;
 
-    /// Checks the host of a URL, for which a resolver returns the addresses `found`.
-    fn check_host(egress: &Egress, host: &str, found: &[&str]) -> Result<(), &'static str> {
+    /// Checks the host of a URL, for which a resolver returns the addresses `resolved`.
+    fn check_host(egress: &Egress, host: &str, resolved: &[&str]) -> Result<(), &'static str> {
         let url = Url::parse(&format!("http://{host}:8080/path")).unwrap();
         egress.check_url(&url).map_err(|blocked| blocked.reason)?;
         let host = url.host_str().unwrap();
         if host.starts_with('[') || host.parse::<IpAddr>().is_ok() {
             return Ok(());
         }
-        let found = found
+        let resolved = resolved
             .iter()
             .map(|address| address.parse().unwrap())
             .collect();
         egress
-            .allowed_addresses(host, found)
+            .allowed_addresses(host, resolved)
             .map(drop)
             .map_err(|blocked| blocked.reason)
     }
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn only_public_addresses_are_allowed_by_default() {
         let egress = Egress::default();
-        for (host, what) in [
+        for (host, expected) in [
             ("127.0.0.1", "loopback"),
             ("127.255.255.254", "loopback"),
             ("2130706433", "loopback"),
@@ -301,7 +301,7 @@ mod tests {
             ("[fec0::1]", "not a public"),
         ] {
             let reason = check_host(&egress, host, &["8.8.8.8"]).expect_err(host);
-            assert!(reason.contains(what), "{host}: {reason}");
+            assert!(reason.contains(expected), "{host}: {reason}");
         }
         for host in [
             "8.8.8.8",
@@ -319,13 +319,13 @@ mod tests {
     #[test]
     fn host_names_are_checked_by_their_resolved_addresses() {
         let egress = Egress::default();
-        for (found, reason) in [
+        for (resolved, reason) in [
             (&["10.1.2.3"][..], "private"),
             (&["::1", "127.0.0.1"], "loopback"),
             (&["::ffff:10.0.0.1"], "not a public"),
         ] {
             assert!(
-                check_host(&egress, "evil.example", found)
+                check_host(&egress, "evil.example", resolved)
                     .unwrap_err()
                     .contains(reason)
             );
@@ -345,14 +345,14 @@ mod tests {
 
     #[test]
     fn allowlist_admits_networks_and_host_names() {
-        let open = [
+        let allowlist = [
             "10.1.0.0/16",
             "192.168.1.7",
             "Intranet.example.",
             "fd00::/8",
         ];
-        let egress = Egress::new(open.map(|text| text.parse().unwrap()).into());
-        for (host, found, open) in [
+        let egress = Egress::new(allowlist.map(|text| text.parse().unwrap()).into());
+        for (host, resolved, is_allowed) in [
             ("10.1.2.3", "", true),
             ("10.2.2.3", "", false),
             ("192.168.1.7", "", true),
@@ -365,12 +365,12 @@ mod tests {
             ("other.example", "10.1.9.9", true),
             ("localhost", "10.1.9.9", false),
         ] {
-            let found = if found.is_empty() {
+            let resolved = if resolved.is_empty() {
                 &[][..]
             } else {
-                &[found][..]
+                &[resolved][..]
             };
-            assert_eq!(check_host(&egress, host, found).is_ok(), open, "{host}");
+            assert_eq!(check_host(&egress, host, resolved).is_ok(), is_allowed, "{host}");
         }
         let development = Egress::new(AllowRule::loopback().into());
         for host in ["localhost", "127.0.0.1", "[::1]", "app.localhost"] {

@@ -79,13 +79,13 @@ async fn fetch(
     };
     let span = trace(caller.data(), &mut request);
     let function = caller.data().function.clone();
-    let sent = async {
+    let exchange = async {
         let result = outbound.send(&function.namespace, request).await;
         let status = result.as_ref().map(|response| response.status);
         span.end_fetch(status.map_err(|failure| failure.problem.error_type()));
         result
     };
-    match slices::wait(&mut caller, sent).await {
+    match slices::wait(&mut caller, exchange).await {
         Ok(response) => {
             let status = response.status;
             let envelope = response_json(&response);
@@ -158,11 +158,11 @@ fn request(
     let method = text(caller, "the method", method, TEXT_MAX_BYTES)?;
     let url = text(caller, "the URL", url, TEXT_MAX_BYTES)?;
     if body.len as usize > FETCH_BODY_MAX_BYTES {
-        let limit = format!(
+        let problem = format!(
             "the body has {} bytes, the limit is {FETCH_BODY_MAX_BYTES}",
             body.len
         );
-        return Err(limit);
+        return Err(problem);
     }
     let (memory, _) = split(caller);
     let body = memory.get(body);
@@ -177,9 +177,9 @@ fn request(
 }
 
 /// The values of each header, by its canonical name.
-pub(super) fn lists(all: &HeaderMap) -> BTreeMap<String, Vec<Cow<'_, str>>> {
+pub(super) fn lists(header_map: &HeaderMap) -> BTreeMap<String, Vec<Cow<'_, str>>> {
     let mut headers: BTreeMap<String, Vec<Cow<'_, str>>> = BTreeMap::new();
-    for (name, value) in all {
+    for (name, value) in header_map {
         let value = String::from_utf8_lossy(value.as_bytes());
         headers
             .entry(canonical(name.as_str()))
@@ -191,21 +191,21 @@ pub(super) fn lists(all: &HeaderMap) -> BTreeMap<String, Vec<Cow<'_, str>>> {
 
 fn response_json(response: &Response) -> Vec<u8> {
     let body = String::from_utf8_lossy(&response.body);
-    let replaced = matches!(body, Cow::Owned(_));
+    let is_lossy = matches!(body, Cow::Owned(_));
     json(&FetchResponse {
         status: response.status,
         headers: lists(&response.headers),
         body,
-        body_base64: replaced.then(|| STANDARD.encode(&response.body)),
+        body_base64: is_lossy.then(|| STANDARD.encode(&response.body)),
     })
 }
 
 /// For example `Content-Type` for `content-type`.
 fn canonical(name: &str) -> String {
-    let mut begins = true;
+    let mut starts_word = true;
     let letter = |c: char| {
-        let letter = if begins { c.to_ascii_uppercase() } else { c };
-        begins = c == '-';
+        let letter = if starts_word { c.to_ascii_uppercase() } else { c };
+        starts_word = c == '-';
         letter
     };
     name.chars().map(letter).collect()

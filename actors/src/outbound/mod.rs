@@ -149,9 +149,9 @@ impl Outbound {
     /// # Errors
     /// No complete response arrived. An HTTP error status is not an error.
     pub async fn send(&self, namespace: &Namespace, request: Request) -> Result<Response, Failure> {
-        let until = Instant::now() + self.timeout;
+        let deadline = Instant::now() + self.timeout;
         let mut running = self.metrics.begin();
-        let result = self.exchange(namespace, request, until).await;
+        let result = self.exchange(namespace, request, deadline).await;
         running.record(&result);
         result
     }
@@ -176,14 +176,14 @@ impl Outbound {
         Ok(())
     }
 
-    /// Checks and sends a request, and waits for the head of its response. `until` limits the wait for a slot, and
+    /// Checks and sends a request, and waits for the head of its response. `deadline` limits the wait for a slot, and
     /// in [`Mode::Buffered`] also the wait for the response.
     async fn begin(
         &self,
         namespace: &Namespace,
         request: Request,
         mode: Mode,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<OpenResponse<'_>, Failure> {
         let (method, url) = (method(&request.method)?, url(&request.url)?);
         let mut headers = headers::parse(&request.headers)?;
@@ -208,18 +208,18 @@ impl Outbound {
         }
         self.egress.check_url(&url)?;
         let host = url.host_str().unwrap_or_default().to_owned();
-        match timeout_at(until, members::is_mesh(&self.members, self.lookup, &url)).await {
+        match timeout_at(deadline, members::is_mesh(&self.members, self.lookup, &url)).await {
             Ok(false) => {}
             Ok(true) => return Err(Failure::new(0, Problem::Mesh(host))),
             Err(_) => return Err(Failure::new(0, Problem::Timeout)),
         }
 
-        let turn = self.namespaces.for_key(namespace);
+        let namespace_slots = self.namespaces.for_key(namespace);
         let slots = async {
-            let own = turn.acquire_owned().await.ok();
-            (own, self.node_slots.acquire().await.ok())
+            let namespace_slot = namespace_slots.acquire_owned().await.ok();
+            (namespace_slot, self.node_slots.acquire().await.ok())
         };
-        let _slots = timeout_at(until, slots)
+        let _slots = timeout_at(deadline, slots)
             .await
             .map_err(|_| Failure::new(0, Problem::Busy))?;
 
@@ -229,12 +229,12 @@ impl Outbound {
         };
         let client = client.get_or_try_init(|| self.make_client(mode)).await?;
         let is_idempotent = [Method::GET, Method::HEAD].contains(&method);
-        let mut sent = client.request(method, url).headers(headers);
+        let mut builder = client.request(method, url).headers(headers);
         if !request.body.is_empty() {
-            sent = sent.body(request.body);
+            builder = builder.body(request.body);
         }
         // Retry idempotent requests once, because a server may close a keep-alive connection just as it is reused.
-        let retry = sent.try_clone().filter(|_| is_idempotent);
+        let retry = builder.try_clone().filter(|_| is_idempotent);
         let redirects = Redirects {
             are_followed: match mode {
                 Mode::Buffered => true,
@@ -244,7 +244,7 @@ impl Outbound {
             happened: Cell::new(false),
         };
         let response = REDIRECTS.scope(redirects, async {
-            let response = match (sent.send().await, retry) {
+            let response = match (builder.send().await, retry) {
                 (Err(error), Some(retry)) if failure::is_connection_lost(&error) => {
                     retry.send().await
                 }
@@ -256,7 +256,7 @@ impl Outbound {
             )
         });
         let (response, redirected) = match mode {
-            Mode::Buffered => timeout_at(until, response)
+            Mode::Buffered => timeout_at(deadline, response)
                 .await
                 .map_err(|_| Failure::new(0, Problem::Timeout))?,
             _ => response.await,
@@ -273,16 +273,16 @@ impl Outbound {
         &self,
         namespace: &Namespace,
         request: Request,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<Response, Failure> {
-        let mut begun = self
-            .begin(namespace, request, Mode::Buffered, until)
+        let mut open_response = self
+            .begin(namespace, request, Mode::Buffered, deadline)
             .await?;
-        let OpenResponse { response, host, .. } = &mut begun;
+        let OpenResponse { response, host, .. } = &mut open_response;
         let status = response.status().as_u16();
         let mut body = Vec::new();
         loop {
-            match timeout_at(until, response.chunk()).await {
+            match timeout_at(deadline, response.chunk()).await {
                 Ok(Ok(Some(chunk))) if body.len() + chunk.len() > FETCH_BODY_MAX_BYTES => {
                     return Err(Failure::new(status, Problem::TooLarge));
                 }
@@ -302,9 +302,9 @@ impl Outbound {
     async fn make_client(&self, mode: Mode) -> Result<Client, Failure> {
         let (egress, lookup) = (Arc::clone(&self.egress), self.lookup);
         let members = Arc::clone(&self.members);
-        let made =
+        let built =
             tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode)).await;
-        match made {
+        match built {
             Ok(Ok(client)) => Ok(client),
             Ok(Err(error)) => {
                 tracing::error!(%error, "the outbound HTTP client cannot be created");

@@ -15,8 +15,8 @@ pub(super) type Lookup = fn(String) -> BoxFuture<'static, io::Result<Vec<IpAddr>
 /// The resolver of the operating system.
 pub(super) fn system(name: String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> {
     Box::pin(async move {
-        let found = tokio::net::lookup_host((name, 0)).await?;
-        Ok(found.map(|address| address.ip()).collect())
+        let resolved = tokio::net::lookup_host((name, 0)).await?;
+        Ok(resolved.map(|address| address.ip()).collect())
     })
 }
 
@@ -31,10 +31,10 @@ impl Resolve for Resolver {
         let (egress, lookup) = (Arc::clone(&self.egress), self.lookup);
         Box::pin(async move {
             let name = name.as_str().to_owned();
-            let found = lookup(name.clone()).await?;
-            let open = egress.allowed_addresses(&name, found)?;
+            let resolved = lookup(name.clone()).await?;
+            let allowed = egress.allowed_addresses(&name, resolved)?;
             // The client sets the port.
-            let addresses: Addrs = Box::new(open.into_iter().map(|ip| SocketAddr::new(ip, 0)));
+            let addresses: Addrs = Box::new(allowed.into_iter().map(|ip| SocketAddr::new(ip, 0)));
             Ok(addresses)
         })
     }

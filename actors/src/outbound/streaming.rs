@@ -91,8 +91,8 @@ impl Pending {
         let size = head.len() + body.len as usize;
         // Report only the column, because the parser's message may quote a credential.
         let head: RequestHead = serde_json::from_str(&head).map_err(|error| {
-            let at = error.column();
-            format!("the request must be JSON such as {{\"url\":\"…\",\"headers\":[[\"a\",\"b\"]]}}: see column {at}")
+            let column = error.column();
+            format!("the request must be JSON such as {{\"url\":\"…\",\"headers\":[[\"a\",\"b\"]]}}: see column {column}")
         })?;
         let size = size + head.headers.capacity() * size_of::<(String, String)>();
         let _memory = operations::hold(caller.data_mut(), size)?;
@@ -121,15 +121,15 @@ impl Pending {
     ) -> Result<(OpenResponse<'a>, Running<'a>), Failure> {
         let _slot = frames.slot().await;
         let mut running = outbound.metrics.begin();
-        let until = Instant::now() + outbound.timeout;
-        let begun = outbound
-            .begin(&self.namespace, self.request, mode, until)
+        let deadline = Instant::now() + outbound.timeout;
+        let open_response = outbound
+            .begin(&self.namespace, self.request, mode, deadline)
             .await;
-        running.record(&begun);
-        let status = begun.as_ref().map(|begun| begun.response.status().as_u16());
+        running.record(&open_response);
+        let status = open_response.as_ref().map(|open_response| open_response.response.status().as_u16());
         self.span
             .end_fetch(status.map_err(|failure| failure.problem.error_type()));
-        Ok((begun?, running))
+        Ok((open_response?, running))
     }
 }
 
@@ -149,25 +149,25 @@ pub(super) async fn fetch_start(
 
 async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Result<(), Failed> {
     let redirect = pending.redirect;
-    let only_head = pending.request.method.eq_ignore_ascii_case("HEAD");
+    let is_head_request = pending.request.method.eq_ignore_ascii_case("HEAD");
     let mode = Mode::Stream {
         follows_redirects: redirect == Redirect::Follow,
     };
-    let (mut begun, mut running) = pending.send(&outbound, &frames, mode).await?;
-    let status = begun.response.status().as_u16();
+    let (mut open_response, mut running) = pending.send(&outbound, &frames, mode).await?;
+    let status = open_response.response.status().as_u16();
     if redirect == Redirect::Error && matches!(status, 301..=303 | 307 | 308) {
         return Err(Failed(format!(
             "the response is a redirect ({status}), and `redirect` is \"error\""
         )));
     }
-    frames.send(HEAD, head(&begun)).await?;
+    frames.send(HEAD, head(&open_response)).await?;
     // Do not read a body: these responses have none, even if they carry `Content-Encoding`.
-    if only_head || matches!(status, 204 | 304) {
+    if is_head_request || matches!(status, 204 | 304) {
         return Ok(());
     }
     loop {
-        let chunk = begun.response.chunk().await;
-        let chunk = chunk.map_err(|error| Failure::from_reqwest(status, &begun.host, &error));
+        let chunk = open_response.response.chunk().await;
+        let chunk = chunk.map_err(|error| Failure::from_reqwest(status, &open_response.host, &error));
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}
@@ -177,13 +177,13 @@ async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Res
     }
 }
 
-pub(super) fn head(begun: &OpenResponse<'_>) -> Vec<u8> {
-    let status = begun.response.status();
+pub(super) fn head(open_response: &OpenResponse<'_>) -> Vec<u8> {
+    let status = open_response.response.status();
     json(&ResponseHead {
         status: status.as_u16(),
         status_text: status.canonical_reason().unwrap_or_default(),
-        url: begun.response.url().as_str(),
-        redirected: begun.redirected,
-        headers: lists(begun.response.headers()),
+        url: open_response.response.url().as_str(),
+        redirected: open_response.redirected,
+        headers: lists(open_response.response.headers()),
     })
 }

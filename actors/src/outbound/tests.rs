@@ -127,11 +127,11 @@ async fn read(socket: &mut TcpStream) -> std::io::Result<Option<String>> {
 
 /// A client that may reach the servers of tests.
 pub(crate) fn client() -> Outbound {
-    client_beside(&[])
+    client_with_mesh(&[])
 }
 
 /// Like [`client`], in a cluster with these mesh addresses.
-fn client_beside(mesh: &[String]) -> Outbound {
+fn client_with_mesh(mesh: &[String]) -> Outbound {
     let mut topology = Topology::default();
     let member = Member {
         id: NodeId(1),
@@ -145,11 +145,11 @@ fn client_beside(mesh: &[String]) -> Outbound {
     let topology = Arc::new(topology);
     let egress = Egress::new(vec!["127.0.0.1".parse().unwrap()]);
     let members: Members = Arc::new(move || Arc::clone(&topology));
-    Outbound::resolving(egress, members, names, &Registry::new()).unwrap()
+    Outbound::resolving(egress, members, fake_lookup, &Registry::new()).unwrap()
 }
 
 /// A resolver that knows only a few names.
-fn names(
+fn fake_lookup(
     name: String,
 ) -> futures::future::BoxFuture<'static, std::io::Result<Vec<std::net::IpAddr>>> {
     Box::pin(async move {
@@ -291,16 +291,16 @@ async fn blocked_addresses_are_not_dialled() {
     ];
     let redirects = locations.clone();
     let upstream = Upstream::start(move |request| {
-        let at = request.split(['/', ' ']).nth(2).unwrap();
-        match at.parse::<usize>() {
-            Ok(at) => respond(302, &format!("location: {}\r\n", redirects[at]), b""),
+        let index = request.split(['/', ' ']).nth(2).unwrap();
+        match index.parse::<usize>() {
+            Ok(index) => respond(302, &format!("location: {}\r\n", redirects[index]), b""),
             Err(_) => respond(200, "", b"open"),
         }
     })
     .await;
     let client = client();
     let mut urls = locations.to_vec();
-    urls.extend((0..3).map(|at| upstream.url(&format!("/{at}"))));
+    urls.extend((0..3).map(|index| upstream.url(&format!("/{index}"))));
     for url in urls {
         let failure = problem(&client, url).await;
         assert!(
@@ -330,7 +330,7 @@ async fn mesh_port_is_blocked_on_allowed_addresses() {
     })
     .await;
     for machine in ["/ip4/127.0.0.1", "/dns/open.test"] {
-        let client = client_beside(&[format!("{machine}/tcp/{port}")]);
+        let client = client_with_mesh(&[format!("{machine}/tcp/{port}")]);
         for url in &urls {
             let failure = problem(&client, url.clone()).await;
             assert!(matches!(failure.problem, Problem::Mesh(_)), "{failure:?}");
@@ -340,13 +340,13 @@ async fn mesh_port_is_blocked_on_allowed_addresses() {
             b"site"
         );
     }
-    let client = client_beside(&[format!("/ip4/127.0.0.1/tcp/{port}")]);
+    let client = client_with_mesh(&[format!("/ip4/127.0.0.1/tcp/{port}")]);
     let failure = problem(&client, site.url("/inside")).await;
     assert!(matches!(failure.problem, Problem::Mesh(_)), "{failure:?}");
     assert_eq!(*mesh.connections.lock(), 0);
 }
 
-fn packed(bytes: usize) -> Vec<u8> {
+fn gzipped(bytes: usize) -> Vec<u8> {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::copy(&mut std::io::repeat(b'a').take(bytes as u64), &mut gzip).unwrap();
     gzip.finish().unwrap()
@@ -355,22 +355,22 @@ fn packed(bytes: usize) -> Vec<u8> {
 #[tokio::test]
 async fn responses_are_decompressed_up_to_a_limit() {
     let upstream = Upstream::start(|request| match request.split(' ').nth(1) {
-        Some("/small") => respond(200, "content-encoding: gzip\r\n", &packed(100_000)),
+        Some("/small") => respond(200, "content-encoding: gzip\r\n", &gzipped(100_000)),
         Some("/largest") => respond(
             200,
             "content-encoding: gzip\r\n",
-            &packed(FETCH_BODY_MAX_BYTES),
+            &gzipped(FETCH_BODY_MAX_BYTES),
         ),
         Some("/bomb") => respond(
             203,
             "content-encoding: gzip\r\n",
-            &packed(4 * FETCH_BODY_MAX_BYTES),
+            &gzipped(4 * FETCH_BODY_MAX_BYTES),
         ),
         Some("/brotli") if request.contains("accept-encoding: gzip\r\n") => {
             respond(200, "content-encoding: br\r\n", b"\x0b\x02\x80hello\x03")
         }
         Some("/broken") => respond(203, "content-encoding: gzip\r\n", b"no gzip"),
-        Some("/cut") => respond(203, "content-encoding: gzip\r\n", &packed(100_000)[..60]),
+        Some("/cut") => respond(203, "content-encoding: gzip\r\n", &gzipped(100_000)[..60]),
         _ => Reply::Endless(b"HTTP/1.1 203 X\r\n\r\n".to_vec()),
     })
     .await;
@@ -449,8 +449,8 @@ async fn namespace_at_its_limit_does_not_block_others() {
     let mut client = client();
     client.namespaces = KeyedSemaphore::new(1);
     let client = Arc::new(client);
-    let (held, url) = (client.clone(), upstream.url("/silent"));
-    let first = tokio::spawn(async move { send(&held, get(url)).await.map(drop) });
+    let (first_client, url) = (client.clone(), upstream.url("/silent"));
+    let first = tokio::spawn(async move { send(&first_client, get(url)).await.map(drop) });
     while upstream.requests().is_empty() {
         tokio::task::yield_now().await;
     }

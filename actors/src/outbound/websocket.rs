@@ -74,11 +74,11 @@ pub(super) fn websocket_send(
 ) -> u32 {
     let mut queue = || {
         let data = bytes(caller, data, MESSAGE_MAX_BYTES)?;
-        let held = operations::hold(caller.data_mut(), data.len() + MESSAGE_OVERHEAD)?;
+        let reservation = operations::hold(caller.data_mut(), data.len() + MESSAGE_OVERHEAD)?;
         let message = message(kind, data).ok_or("the message is not valid".to_owned())?;
         let Senders(senders) = caller.data_mut().host_state.get_or_default();
         if let Some(sender) = senders.get(&descriptor) {
-            let _ = sender.send((message, held));
+            let _ = sender.send((message, reservation));
         }
         Ok::<_, Failed>(())
     };
@@ -113,10 +113,10 @@ async fn run(
         (SEC_WEBSOCKET_KEY.to_string(), key.clone()),
         (SEC_WEBSOCKET_VERSION.to_string(), "13".to_owned()),
     ]);
-    // `begun` keeps the concurrency slots until the connection ends.
-    let (begun, _running) = pending.send(&outbound, &frames, Mode::WebSocket).await?;
-    let (status, host) = (begun.response.status(), &begun.host);
-    let accept = begun.response.headers().get(SEC_WEBSOCKET_ACCEPT);
+    // `open_response` keeps the concurrency slots until the connection ends.
+    let (open_response, _running) = pending.send(&outbound, &frames, Mode::WebSocket).await?;
+    let (status, host) = (open_response.response.status(), &open_response.host);
+    let accept = open_response.response.headers().get(SEC_WEBSOCKET_ACCEPT);
     let is_accepted = accept.is_some_and(|accept| *accept == derive_accept_key(key.as_bytes()));
     if status != StatusCode::SWITCHING_PROTOCOLS || !is_accepted {
         return Err(Failed(format!(
@@ -124,8 +124,8 @@ async fn run(
         )));
     }
     let _incoming_message = frames.hold(MESSAGE_MAX_BYTES)?;
-    frames.send(HEAD, head(&begun)).await?;
-    let connection = begun.response.upgrade().await;
+    frames.send(HEAD, head(&open_response)).await?;
+    let connection = open_response.response.upgrade().await;
     let connection = connection.map_err(|_| format!("the connection to {host} was lost"))?;
     let config = WebSocketConfig::default()
         .read_buffer_size(16 * KIB)
@@ -167,7 +167,7 @@ async fn send(
     sink: &mut (impl Sink<Message> + Unpin),
     mut outgoing: mpsc::UnboundedReceiver<Outgoing>,
 ) -> Failed {
-    while let Some((message, _held)) = outgoing.recv().await {
+    while let Some((message, _reservation)) = outgoing.recv().await {
         let is_last = message.is_close();
         // Leave it to `receive` to report a broken connection, after it has delivered the pending messages.
         if sink.send(message).await.is_err() || is_last {

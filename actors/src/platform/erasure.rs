@@ -57,11 +57,11 @@ impl Eraser {
             let _ = self.flush_journal().await;
             sleep(deadline / 3).await;
             let done = self.pass().await;
-            let next = (cluster.deletions() != deletions).then_some(began);
+            let pending_since = (cluster.deletions() != deletions).then_some(began);
             for ((store, since), is_done) in STORES.iter().zip(&mut pending).zip(done) {
                 if is_done {
-                    *since = next;
-                    cluster.erasure().set_pending(store, next);
+                    *since = pending_since;
+                    cluster.erasure().set_pending(store, pending_since);
                 }
             }
             if !done.contains(&false) {
@@ -140,7 +140,7 @@ impl Eraser {
         work: impl FnOnce(&Cluster) -> std::io::Result<T> + Send + 'static,
     ) -> Result<T, String> {
         let cluster = self.admin.cluster.clone();
-        let done = spawn_blocking(move || work(&cluster)).await;
-        done.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
+        let result = spawn_blocking(move || work(&cluster)).await;
+        result.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
     }
 }

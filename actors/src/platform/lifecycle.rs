@@ -56,11 +56,11 @@ impl Platform {
 
     /// The state of the long-lived actors.
     pub fn actors(&self) -> Vec<ActorInfo> {
-        let mut all = self.0.invoker.workers.info();
-        all.push(self.0.invoker.router.info());
-        all.push(self.0.invoker.journal.info());
-        all.extend(self.0.secrets.vaults.info());
-        all
+        let mut actors = self.0.invoker.workers.info();
+        actors.push(self.0.invoker.router.info());
+        actors.push(self.0.invoker.journal.info());
+        actors.extend(self.0.secrets.vaults.info());
+        actors
     }
 
     /// The first half of a stop: takes no more work from other nodes and hands over the groups that this node

@@ -144,13 +144,13 @@ impl Platform {
             StartError::Other(format!("the files in {dir} cannot be used: {error}"))
         })?;
         let uses = Arc::new(LastUses::default());
-        let signing = Arc::clone(&credentials);
+        let signing_keys = Arc::clone(&credentials);
         let storage = Storage::new(
             files,
             cluster.clone(),
             sql.clone(),
             Arc::clone(&uses),
-            Box::new(move |text| signing.current().hash(text)),
+            Box::new(move |text| signing_keys.current().hash(text)),
             options.storage_max_bytes,
             registry,
         )?;
@@ -349,9 +349,9 @@ fn instances(slots: usize, memory: usize) -> u32 {
         return count;
     }
     let nested = (slots / 2).max(NESTED_INSTANCES_MIN);
-    let all = slots + nested + socket_instances(slots);
-    let fitting = memory / runtime::GUEST_BYTES + SNAPSHOT_INSTANCES;
-    u32::try_from(all.min(fitting)).unwrap_or(u32::MAX)
+    let needed = slots + nested + socket_instances(slots);
+    let max_in_budget = memory / runtime::GUEST_BYTES + SNAPSHOT_INSTANCES;
+    u32::try_from(needed.min(max_in_budget)).unwrap_or(u32::MAX)
 }
 
 /// The number of instances for persistent WebSockets on a node with this many concurrency slots.

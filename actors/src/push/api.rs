@@ -38,9 +38,9 @@ const REGISTER: &str = "INSERT INTO _orama_devices \
     platform = excluded.platform, app_version = excluded.app_version, updated_at = excluded.updated_at \
     RETURNING id";
 /// A device that changes hands keeps its token, so the rows of its former owners are deleted.
-const FORGET_FORMER_OWNERS: &str = "DELETE FROM _orama_devices \
+const DELETE_FORMER_OWNERS: &str = "DELETE FROM _orama_devices \
     WHERE token = ?1 AND provider = ?2 AND (user, device) <> (?3, ?4)";
-const FORGET_OLDEST: &str = "DELETE FROM _orama_devices WHERE id IN \
+const DELETE_OLDEST: &str = "DELETE FROM _orama_devices WHERE id IN \
     (SELECT id FROM _orama_devices WHERE user = ?1 ORDER BY updated_at DESC, id LIMIT -1 OFFSET ?2)";
 /// Omits devices that another user registered later, since nodes before release 0.2.4 keep the old rows.
 const USER_DEVICES: &str = "SELECT id, device, provider, token, platform, app_version, created_at, updated_at \
@@ -49,7 +49,7 @@ const USER_DEVICES: &str = "SELECT id, device, provider, token, platform, app_ve
     AND (later.updated_at, later.id) > (own.updated_at, own.id)) ORDER BY created_at, id";
 const DELETE: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND user = ?2";
 /// Compares the token too, because the app may have registered the device again meanwhile.
-const FORGET: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND token = ?2";
+const DELETE_UNREGISTERED: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND token = ?2";
 
 /// A row of `_orama_devices`.
 #[derive(Deserialize)]
@@ -83,9 +83,9 @@ impl Push {
         ) else {
             return Ok(Settings::default());
         };
-        let opened = self.vaults.open(&entry, &name, &sealed).await;
-        let opened = opened.map_err(|e| secrets::api_error(&e))?;
-        serde_json::from_slice(&opened)
+        let plaintext = self.vaults.open(&entry, &name, &sealed).await;
+        let plaintext = plaintext.map_err(|e| secrets::api_error(&e))?;
+        serde_json::from_slice(&plaintext)
             .map_err(|error| errors::unexpected(&format!("push settings cannot be read: {error}")))
     }
 
@@ -106,7 +106,7 @@ impl Push {
             Instant::now() + DATABASE_TIMEOUT,
         );
         match written.await.map_err(|e| database::api_error(&e))?.outcome {
-            SqlOutcome::Committed(done) => Ok(done),
+            SqlOutcome::Committed(results) => Ok(results),
             SqlOutcome::RolledBack { error, .. } => Err(database::api_error(&error)),
         }
     }
@@ -127,15 +127,15 @@ impl Push {
                 rows.retain(|row| {
                     notification
                         .target_provider
-                        .is_none_or(|only| row.provider == only)
+                        .is_none_or(|target| row.provider == target)
                         && notification.exclude_provider != Some(row.provider)
                 });
                 rows.into_iter().map(Device::from).collect()
             }
         };
         // Expo devices can be notified even if push is not configured.
-        let expo = |device: &Device| device.provider == Provider::Expo;
-        if !services.any() && !devices.iter().any(expo) {
+        let is_expo = |device: &Device| device.provider == Provider::Expo;
+        if !services.any() && !devices.iter().any(is_expo) {
             return Ok(PushReport {
                 ok: true,
                 error: Some(not_set_up(caller.namespace)),
@@ -145,12 +145,12 @@ impl Push {
         let sent = self
             .sender
             .send(caller.namespace, &services, devices, notification);
-        let (gone, results): (Vec<_>, Vec<_>) = sent
+        let (to_delete, results): (Vec<_>, Vec<_>) = sent
             .await
             .into_iter()
-            .map(|Delivery { gone, result }| (gone, result))
+            .map(|Delivery { to_delete, result }| (to_delete, result))
             .unzip();
-        self.forget(caller, gone.into_iter().flatten()).await;
+        self.forget(caller, to_delete.into_iter().flatten()).await;
         Ok(PushReport {
             ok: results
                 .iter()
@@ -163,10 +163,10 @@ impl Push {
         })
     }
 
-    async fn forget(&self, caller: SqlCaller<'_>, gone: impl Iterator<Item = Device>) {
-        let ops: Vec<_> = gone
+    async fn forget(&self, caller: SqlCaller<'_>, devices: impl Iterator<Item = Device>) {
+        let ops: Vec<_> = devices
             .filter(|device| !device.id.is_empty())
-            .map(|device| platform_op(FORGET, vec![text(&device.id), text(&device.token)]))
+            .map(|device| platform_op(DELETE_UNREGISTERED, vec![text(&device.id), text(&device.token)]))
             .collect();
         if ops.is_empty() {
             return;
@@ -188,21 +188,21 @@ impl Push {
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
-        given: SetPushConfigRequest,
-        by: &str,
+        request: SetPushConfigRequest,
+        author: &str,
     ) -> Result<PushConfig, ApiError> {
-        if let Some(url) = given.ntfy_base_url.as_deref().map(str::trim)
+        if let Some(url) = request.ntfy_base_url.as_deref().map(str::trim)
             && !url.is_empty()
         {
             let checked = self.outbound.check_base(url);
-            let rejected = |why| ApiError::validation(format!("ntfy_base_url rejected: {why}"));
+            let rejected = |reason| ApiError::validation(format!("ntfy_base_url rejected: {reason}"));
             checked.map_err(rejected)?;
         }
         // Catch up first, so that stale settings do not overwrite a change made through another node.
         self.meta.catch_up().await?;
         let entry = self.meta.existing_namespace(namespace)?;
         let mut settings = self.settings(namespace).await?;
-        settings.change(given, Timestamp::now(), by);
+        settings.change(request, Timestamp::now(), author);
         let name = SecretName::parse(SETTING)?;
         // Allocated with its final size, because a growing buffer would leave copies of the secrets in memory.
         let mut value = Zeroizing::new(Vec::with_capacity(2 * PUSH_CONFIG_MAX_BYTES));
@@ -237,41 +237,41 @@ impl Push {
         &self,
         caller: SqlCaller<'_>,
         user: &str,
-        given: RegisterDeviceRequest,
+        request: RegisterDeviceRequest,
     ) -> Result<String, ApiError> {
         #[derive(Deserialize)]
         struct Registered {
             id: String,
         }
-        if given.device_id.is_empty() {
+        if request.device_id.is_empty() {
             return Err(ApiError::validation("device_id required"));
         }
-        check_token(given.provider, &given.token).map_err(ApiError::validation)?;
+        check_token(request.provider, &request.token).map_err(ApiError::validation)?;
         let now = i64::try_from(Timestamp::now().0).unwrap_or(i64::MAX);
-        let phone = vec![
-            text(&given.token),
-            text(given.provider.as_str()),
+        let owner_args = vec![
+            text(&request.token),
+            text(request.provider.as_str()),
             text(user),
-            text(&given.device_id),
+            text(&request.device_id),
         ];
-        let register = vec![
+        let register_args = vec![
             text(&uuid::Uuid::new_v4().to_string()),
             text(user),
-            SqlValue::Text(given.device_id),
-            text(given.provider.as_str()),
-            SqlValue::Text(given.token),
-            optional(given.platform),
-            optional(given.app_version),
+            SqlValue::Text(request.device_id),
+            text(request.provider.as_str()),
+            SqlValue::Text(request.token),
+            optional(request.platform),
+            optional(request.app_version),
             SqlValue::Integer(now),
         ];
-        let keep = SqlValue::Integer(PUSH_DEVICES_PER_USER as i64);
+        let max_devices = SqlValue::Integer(PUSH_DEVICES_PER_USER as i64);
         let ops = vec![
-            platform_op(REGISTER, register),
-            platform_op(FORGET_FORMER_OWNERS, phone),
-            platform_op(FORGET_OLDEST, vec![text(user), keep]),
+            platform_op(REGISTER, register_args),
+            platform_op(DELETE_FORMER_OWNERS, owner_args),
+            platform_op(DELETE_OLDEST, vec![text(user), max_devices]),
         ];
-        let done = self.write(caller, ops).await?;
-        let rows = done.first().and_then(|done| done.rows.as_ref());
+        let results = self.write(caller, ops).await?;
+        let rows = results.first().and_then(|op| op.rows.as_ref());
         let registered: Vec<Registered> = match rows {
             Some(rows) => read_rows(rows).map_err(|e| database::api_error(&e))?,
             None => Vec::new(),
@@ -300,8 +300,8 @@ impl Push {
         id: &str,
     ) -> Result<(), ApiError> {
         let ops = vec![platform_op(DELETE, vec![text(id), text(user)])];
-        let done = self.write(caller, ops).await?;
-        match done.first().is_some_and(|done| done.rows_affected > 0) {
+        let results = self.write(caller, ops).await?;
+        match results.first().is_some_and(|op| op.rows_affected > 0) {
             true => Ok(()),
             false => Err(ApiError::not_found("Device not found")),
         }

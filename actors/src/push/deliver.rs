@@ -15,7 +15,7 @@ use super::{Attempt, DeliveryError, Device, Services, expo, ntfy};
 use crate::outbound::{Outbound, Problem};
 
 /// Devices that one notification is sent to at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 /// How long a service may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pauses before the second and the third attempt.
@@ -33,7 +33,7 @@ pub(crate) struct Sender {
 /// The result of a notification to one device.
 pub(crate) struct Delivery {
     /// The device, if it is unregistered and must be deleted.
-    pub(crate) gone: Option<Device>,
+    pub(crate) to_delete: Option<Device>,
     pub(crate) result: DeviceResult,
 }
 
@@ -63,7 +63,7 @@ impl Sender {
         let deliveries = devices
             .into_iter()
             .map(|device| self.deliver(namespace, services, device, notification));
-        stream::iter(deliveries).buffered(AT_ONCE).collect().await
+        stream::iter(deliveries).buffered(CONCURRENCY).collect().await
     }
 
     async fn deliver(
@@ -74,7 +74,7 @@ impl Sender {
         notification: &Notification,
     ) -> Delivery {
         let mut pauses = self.pauses.iter();
-        let ended = loop {
+        let last_attempt = loop {
             let attempt = self
                 .attempt(namespace, services, &device, notification)
                 .await;
@@ -83,9 +83,9 @@ impl Sender {
                 _ => break attempt,
             }
         };
-        self.metrics.ended(device.provider, &ended);
-        let unregistered = matches!(ended, Attempt::Unregistered(_));
-        let error = match ended {
+        self.metrics.ended(device.provider, &last_attempt);
+        let unregistered = matches!(last_attempt, Attempt::Unregistered(_));
+        let error = match last_attempt {
             Attempt::Accepted(receipt) => {
                 if let Some(id) = receipt {
                     self.await_receipt(namespace, &device, &services.expo, id);
@@ -96,7 +96,7 @@ impl Sender {
                 Some(error)
             }
         };
-        let without_data = device.provider == Provider::Ntfy
+        let omits_data = device.provider == Provider::Ntfy
             && notification.data.is_some()
             && !notification.body.is_empty();
         let result = DeviceResult {
@@ -109,12 +109,12 @@ impl Sender {
             reason: error.as_ref().map(|error| error.reason.clone()),
             message: match error {
                 Some(error) => Some(error.message),
-                None => without_data.then(|| ntfy::WITHOUT_DATA.into()),
+                None => omits_data.then(|| ntfy::WITHOUT_DATA.into()),
             },
             unregistered,
         };
         Delivery {
-            gone: unregistered.then_some(device),
+            to_delete: unregistered.then_some(device),
             result,
         }
     }
@@ -154,14 +154,14 @@ impl Sender {
                 Provider::Expo => expo::parse_response(&response),
             },
             Ok(Err(failure)) => {
-                let reported = error(failure.status, "unreachable", failure.to_string());
+                let delivery_error = error(failure.status, "unreachable", failure.to_string());
                 match failure.problem {
                     Problem::Blocked(_)
                     | Problem::Mesh(_)
                     | Problem::Request(_)
                     | Problem::TooLarge
-                    | Problem::Redirects => Attempt::Rejected(reported),
-                    _ => Attempt::Retryable(reported),
+                    | Problem::Redirects => Attempt::Rejected(delivery_error),
+                    _ => Attempt::Retryable(delivery_error),
                 }
             }
             Err(_) => Attempt::Retryable(error(

@@ -103,8 +103,8 @@ fn post(service: &Service, url: String, body: &impl Serialize) -> Request {
 
 /// The receipts by the ids of their tickets; `None` when Expo returned an error.
 pub(super) fn parse_receipts(response: &Response) -> Option<HashMap<String, Attempt>> {
-    let reported: ReceiptsResponse = serde_json::from_slice(&response.body).ok()?;
-    let receipts = reported.data.into_iter();
+    let parsed: ReceiptsResponse = serde_json::from_slice(&response.body).ok()?;
+    let receipts = parsed.data.into_iter();
     Some(
         receipts
             .map(|(id, receipt)| (id, to_attempt(receipt, response.status)))
@@ -113,9 +113,9 @@ pub(super) fn parse_receipts(response: &Response) -> Option<HashMap<String, Atte
 }
 
 pub(super) fn parse_response(response: &Response) -> Attempt {
-    let reported: TicketResponse = serde_json::from_slice(&response.body).unwrap_or_default();
+    let parsed: TicketResponse = serde_json::from_slice(&response.body).unwrap_or_default();
     to_attempt(
-        reported.errors.into_iter().next().unwrap_or(reported.data),
+        parsed.errors.into_iter().next().unwrap_or(parsed.data),
         response.status,
     )
 }

@@ -70,8 +70,8 @@ async fn deliver(
 ) -> PushReport {
     let report = match read(caller, args) {
         Ok((context, user, notification)) => {
-            let sent = sender.push(&context, &user, &notification);
-            slices::wait(caller, sent).await
+            let delivery = sender.push(&context, &user, &notification);
+            slices::wait(caller, delivery).await
         }
         Err(problem) => Err(problem),
     };
@@ -83,13 +83,13 @@ async fn deliver(
         warn(caller, &format!("{function}: {problem}"));
     }
     for result in &report.results {
-        let why = match (&result.message, result.success) {
+        let reason = match (&result.message, result.success) {
             (Some(message), _) => message,
             (None, false) => "no reason given",
             (None, true) => continue,
         };
         let device = &result.device_id;
-        warn(caller, &format!("{function}: device {device:?}: {why}"));
+        warn(caller, &format!("{function}: device {device:?}: {reason}"));
     }
     report
 }

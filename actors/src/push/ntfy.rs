@@ -64,8 +64,8 @@ pub(super) fn request(
 }
 
 pub(super) fn parse_response(response: &Response) -> Attempt {
-    let kind = response.headers.get(CONTENT_TYPE);
-    if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html")) && response.status < 300 {
+    let content_type = response.headers.get(CONTENT_TYPE);
+    if content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html")) && response.status < 300 {
         // This happens when `http:` is redirected to `https:`, because the redirect turns the POST into a GET.
         return Attempt::Rejected(DeliveryError {
             status: response.status,
@@ -77,11 +77,11 @@ pub(super) fn parse_response(response: &Response) -> Attempt {
     if (200..300).contains(&response.status) {
         return Attempt::Accepted(None);
     }
-    let reported: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let error = DeliveryError {
         status: response.status,
         reason: "refused".into(),
-        message: match reported["error"].as_str() {
+        message: match body["error"].as_str() {
             Some(error) => format!("ntfy: {error}"),
             None => format!("ntfy responded with status {}", response.status),
         },
@@ -95,9 +95,9 @@ pub(super) fn parse_response(response: &Response) -> Attempt {
 /// Encodes a value for a header. Headers are ASCII, so anything else becomes encoded words of RFC 2047, which
 /// ntfy reads.
 fn encoded(value: &str) -> String {
-    let plain = |b: u8| b == b' ' || b.is_ascii_graphic();
+    let is_printable = |b: u8| b == b' ' || b.is_ascii_graphic();
     // A text that looks like an encoded word must be encoded too.
-    if value.bytes().all(plain) && !value.contains("=?") && value.trim() == value {
+    if value.bytes().all(is_printable) && !value.contains("=?") && value.trim() == value {
         return value.to_owned();
     }
     let characters: Vec<char> = value.chars().collect();

@@ -19,7 +19,7 @@ pub(super) const DELAY: Duration = Duration::from_secs(15 * 60);
 /// The maximum number of pending receipts. Further receipts are not fetched.
 const WAITING_MAX: usize = 50_000;
 /// Receipts in one request.
-const AT_ONCE: usize = 300;
+const BATCH_SIZE: usize = 300;
 /// The maximum number of attempts to fetch a receipt.
 const TRIES_MAX: u8 = 4;
 
@@ -95,25 +95,25 @@ impl Sender {
 
     /// Waits for the next receipts. Returns the unregistered devices.
     pub(crate) async fn read_receipts(&self) -> Vec<(Namespace, Device)> {
-        let mut gone = Vec::new();
+        let mut unregistered = Vec::new();
         let mut tickets = self.receipts.due(self.receipt_delay / 60).await;
         while let Some(first) = tickets.first() {
             // Group tickets by namespace and service, because a request covers one Expo project.
             let (namespace, service) = (first.namespace.clone(), first.service.clone());
-            let (mut same, others): (Vec<_>, Vec<_>) = tickets
+            let (mut group, others): (Vec<_>, Vec<_>) = tickets
                 .into_iter()
                 .partition(|other| other.namespace == namespace && other.service == service);
             tickets = others;
-            while !same.is_empty() {
-                let part = same.split_off(same.len().saturating_sub(AT_ONCE));
-                self.fetch_batch(part, &mut gone).await;
+            while !group.is_empty() {
+                let batch = group.split_off(group.len().saturating_sub(BATCH_SIZE));
+                self.fetch_batch(batch, &mut unregistered).await;
             }
         }
-        gone
+        unregistered
     }
 
     /// Fetches a batch of one namespace's receipts.
-    async fn fetch_batch(&self, tickets: Vec<Ticket>, gone: &mut Vec<(Namespace, Device)>) {
+    async fn fetch_batch(&self, tickets: Vec<Ticket>, unregistered: &mut Vec<(Namespace, Device)>) {
         let Some(first) = tickets.first() else {
             return;
         };
@@ -137,7 +137,7 @@ impl Sender {
                 Some(Attempt::Accepted(_)) => self.metrics.receipts("ok", 1),
                 Some(Attempt::Unregistered(_)) => {
                     self.metrics.receipts("gone", 1);
-                    gone.push((ticket.namespace, ticket.device));
+                    unregistered.push((ticket.namespace, ticket.device));
                 }
                 Some(Attempt::Rejected(error) | Attempt::Retryable(error)) => {
                     self.metrics.receipts("failed", 1);

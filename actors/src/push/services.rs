@@ -84,20 +84,20 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Changes the fields that are given.
-    pub(crate) fn change(&mut self, request: SetPushConfigRequest, now: Timestamp, by: &str) {
+    pub(crate) fn change(&mut self, request: SetPushConfigRequest, now: Timestamp, author: &str) {
         if let Some(url) = request.ntfy_base_url {
             url.trim().clone_into(&mut self.ntfy_base_url);
         }
-        for (field, given) in [
+        for (field, token) in [
             (&mut self.ntfy_auth_token, request.ntfy_auth_token),
             (&mut self.expo_access_token, request.expo_access_token),
         ] {
-            if let Some(given) = given.map(Zeroizing::new) {
-                *field = Credential::new(Zeroizing::new(given.trim().to_owned()));
+            if let Some(token) = token.map(Zeroizing::new) {
+                *field = Credential::new(Zeroizing::new(token.trim().to_owned()));
             }
         }
         self.updated_at = Some(now);
-        by.clone_into(&mut self.updated_by);
+        author.clone_into(&mut self.updated_by);
     }
 
     /// The settings without credentials.
@@ -131,19 +131,19 @@ pub(super) struct Service {
 
 impl Services {
     /// Takes the namespace's own settings, and the node's where those are missing.
-    pub(crate) fn resolve(settings: &Settings, node: &PushDefaults) -> Self {
+    pub(crate) fn resolve(settings: &Settings, defaults: &PushDefaults) -> Self {
         let token = &settings.ntfy_auth_token;
-        let ntfy = match (&*settings.ntfy_base_url, &node.ntfy_url) {
+        let ntfy = match (&*settings.ntfy_base_url, &defaults.ntfy_url) {
             ("", None) => None,
-            ("", Some(url)) => Some((url.clone(), token.or(&node.ntfy_token))),
+            ("", Some(url)) => Some((url.clone(), token.or(&defaults.ntfy_token))),
             // The node's token is sent only to the node's server.
             (url, _) => Some((url.to_owned(), token.clone())),
         };
-        let expo = settings.expo_access_token.or(&node.expo_token);
+        let expo = settings.expo_access_token.or(&defaults.expo_token);
         Self {
             ntfy: ntfy.map(|(url, token)| Service { url, token }),
             expo: Service {
-                url: node.expo_url.as_deref().unwrap_or(EXPO).to_owned(),
+                url: defaults.expo_url.as_deref().unwrap_or(EXPO).to_owned(),
                 token: expo,
             },
         }

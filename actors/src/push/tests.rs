@@ -35,12 +35,12 @@ fn device(provider: Provider, token: &str) -> Device {
 
 fn services(upstream: &Upstream) -> Services {
     let mut settings = Settings::default();
-    let given = SetPushConfigRequest {
+    let request = SetPushConfigRequest {
         ntfy_base_url: Some(upstream.url("/")),
         ntfy_auth_token: Some("tk_ntfy".into()),
         expo_access_token: Some("tk_expo".into()),
     };
-    settings.change(given, Timestamp(0), "me");
+    settings.change(request, Timestamp(0), "me");
     let node = PushDefaults {
         expo_url: Some(upstream.url("/expo")),
         ..PushDefaults::default()
@@ -76,7 +76,7 @@ async fn ntfy_and_expo_get_their_request_formats() {
     assert!(
         results
             .iter()
-            .all(|delivery| delivery.result.success && delivery.gone.is_none())
+            .all(|delivery| delivery.result.success && delivery.to_delete.is_none())
     );
     let mut requests = upstream.requests();
     requests.sort();
@@ -148,8 +148,8 @@ async fn rejections_report_the_reason_and_unregistered_devices() {
     let results = push(&upstream, devices, json!({"body": "b"})).await;
     let reported: Vec<_> = results
         .iter()
-        .map(|Delivery { gone, result }| {
-            assert!(!result.success && gone.is_some() == result.unregistered);
+        .map(|Delivery { to_delete, result }| {
+            assert!(!result.success && to_delete.is_some() == result.unregistered);
             (
                 result.reason.as_deref().unwrap(),
                 result.http_status,
@@ -180,7 +180,7 @@ async fn rejections_report_the_reason_and_unregistered_devices() {
 #[tokio::test]
 async fn ntfy_limits_are_reported_to_the_sender() {
     let upstream = Upstream::start(|_| respond(200, "", b"{}")).await;
-    let sent = async |notification: serde_json::Value| {
+    let send = async |notification: serde_json::Value| {
         let devices = vec![device(Provider::Ntfy, "a")];
         let [Delivery { result, .. }] = &push(&upstream, devices, notification).await[..] else {
             panic!("one device has one result");
@@ -189,20 +189,20 @@ async fn ntfy_limits_are_reported_to_the_sender() {
     };
     // ntfy would show "triggered" for an empty text.
     assert_eq!(
-        sent(json!({"title": "Ada calls"})).await,
+        send(json!({"title": "Ada calls"})).await,
         (true, String::new())
     );
-    let (left_out, reported) = sent(json!({"title": "t", "body": "b", "data": {"a": 1}})).await;
+    let (is_delivered, message) = send(json!({"title": "t", "body": "b", "data": {"a": 1}})).await;
     assert!(
-        left_out && reported.contains("cannot send data"),
-        "{reported}"
+        is_delivered && message.contains("cannot send data"),
+        "{message}"
     );
-    let (longest, long) = ("x".repeat(4_096), "x".repeat(4_097));
-    assert!(sent(json!({"body": longest})).await.0);
-    let (success, reported) = sent(json!({"body": long})).await;
+    let (longest, too_long) = ("x".repeat(4_096), "x".repeat(4_097));
+    assert!(send(json!({"body": longest})).await.0);
+    let (success, message) = send(json!({"body": too_long})).await;
     assert!(
-        !success && reported.contains("this one has 4097"),
-        "{reported}"
+        !success && message.contains("this one has 4097"),
+        "{message}"
     );
     let requests = upstream.requests();
     assert_eq!(requests.len(), 3, "{requests:?}");
@@ -236,15 +236,15 @@ async fn receipts_report_unregistered_devices() {
     let services = services(&upstream);
     let sent = sender.send(&namespace, &services, devices.into(), &notification);
     assert!(sent.await.iter().all(|delivery| delivery.result.success));
-    let mut gone = Vec::new();
-    while gone.is_empty() {
-        gone = sender.read_receipts().await;
+    let mut to_delete = Vec::new();
+    while to_delete.is_empty() {
+        to_delete = sender.read_receipts().await;
     }
-    let gone: Vec<_> = gone
+    let to_delete: Vec<_> = to_delete
         .iter()
-        .map(|(of, device)| (of, &*device.token))
+        .map(|(owner, device)| (owner, &*device.token))
         .collect();
-    assert_eq!(gone, [(&namespace, "dead")]);
+    assert_eq!(to_delete, [(&namespace, "dead")]);
     let last = upstream.requests().pop().unwrap();
     assert!(last.starts_with("POST /getReceipts "), "{last}");
     assert!(last.contains("authorization: Bearer tk_expo\r\n"), "{last}");
@@ -281,12 +281,12 @@ fn namespace_settings_override_node_defaults_per_field() {
     };
     let mut settings = Settings::default();
     let mut ntfy = |url: Option<&str>, token: Option<&str>| {
-        let given = SetPushConfigRequest {
+        let request = SetPushConfigRequest {
             ntfy_base_url: url.map(str::to_owned),
             ntfy_auth_token: token.map(str::to_owned),
             expo_access_token: None,
         };
-        settings.change(given, Timestamp(0), "me");
+        settings.change(request, Timestamp(0), "me");
         let ntfy = Services::resolve(&settings, &node).ntfy.unwrap();
         (ntfy.url, ntfy.token)
     };

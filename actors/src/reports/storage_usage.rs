@@ -43,14 +43,14 @@ impl StorageUsage {
     pub(crate) async fn measure(&self, request_id: &RequestId) -> (Vec<NamespaceSize>, u64) {
         let databases = self.database_sizes().await;
         let size = |id: &DatabaseId| databases.get(id).copied().unwrap_or(0);
-        let mut counting = Vec::new();
+        let mut measurements = Vec::new();
         for entry in self.meta.namespace_entries() {
             let id = DatabaseId {
                 namespace: entry.name.clone(),
                 created_at: entry.created_at,
             };
             let database_bytes = size(&id);
-            counting.push(async move {
+            measurements.push(async move {
                 NamespaceSize {
                     database_bytes,
                     file_bytes: self.file_bytes(&id.namespace, request_id).await,
@@ -59,8 +59,8 @@ impl StorageUsage {
                 }
             });
         }
-        let counted = futures::stream::iter(counting).buffer_unordered(CONCURRENCY);
-        (counted.collect().await, size(&DatabaseId::platform()))
+        let sizes = futures::stream::iter(measurements).buffer_unordered(CONCURRENCY);
+        (sizes.collect().await, size(&DatabaseId::platform()))
     }
 
     async fn file_bytes(&self, namespace: &Namespace, request_id: &RequestId) -> u64 {
@@ -77,9 +77,9 @@ impl StorageUsage {
     async fn database_sizes(&self) -> BTreeMap<DatabaseId, u64> {
         let data = self.cluster.data();
         let groups = 1..=self.cluster.topology().data_groups;
-        let listed = groups.map(|group| data.databases(GroupId(group), RESPONSE_TIMEOUT));
+        let listings = groups.map(|group| data.databases(GroupId(group), RESPONSE_TIMEOUT));
         let mut sizes = BTreeMap::new();
-        for database in futures::future::join_all(listed)
+        for database in futures::future::join_all(listings)
             .await
             .into_iter()
             .flatten()

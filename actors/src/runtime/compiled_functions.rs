@@ -57,11 +57,11 @@ mod tests {
     const FUNCTIONS: usize = 20;
 
     /// Compiles a module with an encoded cache. Returns its machine code and the updated cache.
-    fn compile(known: &[u8], data: &str) -> (Vec<u8>, Arc<CompiledFunctions>) {
+    fn compile(cache: &[u8], data: &str) -> (Vec<u8>, Arc<CompiledFunctions>) {
         let function = |at| format!("(func (result i32) (i32.load (i32.const {at})))");
         let functions: String = (0..FUNCTIONS).map(function).collect();
         let wat = format!(r#"(module (memory 1) (data (i32.const 0) "{data}") {functions})"#);
-        let functions = Arc::new(CompiledFunctions::decode(known));
+        let functions = Arc::new(CompiledFunctions::decode(cache));
         let engine = engine::compiling(functions.clone()).unwrap();
         let code = engine.precompile_module(&wat::parse_str(wat).unwrap());
         (code.unwrap(), functions)

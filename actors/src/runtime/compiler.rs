@@ -53,7 +53,7 @@ const MEMORY_TIMEOUT: Duration = Duration::from_secs(20);
 const ERROR_MAX_BYTES: u64 = 4096;
 
 /// The environment variable that sets the number of threads wasmtime compiles with.
-const THREADS: &str = "RAYON_NUM_THREADS";
+const THREADS_VARIABLE: &str = "RAYON_NUM_THREADS";
 
 /// How the compilers of a node share their half of the CPUs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,16 +112,16 @@ impl Compiler {
         &self,
         wasm: Bytes,
         name: &FunctionName,
-        up: StartUp,
+        start_up: StartUp,
         seed: u64,
         memory: &Arc<Holder>,
     ) -> Result<Vec<Frame>, ModuleError> {
         match self {
             Self::InProcess => {
-                snapshot::suspend(&wasm, name, up, seed).map_err(|why| rejected(&why))
+                snapshot::suspend(&wasm, name, start_up, seed).map_err(|reason| rejected(&reason))
             }
             Self::Child(program) => {
-                let task = Task::Suspend(name.clone(), up, seed);
+                let task = Task::Suspend(name.clone(), start_up, seed);
                 let child = with_memory(program, &task, &[], &wasm, memory);
                 let (frames, _memory) = child.await?;
                 serde_json::from_slice(&frames).map_err(failed)
@@ -212,10 +212,10 @@ async fn with_memory(
 ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
     let shares = CpuShares::for_this_machine();
     let untouched = UNTOUCHED + UNTOUCHED_PER_THREAD * shares.threads;
-    let mut max = shares.usual_memory(wasm.len());
+    let mut wanted_bytes = shares.usual_memory(wasm.len());
     let task = serde_json::to_string(task).map_err(failed)?;
     loop {
-        let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(max)).await else {
+        let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(wanted_bytes)).await else {
             memory.count_rejection();
             return Err(ModuleError::NoMemory);
         };
@@ -225,8 +225,8 @@ async fn with_memory(
         match in_child(command, &[functions, wasm], COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
             // Tried again with more memory, unless this was the most that the node has.
-            Err(ModuleError::NoMemory) if max < MEMORY_LIMIT && reserved.bytes() >= max => {
-                max = MEMORY_LIMIT;
+            Err(ModuleError::NoMemory) if wanted_bytes < MEMORY_LIMIT && reserved.bytes() >= wanted_bytes => {
+                wanted_bytes = MEMORY_LIMIT;
             }
             Err(ModuleError::NoMemory) => return Err(too_costly(reserved.bytes())),
             Err(error) => return Err(error),
@@ -244,7 +244,7 @@ async fn in_child(
         .env_clear()
         // Disable eager commit: mimalloc would map 1 GiB up front, which counts against the memory limit.
         .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
-        .env(THREADS, CpuShares::for_this_machine().threads.to_string())
+        .env(THREADS_VARIABLE, CpuShares::for_this_machine().threads.to_string())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -308,8 +308,8 @@ fn check_exit(status: ExitStatus, error_output: &str) -> Result<(), ModuleError>
     }
 }
 
-fn rejected(why: &str) -> ModuleError {
-    ModuleError::Invalid(format!("the module does not compile: {why}"))
+fn rejected(reason: &str) -> ModuleError {
+    ModuleError::Invalid(format!("the module does not compile: {reason}"))
 }
 
 fn too_costly(memory: usize) -> ModuleError {
@@ -320,8 +320,8 @@ fn too_costly(memory: usize) -> ModuleError {
     ))
 }
 
-fn failed(why: impl std::fmt::Display) -> ModuleError {
-    ModuleError::Unavailable(format!("the compiler failed: {why}"))
+fn failed(reason: impl std::fmt::Display) -> ModuleError {
+    ModuleError::Unavailable(format!("the compiler failed: {reason}"))
 }
 
 #[cfg(test)]
@@ -389,17 +389,17 @@ mod tests {
             .unwrap_err();
         assert!(error.contains("seconds"), "{error}");
         let pid = std::fs::read_to_string(pid).unwrap();
-        let alive = format!("/proc/{}/cmdline", pid.trim());
+        let cmdline_path = format!("/proc/{}/cmdline", pid.trim());
         // A killed child that has not been reaped has an empty command line.
-        while std::fs::read(&alive).is_ok_and(|line| !line.is_empty()) {
+        while std::fs::read(&cmdline_path).is_ok_and(|line| !line.is_empty()) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
     #[tokio::test]
     async fn child_does_not_inherit_the_environment() {
-        let seen = shell("/usr/bin/env", LONG).await.unwrap();
-        let seen = String::from_utf8(seen).unwrap();
-        assert!(!seen.contains("CARGO"), "{seen}");
+        let environment = shell("/usr/bin/env", LONG).await.unwrap();
+        let environment = String::from_utf8(environment).unwrap();
+        assert!(!environment.contains("CARGO"), "{environment}");
     }
 }

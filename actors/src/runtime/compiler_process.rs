@@ -51,8 +51,8 @@ pub fn compile_stdin() -> u8 {
         .and_then(|task| serde_json::from_str(&task).ok());
     let written = match run_task(&task.unwrap_or_default()) {
         Ok(output) => std::io::stdout().write_all(&output).map(|()| 0),
-        Err(why) => std::io::stderr()
-            .write_all(why.as_bytes())
+        Err(reason) => std::io::stderr()
+            .write_all(reason.as_bytes())
             .map(|()| EXIT_REJECTED),
     };
     // The write fails if the node has closed the pipe.
@@ -65,21 +65,21 @@ fn run_task(task: &Task) -> Result<Vec<u8>, String> {
         _ => CompiledFunctions::default(),
     });
     let wasm = read(WASM_MAX_BYTES + 1)?;
-    if let Task::Suspend(name, up, seed) = task {
-        let frames = snapshot::suspend(&wasm, name, *up, *seed)?;
+    if let Task::Suspend(name, start_up, seed) = task {
+        let frames = snapshot::suspend(&wasm, name, *start_up, *seed)?;
         return serde_json::to_vec(&frames).map_err(|e| e.to_string());
     }
     let engine = engine::compiling(functions.clone());
     let code = engine.and_then(|engine| engine.precompile_module(&wasm));
     let mut output = code.map_err(|e| format!("{e:#}"))?;
     if let Task::CompileAndKeep = task {
-        let mut kept = functions.encode();
+        let mut encoded_cache = functions.encode();
         // The cache must not push a module over the size limit.
-        if output.len() + kept.len() >= CODE_MAX_BYTES {
-            kept.clear();
+        if output.len() + encoded_cache.len() >= CODE_MAX_BYTES {
+            encoded_cache.clear();
         }
-        output.extend_from_slice(&kept);
-        output.extend_from_slice(&(kept.len() as u64).to_le_bytes());
+        output.extend_from_slice(&encoded_cache);
+        output.extend_from_slice(&(encoded_cache.len() as u64).to_le_bytes());
     }
     Ok(output)
 }

@@ -40,10 +40,10 @@ pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, w
     let share = WarmShares::new(max_instances, warm_memory);
     match Engine::new(&config(max_instances, share, Enabled::Yes)) {
         Ok(engine) => Ok(engine),
-        Err(first) => {
+        Err(scan_error) => {
             let engine = Engine::new(&config(max_instances, share, Enabled::No))?;
             tracing::warn!(
-                reason = %format_args!("{first:#}"),
+                reason = %format_args!("{scan_error:#}"),
                 "PAGEMAP_SCAN is not available on this kernel: instances cause more page faults"
             );
             Ok(engine)

@@ -36,12 +36,12 @@ mod as_bytes {
     use bytes::Bytes;
     use serde::{Deserialize, Deserializer, Serializer};
 
-    pub(super) fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_bytes(bytes)
+    pub(super) fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(bytes)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
-        Ok(serde_bytes::ByteBuf::deserialize(from)?.into_vec().into())
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
+        Ok(serde_bytes::ByteBuf::deserialize(deserializer)?.into_vec().into())
     }
 }
 
@@ -68,7 +68,7 @@ pub struct HttpExchange {
     state: Mutex<State>,
     readable: Notify,
     writable: Notify,
-    left: Notify,
+    client_left: Notify,
 }
 
 impl HttpExchange {
@@ -89,12 +89,12 @@ impl HttpExchange {
             state: Mutex::default(),
             readable: Notify::new(),
             writable: Notify::new(),
-            left: Notify::new(),
+            client_left: Notify::new(),
         })
     }
 
     /// Waits until `check` returns a value. It is called again on each notification of `changes`.
-    async fn when<T>(&self, changes: &Notify, check: impl Fn(&mut State) -> Option<T>) -> T {
+    async fn wait_until<T>(&self, changes: &Notify, check: impl Fn(&mut State) -> Option<T>) -> T {
         loop {
             let changed = changes.notified();
             let found = check(&mut self.state.lock());
@@ -117,7 +117,7 @@ impl HttpExchange {
     /// Resolves when the first part is sent.
     pub async fn begun(&self) {
         let check = |state: &mut State| state.has_begun.then_some(());
-        self.when(&self.readable, check).await;
+        self.wait_until(&self.readable, check).await;
     }
 
     /// Whether the guest has sent all of its response.
@@ -160,7 +160,7 @@ impl HttpExchange {
             true => Some(false),
             false => (state.unread.len() < UNREAD_MAX_BYTES).then_some(true),
         };
-        self.when(&self.writable, check).await
+        self.wait_until(&self.writable, check).await
     }
 
     /// The next part for the client. A chunk has all of the body that the guest has sent since the last one.
@@ -173,7 +173,7 @@ impl HttpExchange {
             None => Some(ResponsePart::Body(std::mem::take(&mut state.unread).into())),
             first => first,
         };
-        let part = self.when(&self.readable, take).await;
+        let part = self.wait_until(&self.readable, take).await;
         self.writable.notify_waiters();
         part
     }
@@ -185,7 +185,7 @@ impl HttpExchange {
         state.unread = Vec::new();
         drop(state);
         self.writable.notify_waiters();
-        self.left.notify_waiters();
+        self.client_left.notify_waiters();
     }
 
     /// Whether the client disconnected before the end of the response.
@@ -196,7 +196,7 @@ impl HttpExchange {
     /// Resolves when the client disconnects before the end of the response.
     pub(crate) async fn disconnected(&self) {
         let check = |state: &mut State| state.client_has_left.then_some(());
-        self.when(&self.left, check).await;
+        self.wait_until(&self.client_left, check).await;
     }
 
     pub(super) fn set_survives(&self, survives: bool) {
@@ -212,7 +212,7 @@ impl HttpExchange {
     /// disconnects.
     pub async fn abandoned(&self) {
         let check = |state: &mut State| (state.client_has_left && !state.survives).then_some(());
-        self.when(&self.left, check).await;
+        self.wait_until(&self.client_left, check).await;
     }
 
     pub(crate) fn set_peer(&self, name: &Arc<str>) {

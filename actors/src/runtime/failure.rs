@@ -116,8 +116,8 @@ fn failure_detail(guest: &mut Guest) -> String {
         let mut lines = LineStream::new(LogLevel::Error);
         lines.write(panic, &mut guest.log);
         lines.flush(&mut guest.log);
-        let begin = &panic[..panic.len().min(DETAIL_MAX_BYTES)];
-        return String::from_utf8_lossy(begin).trim_end().to_owned();
+        let prefix = &panic[..panic.len().min(DETAIL_MAX_BYTES)];
+        return String::from_utf8_lossy(prefix).trim_end().to_owned();
     }
     guest
         .log

@@ -74,13 +74,13 @@ pub(crate) struct HostState(Vec<Box<dyn Any + Send>>);
 impl HostState {
     /// The value of this type, created when it is first used.
     pub(crate) fn get_or_default<T: Default + Send + 'static>(&mut self) -> &mut T {
-        let found = self.0.iter().position(|note| note.is::<T>());
-        let at = found.unwrap_or_else(|| {
+        let found = self.0.iter().position(|value| value.is::<T>());
+        let index = found.unwrap_or_else(|| {
             self.0.push(Box::<T>::default());
             self.0.len() - 1
         });
-        match self.0[at].downcast_mut() {
-            Some(note) => note,
+        match self.0[index].downcast_mut() {
+            Some(value) => value,
             None => unreachable!("it was found by its type"),
         }
     }
@@ -183,8 +183,8 @@ impl Guest {
             Stdout::Log(LineStream::new(LogLevel::Info)),
             Headroom::default(),
         );
-        let none = MemoryAccount::new(0, Headroom::default(), None);
-        let account = std::mem::replace(account, none);
+        let placeholder = MemoryAccount::new(0, Headroom::default(), None);
+        let account = std::mem::replace(account, placeholder);
         let memory = self.memory;
         let operations = std::mem::take(&mut self.operations);
         let stacks = std::mem::take(&mut self.stacks);

@@ -109,7 +109,7 @@ fn small_start(declared: u64) -> u64 {
 /// standard Go built the module.
 fn memory_section(wasm: &[u8]) -> Option<(Range<usize>, MemoryType, bool)> {
     const HEADER: usize = 8;
-    let mut before = HEADER;
+    let mut previous_end = HEADER;
     let mut is_go = false;
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.ok()?;
@@ -120,11 +120,11 @@ fn memory_section(wasm: &[u8]) -> Option<(Range<usize>, MemoryType, bool)> {
             Payload::CustomSection(section) => is_go |= section.name() == GO_SECTION,
             Payload::MemorySection(section) => {
                 let memory = section.into_iter().next()?.ok()?;
-                return Some((before + 1..range.end, memory, is_go));
+                return Some((previous_end + 1..range.end, memory, is_go));
             }
             _ => {}
         }
-        before = range.end;
+        previous_end = range.end;
     }
     None
 }
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn initial_memory_is_raised() {
         const GO: &str = r#"(@custom "go:buildid" (before first) "id")"#;
-        for (first, declared, pages) in [
+        for (custom_section, declared, pages) in [
             ("", 0, 0),
             ("", 1, 8),
             ("", 2, 8),
@@ -168,7 +168,7 @@ mod tests {
             (GO, 4090, 4090),
         ] {
             let (memory, headroom) = with_headroom(&format!(
-                r#"(module {first} (type (func)) (import "a" "b" (func)) (memory (export "memory") {declared}) (func (drop (memory.size))) (data (i32.const 0) ""))"#
+                r#"(module {custom_section} (type (func)) (import "a" "b" (func)) (memory (export "memory") {declared}) (func (drop (memory.size))) (data (i32.const 0) ""))"#
             ));
             assert_eq!((memory.initial, memory.maximum), (pages, None));
             assert_eq!(headroom.bytes as u64, (pages - declared) * PAGE as u64);

@@ -51,10 +51,10 @@ impl MemoryAccount {
         headroom: Headroom,
         reserved: Option<Arc<Reservation>>,
     ) -> Self {
-        let most = reserved.as_ref().map_or(usize::MAX, |r| r.max_bytes());
+        let node_max_bytes = reserved.as_ref().map_or(usize::MAX, |r| r.max_bytes());
         Self {
             // A small node may have less memory than the function's limit.
-            limit: limit.min(most.saturating_sub(GUEST_BYTES)),
+            limit: limit.min(node_max_bytes.saturating_sub(GUEST_BYTES)),
             headroom,
             reserved,
             linear: 0,
@@ -118,8 +118,8 @@ impl MemoryAccount {
 
     fn reserve(&self, bytes: usize) -> Result<(), Stop> {
         let bytes = bytes + self.stacks + GUEST_BYTES;
-        let covered = |reserved: &Arc<Reservation>| reserved.grow_to(bytes);
-        match self.reserved.as_ref().is_none_or(covered) {
+        let try_grow = |reserved: &Arc<Reservation>| reserved.grow_to(bytes);
+        match self.reserved.as_ref().is_none_or(try_grow) {
             true => Ok(()),
             false => Err(Stop::NodeMemory),
         }

@@ -99,9 +99,9 @@ struct Inner {
     metrics: Arc<Metrics>,
     warm_memory: WarmMemory,
     idle: Arc<IdlePool>,
-    orders: mpsc::Sender<SnapshotRequest>,
+    snapshot_sender: mpsc::Sender<SnapshotRequest>,
     /// The receiver of snapshot requests, until the task that serves them takes it.
-    receiver: Mutex<Option<mpsc::Receiver<SnapshotRequest>>>,
+    snapshot_receiver: Mutex<Option<mpsc::Receiver<SnapshotRequest>>>,
 }
 
 /// Memory to reserve for a call whose module is not loaded yet. It is enough for most.
@@ -123,9 +123,9 @@ impl Runtime {
         host_functions: ImportTable,
         registry: &prometheus::Registry,
     ) -> Result<Self, RuntimeError> {
-        let failed = |e: wasmtime::Error| RuntimeError(format!("{e:#}"));
+        let to_error = |e: wasmtime::Error| RuntimeError(format!("{e:#}"));
         let engine =
-            engine::engine(options.max_instances.max(1), options.warm_memory).map_err(failed)?;
+            engine::engine(options.max_instances.max(1), options.warm_memory).map_err(to_error)?;
         let metrics = Metrics::register_all(registry, &engine, options.warm_memory);
         let metrics = Arc::new(metrics.map_err(|e| RuntimeError(e.to_string()))?);
         let dir = &options.compiled_dir;
@@ -144,7 +144,7 @@ impl Runtime {
             Arc::clone(&options.memory.compilers),
             metrics.clone(),
         )?;
-        let (orders, receiver) = mpsc::channel(SNAPSHOT_REQUESTS_MAX);
+        let (snapshot_sender, snapshot_receiver) = mpsc::channel(SNAPSHOT_REQUESTS_MAX);
         Ok(Self {
             inner: Arc::new(Inner {
                 ticker,
@@ -152,8 +152,8 @@ impl Runtime {
                 metrics,
                 warm_memory,
                 idle,
-                orders,
-                receiver: Mutex::new(Some(receiver)),
+                snapshot_sender,
+                snapshot_receiver: Mutex::new(Some(snapshot_receiver)),
             }),
         })
     }
@@ -227,7 +227,7 @@ impl Runtime {
         partial: &PartialOutcome,
     ) -> Outcome {
         let _running = self.inner.ticker.enter();
-        let _counted = GaugeGuard::new(&self.inner.metrics.running);
+        let _gauge = GaugeGuard::new(&self.inner.metrics.running);
         let snapshot = self.snapshot_for(module, &call.function);
         if let Some(memory) = &call.memory {
             memory.record_peak_in(&module.recent);
@@ -258,8 +258,8 @@ impl Runtime {
         if function.spec.options.snapshot == Some(false) {
             return None;
         }
-        let (snapshot, wanted) = module.starts.call(function);
-        if wanted {
+        let (snapshot, should_request) = module.starts.call(function);
+        if should_request {
             self.request_snapshot(module, function);
         }
         snapshot
@@ -273,10 +273,10 @@ impl Runtime {
         };
         // The state is set before the request is sent, so that it cannot overwrite the result.
         if module.starts.set(&function.name, Start::Requested)
-            && self.inner.orders.try_send(request).is_err()
+            && self.inner.snapshot_sender.try_send(request).is_err()
         {
-            let again = Start::postponed(CALLS_UNTIL_REQUEUE);
-            module.starts.set(&function.name, again);
+            let postponed = Start::postponed(CALLS_UNTIL_REQUEUE);
+            module.starts.set(&function.name, postponed);
         }
     }
 
@@ -287,7 +287,7 @@ impl Runtime {
 
     /// The receiver of snapshot requests. Only the first call returns it.
     pub fn snapshot_requests(&self) -> Option<mpsc::Receiver<SnapshotRequest>> {
-        self.inner.receiver.lock().take()
+        self.inner.snapshot_receiver.lock().take()
     }
 
     /// Postpones a requested snapshot for many calls.
@@ -307,8 +307,8 @@ impl Runtime {
         let _making = module.starts.making.lock().await;
         if !module.starts.set(&program.function, Start::Requested) {
             let too_many = || Start::Unsupported("too many functions run the same module".into());
-            let settled = module.starts.get(&program.function);
-            return settled.unwrap_or_else(too_many);
+            let existing = module.starts.get(&program.function);
+            return existing.unwrap_or_else(too_many);
         }
         let _running = self.inner.ticker.enter();
         let modules = &self.inner.modules;
@@ -323,7 +323,7 @@ impl Runtime {
         call: Call,
     ) -> (Option<Session>, Outcome) {
         let _running = self.inner.ticker.enter();
-        let _counted = GaugeGuard::new(&self.inner.metrics.running);
+        let _gauge = GaugeGuard::new(&self.inner.metrics.running);
         if let Some(memory) = &call.memory {
             memory.record_peak_in(&module.recent);
         }
@@ -343,7 +343,7 @@ impl Runtime {
         call: Call,
     ) -> (i32, Outcome) {
         let _running = self.inner.ticker.enter();
-        let _counted = GaugeGuard::new(&self.inner.metrics.running);
+        let _gauge = GaugeGuard::new(&self.inner.metrics.running);
         session.deliver(event, call).await
     }
 

@@ -35,7 +35,7 @@ const LOAD_AT_ONCE: usize = 4;
 
 struct Entry {
     module: Arc<PreparedModule>,
-    used: AtomicU64,
+    last_used: AtomicU64,
 }
 
 /// The result of inspecting a module before it is prepared.
@@ -59,7 +59,7 @@ pub(crate) struct Modules {
     capacity: usize,
     loaded: RwLock<HashMap<ContentId, Entry>>,
     /// Modules that are being loaded. The task that loads one holds its lock.
-    flights: Mutex<HashMap<ContentId, Weak<tokio::sync::Mutex<()>>>>,
+    load_locks: Mutex<HashMap<ContentId, Weak<tokio::sync::Mutex<()>>>>,
     compiling: Arc<Semaphore>,
     loading: Arc<Semaphore>,
 }
@@ -91,7 +91,7 @@ impl Modules {
             memory,
             capacity: capacity.max(1),
             loaded: RwLock::default(),
-            flights: Mutex::default(),
+            load_locks: Mutex::default(),
             compiling: Arc::new(Semaphore::new(CpuShares::for_this_machine().at_once)),
             loading: Arc::new(Semaphore::new(LOAD_AT_ONCE)),
         })
@@ -102,8 +102,8 @@ impl Modules {
         let loaded = self.loaded.read();
         let entry = loaded.get(cid)?;
         // Write the timestamp only if it changed, to avoid cache line contention.
-        if entry.used.load(Ordering::Relaxed) != now {
-            entry.used.store(now, Ordering::Relaxed);
+        if entry.last_used.load(Ordering::Relaxed) != now {
+            entry.last_used.store(now, Ordering::Relaxed);
         }
         Some(entry.module.clone())
     }
@@ -124,7 +124,7 @@ impl Modules {
         cid: ContentId,
         now: u64,
     ) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
-        let flight = self.flight(cid).lock_owned().await;
+        let load_lock = self.load_lock(cid).lock_owned().await;
         if let Some(module) = self.loaded(&cid, now) {
             return Ok(Some(module));
         }
@@ -132,7 +132,7 @@ impl Modules {
         let modules = self.clone();
         blocking(move || {
             let module = modules.read(&cid, now);
-            drop((permit, flight));
+            drop((permit, load_lock));
             module
         })
         .await
@@ -145,7 +145,7 @@ impl Modules {
         wasm: Bytes,
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
-        let flight = self.flight(cid).lock_owned().await;
+        let load_lock = self.load_lock(cid).lock_owned().await;
         if let Some(module) = self.loaded(&cid, now) {
             return Ok(module);
         }
@@ -153,7 +153,7 @@ impl Modules {
         let modules = self.clone();
         let work = async move {
             let module = modules.read_or_compile(cid, wasm, now).await;
-            drop((permit, flight));
+            drop((permit, load_lock));
             module
         };
         tokio::spawn(work).await.unwrap_or_else(interrupted)
@@ -166,7 +166,7 @@ impl Modules {
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let (modules, bytes) = (self.clone(), wasm.clone());
-        let found = blocking(move || {
+        let inspection = blocking(move || {
             if let Some(module) = modules.read(&cid, now)? {
                 return Ok(Inspection::Compiled(module));
             }
@@ -176,7 +176,7 @@ impl Modules {
             validate::check(&bytes, &modules.imports).map_err(ModuleError::Invalid)?;
             Ok(Inspection::Valid(to_compile(bytes)))
         });
-        let (to_compile, metadata) = match found.await? {
+        let (to_compile, metadata) = match inspection.await? {
             Inspection::Compiled(module) => return Ok(module),
             Inspection::Script(bundle) => return self.prepare_script(cid, bundle, now).await,
             Inspection::Valid(to_compile) => to_compile,
@@ -226,15 +226,15 @@ impl Modules {
         .await
     }
 
-    fn flight(&self, cid: ContentId) -> Arc<tokio::sync::Mutex<()>> {
-        let mut flights = self.flights.lock();
-        flights.retain(|_, flight| flight.strong_count() > 0);
-        if let Some(flight) = flights.get(&cid).and_then(Weak::upgrade) {
-            return flight;
+    fn load_lock(&self, cid: ContentId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut load_locks = self.load_locks.lock();
+        load_locks.retain(|_, load_lock| load_lock.strong_count() > 0);
+        if let Some(load_lock) = load_locks.get(&cid).and_then(Weak::upgrade) {
+            return load_lock;
         }
-        let flight = Arc::new(tokio::sync::Mutex::new(()));
-        flights.insert(cid, Arc::downgrade(&flight));
-        flight
+        let load_lock = Arc::new(tokio::sync::Mutex::new(()));
+        load_locks.insert(cid, Arc::downgrade(&load_lock));
+        load_lock
     }
 
     fn read(&self, cid: &ContentId, now: u64) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
@@ -311,7 +311,7 @@ impl Modules {
         let module = Arc::new(module);
         let entry = Entry {
             module: module.clone(),
-            used: AtomicU64::new(now),
+            last_used: AtomicU64::new(now),
         };
         let mut evicted = Vec::new();
         {
@@ -321,7 +321,7 @@ impl Modules {
                 let oldest = loaded
                     .iter()
                     .filter(|(other, _)| **other != cid)
-                    .min_by_key(|(_, entry)| entry.used.load(Ordering::Relaxed))
+                    .min_by_key(|(_, entry)| entry.last_used.load(Ordering::Relaxed))
                     .map(|(other, _)| *other);
                 match oldest.and_then(|other| loaded.remove(&other)) {
                     Some(entry) => evicted.push(entry),

@@ -82,11 +82,11 @@ impl Frames {
     pub(crate) async fn send(&self, kind: u8, data: impl Into<Bytes>) -> Result<(), Failed> {
         let data: Bytes = data.into();
         let size = data.len() + FRAME_OVERHEAD;
-        let held = self.hold(size)?;
+        let reservation = self.hold(size)?;
         let room = Arc::clone(&self.room).acquire_many_owned(size.min(UNREAD_MAX_BYTES) as u32);
         // Both fail only after the operation was cancelled.
         if let Ok(room) = room.await {
-            let frame = Frame::new(kind, data, Some((held, room)));
+            let frame = Frame::new(kind, data, Some((reservation, room)));
             let _ = self.sender.send(Some(frame));
         }
         Ok(())
@@ -119,8 +119,8 @@ impl Descriptor {
     fn accept(&mut self, received: Option<Option<Frame>>) {
         self.has_ended = !matches!(received, Some(Some(_)));
         // If the channel closed without an end marker, the task panicked. Report a failure instead of EOF.
-        let broken = || Some(Frame::new(FAILURE, "internal error".into(), None));
-        self.frame = received.unwrap_or_else(broken);
+        let panic_frame = || Some(Frame::new(FAILURE, "internal error".into(), None));
+        self.frame = received.unwrap_or_else(panic_frame);
     }
 
     /// How many bytes can be read now, 0 at the end; `None` if the guest has to wait.

@@ -48,16 +48,16 @@ impl Log {
     pub(crate) fn push_bytes(&mut self, level: LogLevel, message: &[u8]) {
         // Cut before converting: a guest may hand over its whole memory.
         let cut = &message[..message.len().min(LOG_LINE_MAX_BYTES)];
-        let kept = if cut.len() < message.len() {
+        let truncated = if cut.len() < message.len() {
             whole_chars(cut)
         } else {
             cut
         };
-        if self.is_full(kept) {
+        if self.is_full(truncated) {
             self.dropped += 1;
             return;
         }
-        let mut text = String::from_utf8_lossy(kept).into_owned();
+        let mut text = String::from_utf8_lossy(truncated).into_owned();
         if text.len() > LOG_LINE_MAX_BYTES {
             // A replacement character can be longer than the invalid bytes.
             text.truncate(text.floor_char_boundary(LOG_LINE_MAX_BYTES));
@@ -88,7 +88,7 @@ impl Log {
     /// error, because a reactor's stdout is logged at the info level.
     pub(crate) fn panic_message(&mut self) -> Option<String> {
         let is_fatal =
-            |line: &LogLine| FATAL_PREFIXES.iter().any(|by| line.message.starts_with(by));
+            |line: &LogLine| FATAL_PREFIXES.iter().any(|prefix| line.message.starts_with(prefix));
         let first = self.lines.iter().rposition(is_fatal)?;
         self.lines[first].level = LogLevel::Error;
         let mut text = String::new();
@@ -108,10 +108,10 @@ impl Log {
     fn is_full(&self, text: &[u8]) -> bool {
         let is_fatal = FATAL_PREFIXES
             .iter()
-            .any(|by| text.starts_with(by.as_bytes()));
-        let more = if is_fatal { PANIC_EXTRA_LINES } else { 0 };
-        self.lines.len() >= LOG_LINES_MAX + more
-            || self.bytes + text.len() > LOG_TOTAL_MAX_BYTES + more * LOG_LINE_MAX_BYTES
+            .any(|prefix| text.starts_with(prefix.as_bytes()));
+        let extra_lines = if is_fatal { PANIC_EXTRA_LINES } else { 0 };
+        self.lines.len() >= LOG_LINES_MAX + extra_lines
+            || self.bytes + text.len() > LOG_TOTAL_MAX_BYTES + extra_lines * LOG_LINE_MAX_BYTES
     }
 }
 
@@ -203,13 +203,13 @@ fn push_line(level: LogLevel, line: &[u8], log: &mut Log) {
 /// The text of a panic at the end of a command's stdout, where TinyGo writes it. It may follow an unfinished
 /// line of other output.
 pub(crate) fn panic_text(output: &[u8]) -> Option<&[u8]> {
-    let panic = |bytes: &[u8]| bytes == PANIC.as_bytes();
+    let is_panic_prefix = |bytes: &[u8]| bytes == PANIC.as_bytes();
     let end = &output[output.len().saturating_sub(LOG_LINE_MAX_BYTES)..];
-    let last = end.windows(PANIC.len()).rposition(panic)?;
+    let last = end.windows(PANIC.len()).rposition(is_panic_prefix)?;
     // Start at the line's first `panic: `, because the message itself may contain that prefix.
     let line = end[..last].iter().rposition(|byte| *byte == b'\n');
     let line = &end[line.map_or(0, |newline| newline + 1)..];
-    let first = line.windows(PANIC.len()).position(panic)?;
+    let first = line.windows(PANIC.len()).position(is_panic_prefix)?;
     Some(&line[first..])
 }
 
@@ -299,7 +299,7 @@ mod tests {
 
     #[test]
     fn panic_is_found_after_other_output() {
-        for (output, found) in [
+        for (output, expected) in [
             ("panic: boom\n", Some("panic: boom\n")),
             ("{\"a\":1}panic: boom\n", Some("panic: boom\n")),
             (
@@ -310,8 +310,8 @@ mod tests {
             ("no panic\n", None),
             ("", None),
         ] {
-            let found = found.map(str::as_bytes);
-            assert_eq!(panic_text(output.as_bytes()), found, "{output:?}");
+            let expected = expected.map(str::as_bytes);
+            assert_eq!(panic_text(output.as_bytes()), expected, "{output:?}");
         }
         let long = [b"panic: ".repeat(3), vec![b'x'; LOG_LINE_MAX_BYTES]].concat();
         assert_eq!(panic_text(&long), None);

@@ -99,7 +99,7 @@ impl PreparedModule {
         let function =
             |name: &str, params: &[ValType], results: &[ValType]| match code.get_export(name) {
                 Some(ExternType::Func(ty))
-                    if same(ty.params(), params) && same(ty.results(), results) =>
+                    if types_match(ty.params(), params) && types_match(ty.results(), results) =>
                 {
                     code.get_export_index(name)
                 }
@@ -243,6 +243,6 @@ impl PreparedModule {
     }
 }
 
-fn same(found: impl ExactSizeIterator<Item = ValType>, wanted: &[ValType]) -> bool {
+fn types_match(found: impl ExactSizeIterator<Item = ValType>, wanted: &[ValType]) -> bool {
     found.len() == wanted.len() && found.zip(wanted).all(|(a, b)| ValType::eq(&a, b))
 }

@@ -42,20 +42,20 @@ pub(super) async fn run(
         return Box::pin(run_extensible(module, &mut running)).await;
     }
     // This timeout stops a guest that waits for I/O. Epoch interruption stops a CPU-bound guest.
-    let ended = timeout(limit, drive(module, &mut running.store))
+    let run_result = timeout(limit, drive(module, &mut running.store))
         .await
         .unwrap_or(Err(Failure::Timeout));
     running.partial = None;
-    finish(running.store.data_mut(), ended)
+    finish(running.store.data_mut(), run_result)
 }
 
 async fn run_extensible(module: &PreparedModule, running: &mut Running<'_>) -> Outcome {
     let deadline = running.store.data_mut().extend();
-    let ended = extensible::until(&deadline, drive(module, &mut running.store)).await;
+    let run_result = extensible::until(&deadline, drive(module, &mut running.store)).await;
     running.partial = None;
     let guest = running.store.data_mut();
     guest.lane.release();
-    let mut outcome = finish(guest, ended.unwrap_or(Err(Failure::Timeout)));
+    let mut outcome = finish(guest, run_result.unwrap_or(Err(Failure::Timeout)));
     if let Some(epilogue) = guest.extension.take().and_then(|it| it.epilogue) {
         epilogue(&mut guest.host_state, &mut outcome).await;
     }
@@ -168,19 +168,19 @@ async fn initialize(
     store: &mut Store<Guest>,
     export: &ModuleExport,
 ) -> Result<(), Failure> {
-    let whole = store.data().deadline;
-    let short = Deadline {
-        at: whole.at.min(store.data().started + INITIALIZE_TIMEOUT),
-        after: whole.after.min(INITIALIZE_TIMEOUT),
+    let call_deadline = store.data().deadline;
+    let init_deadline = Deadline {
+        at: call_deadline.at.min(store.data().started + INITIALIZE_TIMEOUT),
+        after: call_deadline.after.min(INITIALIZE_TIMEOUT),
     };
     store.data_mut().in_call = false;
-    store.data_mut().deadline = short;
+    store.data_mut().deadline = init_deadline;
     let initialize = function::<(), ()>(instance, store, export)?;
-    timeout(short.after, call(&initialize, store, ()))
+    timeout(init_deadline.after, call(&initialize, store, ()))
         .await
         .unwrap_or(Err(Failure::Timeout))?;
     store.data_mut().in_call = true;
-    store.data_mut().deadline = whole;
+    store.data_mut().deadline = call_deadline;
     Ok(())
 }
 
@@ -213,8 +213,8 @@ fn take_result(store: &mut Store<Guest>, packed: u64) -> Result<Vec<u8>, Failure
     if len > OUTPUT_MAX_BYTES {
         return Err(Failure::Run(Stop::OutputTooLarge.into()));
     }
-    let kept = store.data().account.keep(len);
-    kept.map_err(|stop| Failure::Run(stop.into()))?;
+    let reserved = store.data().account.keep(len);
+    reserved.map_err(|stop| Failure::Run(stop.into()))?;
     let bytes = match store.data().memory {
         Some(memory) => memory.data(&*store).get(ptr..ptr + len).map(<[u8]>::to_vec),
         None => None,
@@ -252,11 +252,11 @@ pub(super) fn len32(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }
 
-pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>) -> Outcome {
+pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Failure>) -> Outcome {
     let duration = guest.started.elapsed();
     guest.operations.close_all();
     guest.stderr.flush(&mut guest.log);
-    let (returned, result) = match ended {
+    let (returned, result) = match run_result {
         Ok(returned) => (returned, Ok(())),
         Err(failure) => (None, classify(failure, guest)),
     };

@@ -49,8 +49,8 @@ impl Session {
         let mut store = Store::new(module.pre.module().engine(), guest);
         store.limiter(|guest| &mut guest.account);
         store.epoch_deadline_callback(slices::at_tick);
-        let begun = begin(module, &mut store).await;
-        let mut session = match begun {
+        let initialized = begin(module, &mut store).await;
+        let mut session = match initialized {
             Ok((instance, exports)) => Self {
                 store,
                 instance,
@@ -93,13 +93,13 @@ impl Session {
     ) -> (i32, Outcome) {
         let limit = self.store.data().deadline.after;
         self.store.set_epoch_deadline(1);
-        let entered = timeout(limit, self.call(export, input, returns_code)).await;
-        let entered = entered.unwrap_or(Err(Failure::Timeout));
-        self.is_alive = entered.is_ok();
+        let result = timeout(limit, self.call(export, input, returns_code)).await;
+        let result = result.unwrap_or(Err(Failure::Timeout));
+        self.is_alive = result.is_ok();
         // Other guests may use the slow lane until the next frame.
         self.store.data().lane.release();
-        let code = entered.as_ref().copied().unwrap_or(0);
-        let outcome = finish(self.store.data_mut(), entered.map(|_| None));
+        let code = result.as_ref().copied().unwrap_or(0);
+        let outcome = finish(self.store.data_mut(), result.map(|_| None));
         (code, outcome)
     }
 
@@ -149,13 +149,13 @@ async fn begin(
         // The exports were checked at deploy.
         Failure::Run(wasmtime::Error::msg("the module has no `ws_frame`"))
     })?;
-    let whole = store.data().deadline;
-    let after = whole.after.min(INITIALIZE_TIMEOUT);
+    let call_deadline = store.data().deadline;
+    let after = call_deadline.after.min(INITIALIZE_TIMEOUT);
     let at = Instant::now() + after;
     store.data_mut().deadline = Deadline { at, after };
     store.data_mut().in_call = false;
     store.set_epoch_deadline(1);
-    let begun = timeout(after, async {
+    let initialized = timeout(after, async {
         let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
         if let Some(begin) = exports.begin {
             let begin = function::<(), ()>(&instance, store, &begin)?;
@@ -163,17 +163,17 @@ async fn begin(
                 // An instance whose program has exited may still be called, if its language allows that.
                 Err(Failure::Run(error)) if matches!(error.downcast_ref(), Some(Stop::Exit(0))) => {
                 }
-                ended => ended?,
+                result => result?,
             }
         }
         Ok(instance)
     });
-    let instance = begun.await.unwrap_or(Err(Failure::Timeout))?;
+    let instance = initialized.await.unwrap_or(Err(Failure::Timeout))?;
     let guest = store.data_mut();
     guest.in_call = true;
     guest.deadline = Deadline {
-        at: Instant::now() + whole.after,
-        after: whole.after,
+        at: Instant::now() + call_deadline.after,
+        after: call_deadline.after,
     };
     Ok((instance, exports))
 }

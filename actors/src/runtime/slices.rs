@@ -69,26 +69,26 @@ type HeldPermits = Arc<Mutex<Option<(OwnedSemaphorePermit, OwnedSemaphorePermit)
 pub(crate) struct Lane {
     shared: Arc<SlowLane>,
     /// The semaphore of its namespace, once the guest has entered the slow lane.
-    gate: Option<Arc<Semaphore>>,
+    namespace_gate: Option<Arc<Semaphore>>,
     slices: u32,
     /// Created when the guest first enters the slow lane. Most never do.
-    held: Option<HeldPermits>,
+    held_permits: Option<HeldPermits>,
 }
 
 impl Lane {
     pub(crate) fn new(shared: Arc<SlowLane>) -> Self {
         Self {
             shared,
-            gate: None,
+            namespace_gate: None,
             slices: 0,
-            held: None,
+            held_permits: None,
         }
     }
 
     /// Releases the permits, if the guest has them.
     pub(crate) fn release(&self) {
-        if let Some(held) = &self.held {
-            held.lock().take();
+        if let Some(held_permits) = &self.held_permits {
+            held_permits.lock().take();
         }
     }
 
@@ -109,19 +109,19 @@ impl Lane {
 
     /// Waits for the permits of the slow lane.
     fn turn(&mut self, namespace: &Namespace) -> BoxFuture<'static, ()> {
-        let held = self.held.get_or_insert_default().clone();
-        let gate = self
-            .gate
+        let held_permits = self.held_permits.get_or_insert_default().clone();
+        let namespace_gate = self
+            .namespace_gate
             .get_or_insert_with(|| self.shared.namespaces.for_key(namespace));
-        let (gate, turn) = (Arc::clone(gate), Arc::clone(&self.shared.turn));
+        let (namespace_gate, turn) = (Arc::clone(namespace_gate), Arc::clone(&self.shared.turn));
         Box::pin(async move {
             // The semaphore is closed only when the worker ends, and then the guest may run on.
-            let own = gate.acquire_owned().await.ok();
-            let permits = turn.acquire_owned().await.ok().zip(own);
+            let namespace_permit = namespace_gate.acquire_owned().await.ok();
+            let permits = turn.acquire_owned().await.ok().zip(namespace_permit);
             // Yield after acquiring the permits. Otherwise one tick would wake all long guests, and they would run back
             // to back. tokio's yield lets the I/O driver run before this task.
             yield_now().await;
-            *held.lock() = permits;
+            *held_permits.lock() = permits;
         })
     }
 }
@@ -142,7 +142,7 @@ pub(crate) fn at_tick(
 /// guest must re-enter the lane before it continues. Otherwise, many guests that alternate short sleeps and short
 /// bursts of work would starve the others.
 pub(crate) async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, future: F) -> F::Output {
-    let held = caller.data().lane.held.clone();
+    let held_permits = caller.data().lane.held_permits.clone();
     let activity = caller.data().activity.clone();
     let mut waited = false;
     let mut future = std::pin::pin!(future);
@@ -153,8 +153,8 @@ pub(crate) async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, future: F) -
         }
         if poll.is_pending() && !waited {
             waited = true;
-            if let Some(held) = &held {
-                held.lock().take();
+            if let Some(held_permits) = &held_permits {
+                held_permits.lock().take();
             }
         }
         poll
@@ -182,17 +182,17 @@ mod tests {
     async fn namespaces_take_turns_however_many_guests_they_have() {
         let shared = Arc::new(SlowLane::default());
         let turns = [Cell::new(0), Cell::new(0)];
-        let works = async |of: usize| {
-            let namespace = Namespace::parse(["busy", "other"][of]).unwrap();
+        let run_guest = async |tenant: usize| {
+            let namespace = Namespace::parse(["busy", "other"][tenant]).unwrap();
             let mut lane = Lane::new(Arc::clone(&shared));
             while turns.iter().map(Cell::get).sum::<u32>() < 1000 {
                 lane.turn(&namespace).await;
-                turns[of].set(turns[of].get() + 1);
+                turns[tenant].set(turns[tenant].get() + 1);
                 lane.release();
             }
         };
-        let all = [0, 0, 0, 0, 0, 0, 0, 0, 0, 1].map(works);
-        futures::future::join_all(all).await;
+        let guests = [0, 0, 0, 0, 0, 0, 0, 0, 0, 1].map(run_guest);
+        futures::future::join_all(guests).await;
         let [busy, other] = turns.map(|turns| turns.get());
         assert!((400..=600).contains(&other), "{busy} and {other}");
     }

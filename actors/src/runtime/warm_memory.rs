@@ -89,8 +89,8 @@ impl WarmMemory {
     pub(super) fn for_call(&self, last: &LastCall) -> Option<&Self> {
         // The offset makes the initial value 0 count as not recent.
         let now = self.began.elapsed().as_secs() + RECENT_SECONDS + 1;
-        let before = last.0.swap(now, Ordering::Relaxed);
-        (now.saturating_sub(before) <= RECENT_SECONDS).then_some(self)
+        let previous_call = last.0.swap(now, Ordering::Relaxed);
+        (now.saturating_sub(previous_call) <= RECENT_SECONDS).then_some(self)
     }
 
     /// Leaves the memory of a guest that has ended for the pool to keep, if there is room.
@@ -102,10 +102,10 @@ impl WarmMemory {
 
     /// Whether one more instance may keep its memory.
     fn has_room(&self) -> bool {
-        let one_less = |left: usize| left.checked_sub(1);
+        let decrement = |left: usize| left.checked_sub(1);
         let allowance = &self.allowance;
         if allowance
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
             .is_ok()
         {
             return true;
@@ -120,10 +120,10 @@ impl WarmMemory {
             false => self.shares.memories,
         };
         let free = limit.saturating_sub(pool.unused_memory_bytes_resident());
-        let fitting = free.checked_div(self.shares.memory).unwrap_or(0);
+        let free_slots = free.checked_div(self.shares.memory).unwrap_or(0);
         // Claim only half of the free space, because other threads may be claiming it too.
-        allowance.store(fitting / 2, Ordering::Relaxed);
-        fitting > 0
+        allowance.store(free_slots / 2, Ordering::Relaxed);
+        free_slots > 0
     }
 }
 
@@ -137,14 +137,14 @@ pub(super) fn release_pages(store: &mut Store<Guest>) {
     // SAFETY: `bytes` is borrowed exclusively, and is whole pages of a private mapping of the pool. The mapping
     // stays as it is. Only its contents change, to zeros and to the module's image, as a write through `bytes`
     // could change them, and as the pool does itself in the same way when the instance is dropped.
-    let given = unsafe {
+    let released = unsafe {
         madvise(
             bytes.as_mut_ptr().cast(),
             bytes.len(),
             Advice::LinuxDontNeed,
         )
     };
-    if let Err(error) = given {
+    if let Err(error) = released {
         tracing::debug!(%error, "the memory of an instance stays resident");
     }
 }
@@ -164,8 +164,8 @@ pub(super) fn stack_releaser(
         let start = here.map_addr(start).cast();
         // SAFETY: this store is async and no guest can reach this function, so it runs at the top of a new fiber.
         // The range is within that fiber's stack, and below all of its frames.
-        let given = unsafe { madvise(start, WASM_STACK_BYTES, Advice::LinuxDontNeed) };
-        if let Err(error) = given {
+        let released = unsafe { madvise(start, WASM_STACK_BYTES, Advice::LinuxDontNeed) };
+        if let Err(error) = released {
             tracing::debug!(%error, "a stack stays resident");
         }
     });

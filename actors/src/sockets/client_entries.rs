@@ -22,7 +22,7 @@ pub(super) struct ClientEntries {
     entries: HashMap<(Topic, String), Instant>,
     groups: BTreeSet<GroupId>,
     /// The client's presence on a topic, which is renewed regularly.
-    pub(super) present: Option<Change>,
+    pub(super) presence: Option<Change>,
     closed: bool,
 }
 
@@ -40,7 +40,7 @@ impl ClientEntries {
     /// Allows no further entries. Returns the groups that may still have some.
     pub(super) fn close(&mut self) -> BTreeSet<GroupId> {
         self.closed = true;
-        self.present = None;
+        self.presence = None;
         self.entries.clear();
         std::mem::take(&mut self.groups)
     }
@@ -117,15 +117,15 @@ impl Inner {
         let entry = (topic, key);
         owned.check_key_limit(&entry)?;
         owned.record_group(self.cluster.live().group_with(&map))?;
-        let own = Change::Own {
+        let change = Change::Own {
             key: map.key(&entry.1),
             value: LiveValue::bytes(payload),
             ttl: Some(ttl),
             client: client.id,
         };
-        let set = self.cluster.live().change(own, deadline).await;
+        let result = self.cluster.live().change(change, deadline).await;
         owned.entries.insert(entry, Instant::now() + ttl);
-        match set.map_err(|error| error.to_string())? {
+        match result.map_err(|error| error.to_string())? {
             ChangeResult::OutOfMemory => {
                 Err("the namespace's memory for client state is full".into())
             }

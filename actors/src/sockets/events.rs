@@ -35,11 +35,11 @@ fn event(notice: &Notice) -> Option<Value> {
         topic,
         name,
         client,
-        update: news,
+        update,
         ..
     } = notice;
     let client = client.to_string();
-    Some(match (kind, news) {
+    Some(match (kind, update) {
         (MapKind::Cache, _) => return None,
         (MapKind::Ephemeral, Ok(value)) => json!({
             "_orama": "ephemeral.set",
@@ -48,26 +48,26 @@ fn event(notice: &Notice) -> Option<Value> {
             "client_id": client,
             "payload": payload(value.clone()),
         }),
-        (MapKind::Ephemeral, Err(why)) => json!({
+        (MapKind::Ephemeral, Err(reason)) => json!({
             "_orama": "ephemeral.clear",
             "topic": topic,
             "key": name,
             "client_id": client,
-            "reason": match why {
+            "reason": match reason {
                 RemovalReason::Explicit => "explicit",
                 RemovalReason::Disconnect => "disconnect",
                 RemovalReason::Expired => "expired",
             },
         }),
         (MapKind::Presence, Ok(value)) => {
-            let present = PresenceEntry::read(value)?;
+            let presence = PresenceEntry::read(value)?;
             let mut event = json!({
                 "type": "presence.join",
                 "topic": topic,
                 "member_id": name,
-                "timestamp": present.at,
+                "timestamp": presence.at,
             });
-            if let Some(meta) = present.meta {
+            if let Some(meta) = presence.meta {
                 event["meta"] = meta;
             }
             event
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn client_events_have_the_expected_json() {
-        let notice = |kind, news| Notice {
+        let notice = |kind, update| Notice {
             namespace: Namespace::parse("shop").unwrap(),
             kind,
             topic: Topic::parse("typing:room1").unwrap(),
@@ -104,17 +104,17 @@ mod tests {
                 start: 2,
                 number: 3,
             },
-            update: news,
+            update,
         };
-        let shown = |kind, news| event(&notice(kind, news)).unwrap();
+        let event_json = |kind, update| event(&notice(kind, update)).unwrap();
         let id = "ws-0000000000000001-2-3";
-        let set = shown(MapKind::Ephemeral, Ok(LiveValue::bytes("hi")));
+        let set = event_json(MapKind::Ephemeral, Ok(LiveValue::bytes("hi")));
         let expected = json!({"_orama": "ephemeral.set", "topic": "typing:room1", "key": "user-7", "client_id": id, "payload": "aGk="});
         assert_eq!(set, expected);
-        let clear = shown(MapKind::Ephemeral, Err(RemovalReason::Disconnect));
+        let clear = event_json(MapKind::Ephemeral, Err(RemovalReason::Disconnect));
         let expected = json!({"_orama": "ephemeral.clear", "topic": "typing:room1", "key": "user-7", "client_id": id, "reason": "disconnect"});
         assert_eq!(clear, expected);
-        let leave = shown(MapKind::Presence, Err(RemovalReason::Disconnect));
+        let leave = event_json(MapKind::Presence, Err(RemovalReason::Disconnect));
         assert_eq!(leave["type"], "presence.leave");
         assert_eq!(leave["member_id"], "user-7");
     }

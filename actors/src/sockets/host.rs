@@ -84,14 +84,14 @@ async fn run_command(
         return Ok(0);
     }
     let namespace = caller.data().function.namespace.clone();
-    let done = match parsed {
+    let result = match parsed {
         Ok((client, command)) => {
             let command = Box::pin(clients.command(&namespace, client, command));
             slices::wait(&mut caller, command).await
         }
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, function, done).map_or(0, |()| 1))
+    Ok(or_warn(&mut caller, function, result).map_or(0, |()| 1))
 }
 
 async fn send(
@@ -141,14 +141,14 @@ async fn broadcast(
         Ok((topic, frame))
     });
     let namespace = caller.data().function.namespace.clone();
-    let done = match parsed {
+    let result = match parsed {
         Ok((topic, frame)) => {
             let sent = Box::pin(clients.broadcast(&namespace, topic, frame));
             slices::wait(&mut caller, sent).await
         }
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, "ws_broadcast", done).map_or(0, |()| 1))
+    Ok(or_warn(&mut caller, "ws_broadcast", result).map_or(0, |()| 1))
 }
 
 async fn bridge(
@@ -287,12 +287,12 @@ impl Clients {
         let listed = listed.map_err(|error| error.to_string())?;
         let now = Timestamp::now();
         let entries = listed.into_iter().map(|entry| {
-            let ends = entry.expires_at.unwrap_or(now);
+            let expires_at = entry.expires_at.unwrap_or(now);
             json!({
                 "key": entry.name,
                 "client_id": entry.client.map(|client| client.to_string()),
                 "payload": events::payload(entry.value),
-                "expires_in_ms": ends.0.saturating_sub(now.0) / 1_000,
+                "expires_in_ms": expires_at.0.saturating_sub(now.0) / 1_000,
             })
         });
         let entries: Vec<_> = entries.collect();

@@ -42,7 +42,7 @@ const LIVE_STATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// considered this node's clients disconnected.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Clients whose presence is renewed at the same time.
-const RENEWED_AT_ONCE: usize = 64;
+const RENEWAL_CONCURRENCY: usize = 64;
 /// The pause before removing a client's data is retried.
 const CLEANUP_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum backoff between cleanup attempts.
@@ -60,7 +60,7 @@ struct Inner {
     /// Distinguishes clients of this process from those before a restart.
     start: u64,
     next: AtomicU64,
-    here: Mutex<HashMap<ClientId, Arc<Client>>>,
+    local_clients: Mutex<HashMap<ClientId, Arc<Client>>>,
     metrics: Metrics,
 }
 
@@ -94,9 +94,9 @@ pub enum Outgoing {
 pub struct ClientConnection {
     clients: Clients,
     client: Arc<Client>,
-    waiting: tokio::sync::Mutex<OutboxReceiver>,
+    receiver: tokio::sync::Mutex<OutboxReceiver>,
     /// Whether all data of the client has been removed.
-    left: AtomicBool,
+    is_cleaned_up: AtomicBool,
 }
 
 impl Clients {
@@ -114,7 +114,7 @@ impl Clients {
             sql,
             start: Timestamp::now().0,
             next: AtomicU64::new(1),
-            here: Mutex::default(),
+            local_clients: Mutex::default(),
             metrics: Metrics::register(registry)?,
         }));
         requests::serve(&clients.0);
@@ -131,11 +131,11 @@ impl Clients {
             let node = cluster.node_id();
             leave(&cluster, DisconnectedClients::Before { node, start }, None).await;
         };
-        let renewed = presence::renew(Arc::downgrade(&self.0));
+        let renewal = presence::renew(Arc::downgrade(&self.0));
         [
             tokio::spawn(publisher).abort_handle(),
             tokio::spawn(remove_stale_clients).abort_handle(),
-            tokio::spawn(renewed).abort_handle(),
+            tokio::spawn(renewal).abort_handle(),
         ]
     }
 
@@ -146,7 +146,7 @@ impl Clients {
             start: self.0.start,
             number: self.0.next.fetch_add(1, Ordering::Relaxed),
         };
-        let (outbox, waiting) = outbox::new();
+        let (outbox, receiver) = outbox::new();
         let client = Arc::new(Client {
             id,
             namespace: namespace.clone(),
@@ -155,13 +155,13 @@ impl Clients {
             topics: self.0.cluster.pubsub().topics_of(namespace),
             owned: tokio::sync::Mutex::default(),
         });
-        self.0.here.lock().insert(id, Arc::clone(&client));
+        self.0.local_clients.lock().insert(id, Arc::clone(&client));
         self.0.metrics.clients.inc();
         ClientConnection {
             clients: self.clone(),
             client,
-            waiting: tokio::sync::Mutex::new(waiting),
-            left: AtomicBool::new(false),
+            receiver: tokio::sync::Mutex::new(receiver),
+            is_cleaned_up: AtomicBool::new(false),
         }
     }
 }
@@ -186,7 +186,7 @@ async fn leave(cluster: &Cluster, gone: DisconnectedClients, groups: Option<BTre
 
 impl Inner {
     fn client(&self, namespace: &Namespace, id: ClientId) -> Option<Arc<Client>> {
-        let client = self.here.lock().get(&id).cloned();
+        let client = self.local_clients.lock().get(&id).cloned();
         client.filter(|client| client.namespace == *namespace)
     }
 
@@ -212,11 +212,11 @@ impl ClientConnection {
     /// Waits for the next item to send. Call it once the previous item is being written.
     pub async fn next(&self) -> Outgoing {
         // The lock is uncontended, because only the socket's task calls this.
-        let mut waiting = self.waiting.lock().await;
+        let mut receiver = self.receiver.lock().await;
         tokio::select! {
             // In this order, so that busy topics do not delay the responses of functions.
             biased;
-            Some(frame) = waiting.recv() => frame,
+            Some(frame) = receiver.recv() => frame,
             event = self.client.topics.next() => match event {
                 Event::Message(message) => Outgoing::Message(message),
                 Event::Dropped(count) => Outgoing::Dropped(count),
@@ -245,13 +245,13 @@ impl ClientConnection {
     pub async fn leave(&self) {
         self.forget();
         self.client.leave(&self.clients.0.cluster).await;
-        self.left.store(true, Ordering::Relaxed);
+        self.is_cleaned_up.store(true, Ordering::Relaxed);
     }
 
     /// Makes the client unreachable.
     fn forget(&self) {
         let inner = &self.clients.0;
-        if inner.here.lock().remove(&self.client.id).is_some() {
+        if inner.local_clients.lock().remove(&self.client.id).is_some() {
             self.client.outbox.abandon();
             inner.metrics.clients.dec();
             let topics = i64::try_from(self.client.topics.clear()).unwrap_or(0);
@@ -262,13 +262,13 @@ impl ClientConnection {
 
 impl Client {
     /// Whether to send a binary frame: the function's choice, or else the type of the last frame received.
-    fn is_binary(&self, chosen: Option<bool>) -> bool {
-        chosen.unwrap_or_else(|| self.last_frame_binary.load(Ordering::Relaxed))
+    fn is_binary(&self, binary_override: Option<bool>) -> bool {
+        binary_override.unwrap_or_else(|| self.last_frame_binary.load(Ordering::Relaxed))
     }
 
     /// Queues a frame without waiting. Returns false when the queue is full.
-    fn try_send(&self, frame: ByteBuf, kind: Option<bool>) -> bool {
-        let binary = self.is_binary(kind);
+    fn try_send(&self, frame: ByteBuf, binary_override: Option<bool>) -> bool {
+        let binary = self.is_binary(binary_override);
         self.outbox.try_send(frame.into_vec().into(), binary)
     }
 
@@ -284,7 +284,7 @@ impl Drop for ClientConnection {
     fn drop(&mut self) {
         self.forget();
         // Clean up in the background if `leave` did not finish, for example because the request was cancelled.
-        if !self.left.load(Ordering::Relaxed)
+        if !self.is_cleaned_up.load(Ordering::Relaxed)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             let (client, cluster) = (Arc::clone(&self.client), self.clients.0.cluster.clone());

@@ -32,9 +32,9 @@ pub(super) struct Outbox {
 pub(super) type OutboxReceiver = mpsc::UnboundedReceiver<Outgoing>;
 
 pub(super) fn new() -> (Outbox, OutboxReceiver) {
-    let (frames, waiting) = mpsc::unbounded_channel();
+    let (frames, receiver) = mpsc::unbounded_channel();
     let capacity = Arc::new(Semaphore::new(CAPACITY_KIB));
-    (Outbox { frames, capacity }, waiting)
+    (Outbox { frames, capacity }, receiver)
 }
 
 fn kib(frame: &Bytes) -> u32 {
@@ -64,12 +64,12 @@ impl Outbox {
     }
 
     fn put(&self, frame: Bytes, binary: bool, capacity: OwnedSemaphorePermit) {
-        let held = QueuedFrame {
+        let queued = QueuedFrame {
             frame,
             _permit: capacity,
         };
         // Frames for a disconnected client are dropped.
-        let frame = Bytes::from_owner(held);
+        let frame = Bytes::from_owner(queued);
         let _ = self.frames.send(Outgoing::Frame { frame, binary });
     }
 
@@ -89,40 +89,40 @@ mod tests {
 
     #[tokio::test]
     async fn sender_waits_while_the_outbox_is_full() {
-        let (outbox, mut waiting) = new();
+        let (outbox, mut receiver) = new();
         for _ in 0..2 {
             let frame = Bytes::from(vec![0; SOCKET_FRAME_MAX_BYTES]);
             outbox.send(frame, false).await;
         }
         assert!(!outbox.try_send(Bytes::from_static(b"more"), false));
-        let mut more = std::pin::pin!(outbox.send(Bytes::from_static(b"more"), true));
-        assert!(futures::poll!(&mut more).is_pending());
-        let first = waiting.recv().await;
+        let mut blocked_send = std::pin::pin!(outbox.send(Bytes::from_static(b"more"), true));
+        assert!(futures::poll!(&mut blocked_send).is_pending());
+        let first = receiver.recv().await;
         // A frame holds its capacity until it is written.
-        assert!(futures::poll!(&mut more).is_pending());
+        assert!(futures::poll!(&mut blocked_send).is_pending());
         drop(first);
-        more.await;
+        blocked_send.await;
         outbox.close(1000, "done");
-        assert!(matches!(waiting.recv().await, Some(Outgoing::Frame { .. })));
+        assert!(matches!(receiver.recv().await, Some(Outgoing::Frame { .. })));
         assert!(matches!(
-            waiting.recv().await,
+            receiver.recv().await,
             Some(Outgoing::Frame { frame, binary: true }) if frame == "more"
         ));
         assert!(matches!(
-            waiting.recv().await,
+            receiver.recv().await,
             Some(Outgoing::Close(1000, "done"))
         ));
     }
 
     #[tokio::test]
     async fn disconnect_wakes_waiting_senders() {
-        let (outbox, _waiting) = new();
+        let (outbox, _receiver) = new();
         let large = || Bytes::from(vec![0; 2 * SOCKET_FRAME_MAX_BYTES]);
         outbox.send(large(), false).await;
-        let mut more = std::pin::pin!(outbox.send(large(), false));
-        assert!(futures::poll!(&mut more).is_pending());
+        let mut blocked_send = std::pin::pin!(outbox.send(large(), false));
+        assert!(futures::poll!(&mut blocked_send).is_pending());
         outbox.abandon();
-        more.await;
+        blocked_send.await;
         assert!(outbox.try_send(large(), false));
     }
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    Client, ClientConnection, Clients, Inner, LIVE_STATE_TIMEOUT, RENEWAL_INTERVAL, RENEWED_AT_ONCE,
+    Client, ClientConnection, Clients, Inner, LIVE_STATE_TIMEOUT, RENEWAL_INTERVAL, RENEWAL_CONCURRENCY,
 };
 use crate::errors;
 
@@ -56,13 +56,13 @@ impl ClientConnection {
         let client = &self.client;
         let map = inner.map(&client.namespace, MapKind::Presence, topic, deadline);
         let map = map.await.map_err(ApiError::validation)?;
-        let present = PresenceEntry {
+        let presence = PresenceEntry {
             at: Timestamp::now().0 / 1_000_000,
             meta,
         };
-        let json = serde_json::to_vec(&present);
+        let json = serde_json::to_vec(&presence);
         let json = json.map_err(|error| errors::unexpected(&error.to_string()))?;
-        let own = Change::Own {
+        let change = Change::Own {
             key: map.member(member, client.id),
             value: LiveValue::Json(SharedBytes(json.into())),
             ttl: Some(PRESENCE_TIMEOUT),
@@ -71,9 +71,9 @@ impl ClientConnection {
         let mut owned = client.owned.lock().await;
         let group = inner.cluster.live().group_with(&map);
         owned.record_group(group).map_err(ApiError::validation)?;
-        owned.present = Some(own.clone());
+        owned.presence = Some(change.clone());
         // A failure here does not fail the subscription. The next renewal retries the update.
-        match inner.cluster.live().change(own, deadline).await {
+        match inner.cluster.live().change(change, deadline).await {
             Ok(ChangeResult::OutOfMemory) => {
                 static LIMITER: LogLimiter = LogLimiter::new();
                 if LIMITER.due() {
@@ -99,17 +99,17 @@ pub(super) async fn renew(clients: Weak<Inner>) {
         let Some(clients) = clients.upgrade() else {
             return;
         };
-        let here: Vec<Arc<Client>> = clients.here.lock().values().cloned().collect();
-        let renewed = stream::iter(here).for_each_concurrent(RENEWED_AT_ONCE, async |client| {
+        let local_clients: Vec<Arc<Client>> = clients.local_clients.lock().values().cloned().collect();
+        let renewals = stream::iter(local_clients).for_each_concurrent(RENEWAL_CONCURRENCY, async |client| {
             // Locked, so that a client that has just left is not announced again.
             let owned = client.owned.lock().await;
-            if let Some(own) = owned.present.clone() {
+            if let Some(change) = owned.presence.clone() {
                 let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
                 // An error is ignored, since the next renewal follows soon.
-                let _ = clients.cluster.live().change(own, deadline).await;
+                let _ = clients.cluster.live().change(change, deadline).await;
             }
         });
-        renewed.await;
+        renewals.await;
     }
 }
 
@@ -135,8 +135,8 @@ fn merge_connections(connections: Vec<ListedEntry>) -> Vec<PresentMember> {
     let mut members: Vec<PresentMember> = Vec::new();
     for connection in connections {
         let name = connection.name.rsplit_once('\0').map(|(name, _)| name);
-        let present = PresenceEntry::read(&connection.value);
-        let (Some(name), Some(PresenceEntry { at, meta })) = (name, present) else {
+        let presence = PresenceEntry::read(&connection.value);
+        let (Some(name), Some(PresenceEntry { at, meta })) = (name, presence) else {
             continue;
         };
         match members.last_mut() {

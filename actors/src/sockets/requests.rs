@@ -22,46 +22,46 @@ const QUEUE_RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 impl Inner {
     /// Executes a request on the client's node. An error is a message for the function's log.
     pub(super) async fn request(&self, request: ClientRequest) -> Result<(), String> {
-        let done = timeout(
+        let result = timeout(
             QUEUE_TIMEOUT + REQUEST_TIMEOUT,
             self.send_with_retries(request),
         );
-        match done.await {
-            Ok(done) => done,
+        match result.await {
+            Ok(result) => result,
             Err(_) => Err("the client's node does not respond".into()),
         }
     }
 
     async fn send_with_retries(&self, mut request: ClientRequest) -> Result<(), String> {
-        let here = request.client.node == self.cluster.node_id();
+        let is_local = request.client.node == self.cluster.node_id();
         let frame = match &mut request.command {
-            ClientCommand::Send(frame) if here => Some((std::mem::take(frame), None)),
-            ClientCommand::SendAs { frame, binary } if here => {
+            ClientCommand::Send(frame) if is_local => Some((std::mem::take(frame), None)),
+            ClientCommand::SendAs { frame, binary } if is_local => {
                 Some((std::mem::take(frame), Some(*binary)))
             }
             _ => None,
         };
-        if let Some((frame, kind)) = frame {
+        if let Some((frame, binary_override)) = frame {
             let Some(client) = self.client(&request.namespace, request.client) else {
                 return Err(NO_SUCH_CLIENT.into());
             };
             let send = client
                 .outbox
-                .send(frame.into_vec().into(), client.is_binary(kind));
+                .send(frame.into_vec().into(), client.is_binary(binary_override));
             let sent = timeout(QUEUE_TIMEOUT, send).await;
             return sent.map_err(|_| self.slow_client_error());
         }
-        let (since, mut pause) = (Instant::now(), QUEUE_RETRY_DELAY);
+        let (started, mut pause) = (Instant::now(), QUEUE_RETRY_DELAY);
         loop {
-            let response = match here {
+            let response = match is_local {
                 true => self.execute(request.clone()).await,
                 false => self.call_node(&request).await?,
             };
             match response {
                 ClientResponse::Done => return Ok(()),
-                ClientResponse::Rejected(why) => return Err(why),
+                ClientResponse::Rejected(reason) => return Err(reason),
                 // The wait happens on the sending node, so that it does not occupy the connection between the nodes.
-                ClientResponse::Full if since.elapsed() < QUEUE_TIMEOUT => {
+                ClientResponse::Full if started.elapsed() < QUEUE_TIMEOUT => {
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(QUEUE_RETRY_DELAY_MAX);
                 }
@@ -87,8 +87,8 @@ impl Inner {
                 "a node of an earlier release cannot choose between text and binary frames".into(),
             );
         }
-        let member = self.cluster.topology().knows(node);
-        let Some(mesh) = self.cluster.mesh().filter(|_| member) else {
+        let is_known_node = self.cluster.topology().knows(node);
+        let Some(mesh) = self.cluster.mesh().filter(|_| is_known_node) else {
             return Ok(disconnected_response(&request.command));
         };
         let call = CLIENTS.call(mesh, node, request, Instant::now() + REQUEST_TIMEOUT);
@@ -101,7 +101,7 @@ impl Inner {
         let Some(client) = self.client(&request.namespace, request.client) else {
             return disconnected_response(&request.command);
         };
-        let done = match request.command {
+        let result = match request.command {
             ClientCommand::Send(frame) => match client.try_send(frame, None) {
                 true => Ok(()),
                 false => return ClientResponse::Full,
@@ -128,9 +128,9 @@ impl Inner {
             }
             ClientCommand::Clear { topic, key } => self.clear(&client, topic, key).await,
         };
-        match done {
+        match result {
             Ok(()) => ClientResponse::Done,
-            Err(why) => ClientResponse::Rejected(why),
+            Err(reason) => ClientResponse::Rejected(reason),
         }
     }
 }
@@ -138,8 +138,8 @@ impl Inner {
 const NO_SUCH_CLIENT: &str = "there is no such client any more";
 
 /// The response for a disconnected client. Removal commands succeed, because the disconnect removes its data anyway.
-fn disconnected_response(order: &ClientCommand) -> ClientResponse {
-    match order {
+fn disconnected_response(command: &ClientCommand) -> ClientResponse {
+    match command {
         ClientCommand::Unbridge(_) | ClientCommand::Clear { .. } => ClientResponse::Done,
         _ => ClientResponse::Rejected(NO_SUCH_CLIENT.into()),
     }

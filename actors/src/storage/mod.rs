@@ -44,7 +44,7 @@ pub(crate) use public::Signer;
 pub use record::FileRecord;
 
 /// The maximum number of concurrent uploads on a node.
-const UPLOADS: usize = 64;
+const UPLOADS_MAX: usize = 64;
 /// How long an upload waits for a slot.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -67,7 +67,7 @@ pub enum StorageError {
     #[error("{0}")]
     Address(&'static str),
     /// Too many uploads are in progress.
-    #[error("this node takes {UPLOADS} uploads at once")]
+    #[error("this node takes {UPLOADS_MAX} uploads at once")]
     Busy,
     /// Some nodes have an older release, which cannot store files or serve their public URLs.
     #[error("a node of the cluster runs an older release; this works once all are upgraded")]
@@ -100,7 +100,7 @@ struct Inner {
     uses: Arc<LastUses>,
     signer: Signer,
     /// The cached result of `may_leave`, and when it was computed.
-    needed: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
+    last_leave_check: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
 }
 
 impl Storage {
@@ -119,10 +119,10 @@ impl Storage {
             sql,
             max_bytes,
             metrics: Metrics::register(registry)?,
-            uploads: Arc::new(Semaphore::new(UPLOADS)),
+            uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
             uses,
             signer,
-            needed: tokio::sync::Mutex::default(),
+            last_leave_check: tokio::sync::Mutex::default(),
         })))
     }
 
@@ -160,7 +160,7 @@ impl Storage {
             storage: self.clone(),
             writer: inner.files.write()?,
             limit,
-            left: limit.saturating_sub(used),
+            remaining_quota: limit.saturating_sub(used),
             _slot: slot,
         };
         upload.check(announced.unwrap_or(0))?;
@@ -242,9 +242,9 @@ impl Storage {
     /// Starts the tasks that keep enough copies and delete unused files.
     pub(crate) fn start(&self) -> [tokio::task::AbortHandle; 2] {
         let inner = Arc::downgrade(&self.0);
-        let (swept, leaving) = (Weak::clone(&inner), Weak::clone(&inner));
+        let (for_sweep, for_leave) = (Weak::clone(&inner), Weak::clone(&inner));
         self.0.cluster.before_leaving(Arc::new(move || {
-            let inner = leaving.upgrade();
+            let inner = for_leave.upgrade();
             Box::pin(async move {
                 match inner {
                     Some(inner) => inner.may_leave().await,
@@ -254,7 +254,7 @@ impl Storage {
         }));
         [
             tokio::spawn(replication::run(inner)).abort_handle(),
-            tokio::spawn(sweep::run(swept)).abort_handle(),
+            tokio::spawn(sweep::run(for_sweep)).abort_handle(),
         ]
     }
 }
@@ -274,7 +274,7 @@ pub struct Upload {
     writer: Writer,
     limit: u64,
     /// Bytes that the namespace may still store.
-    left: u64,
+    remaining_quota: u64,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -283,7 +283,7 @@ impl Upload {
         if bytes > FILE_MAX_BYTES {
             return Err(StorageError::TooLarge);
         }
-        match bytes > self.left {
+        match bytes > self.remaining_quota {
             true => Err(StorageError::Quota { limit: self.limit }),
             false => Ok(()),
         }
@@ -327,25 +327,25 @@ impl Inner {
     fn staying(&self) -> BTreeSet<NodeId> {
         let (topology, lost) = (self.cluster.topology(), self.cluster.replaceable_members());
         let members = topology.nodes.values();
-        let stay = members.filter(|m| m.state != NodeState::Leaving && !lost.contains(&m.id));
-        stay.map(|member| member.id).collect()
+        let staying = members.filter(|m| m.state != NodeState::Leaving && !lost.contains(&m.id));
+        staying.map(|member| member.id).collect()
     }
 
     fn copies(&self) -> usize {
         let topology = self.cluster.topology();
         let nodes = topology.nodes.values();
-        let stay = nodes.filter(|node| node.state != NodeState::Leaving);
-        stay.count().clamp(1, FILE_COPIES)
+        let staying = nodes.filter(|node| node.state != NodeState::Leaving);
+        staying.count().clamp(1, FILE_COPIES)
     }
 
     /// The members that can take a copy of a new file now, with their states.
     fn reachable(&self) -> BTreeMap<NodeId, NodeState> {
-        let (topology, here) = (self.cluster.topology(), self.cluster.node_id());
+        let (topology, this_node) = (self.cluster.topology(), self.cluster.node_id());
         let members = self
             .cluster
             .linked()
             .into_iter()
-            .chain(topology.nodes.get(&here).cloned());
+            .chain(topology.nodes.get(&this_node).cloned());
         let staying = members.filter(|member| member.state != NodeState::Leaving);
         staying.map(|member| (member.id, member.state)).collect()
     }
@@ -357,33 +357,33 @@ impl Inner {
         database: &DatabaseId,
         id: FileId,
     ) -> Result<Vec<NodeId>, StorageError> {
-        let (here, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
+        let (this_node, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
         let copy =
-            async |node| node == here || self.files.copy_to(node, database, id, here).await.is_ok();
+            async |node| node == this_node || self.files.copy_to(node, database, id, this_node).await.is_ok();
         let members = self.reachable();
         let is_draining = |node| members.get(&node) != Some(&NodeState::Active);
         let healthy = members
             .keys()
             .copied()
             .filter(|node| self.cluster.is_healthy(*node));
-        let first = placement::by_preference(id, healthy, &[], &locations, is_draining);
-        let mut tried = Vec::from_iter(first.take(FILE_COPIES));
+        let preferred = placement::by_preference(id, healthy, &[], &locations, is_draining);
+        let mut tried = Vec::from_iter(preferred.take(FILE_COPIES));
         let copied = join_all(tried.iter().map(|node| copy(*node))).await;
         let holders = tried
             .iter()
             .zip(copied)
-            .filter_map(|(node, has)| has.then_some(*node));
+            .filter_map(|(node, has_copy)| has_copy.then_some(*node));
         let mut holders = Vec::from_iter(holders);
         // Try more nodes until there are enough copies and zones. The preferred nodes may have full disks.
         loop {
-            let mut left = Vec::from_iter(self.reachable().into_keys());
-            let zones = placement::zones(&left, &locations).min(2);
+            let mut candidates = Vec::from_iter(self.reachable().into_keys());
+            let zones = placement::zones(&candidates, &locations).min(2);
             let copies = self.staying().len().clamp(1, 2);
             if holders.len() >= copies && placement::zones(&holders, &locations) >= zones {
                 return Ok(holders);
             }
-            left.retain(|node| !tried.contains(node));
-            let next = placement::by_preference(id, left, &holders, &locations, is_draining).next();
+            candidates.retain(|node| !tried.contains(node));
+            let next = placement::by_preference(id, candidates, &holders, &locations, is_draining).next();
             let next = next.ok_or(StorageError::NoCopy)?;
             tried.push(next);
             holders.extend(copy(next).await.then_some(next));

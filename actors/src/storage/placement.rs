@@ -8,20 +8,20 @@ use orama_proto::NodeId;
 use orama_proto::file::FileId;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Yields the candidates that are not in `held`, always choosing the node furthest from the holders so far. Among
-/// equally distant nodes, `is_avoided` nodes come last.
+/// Yields the candidates that are not in `current_holders`, always choosing the node furthest from the holders so far.
+/// Among equally distant nodes, `is_avoided` nodes come last.
 pub(super) fn by_preference<'a>(
     id: FileId,
     candidates: impl IntoIterator<Item = NodeId>,
-    held: &[NodeId],
+    current_holders: &[NodeId],
     locations: &'a Locations,
     is_avoided: impl Fn(NodeId) -> bool + 'a,
 ) -> impl Iterator<Item = NodeId> + 'a {
     let name = id.to_string();
-    let left = candidates.into_iter().filter(|node| !held.contains(node));
-    let mut left = Vec::from_iter(left);
-    left.sort_by_cached_key(|node| xxh3_64(format!("{name}{node}").as_bytes()));
-    let mut chosen = held.to_vec();
+    let remaining = candidates.into_iter().filter(|node| !current_holders.contains(node));
+    let mut remaining = Vec::from_iter(remaining);
+    remaining.sort_by_cached_key(|node| xxh3_64(format!("{name}{node}").as_bytes()));
+    let mut chosen = current_holders.to_vec();
     std::iter::from_fn(move || {
         let rank = |node: NodeId| {
             let is_unknown = !locations.contains_key(&node);
@@ -31,8 +31,8 @@ pub(super) fn by_preference<'a>(
                 is_avoided(node),
             )
         };
-        let best = (0..left.len()).min_by_key(|at| rank(left[*at]))?;
-        chosen.push(left.remove(best));
+        let best = (0..remaining.len()).min_by_key(|at| rank(remaining[*at]))?;
+        chosen.push(remaining.remove(best));
         chosen.last().copied()
     })
 }
@@ -73,11 +73,11 @@ mod tests {
             file: u64,
         ) {
             let locations = in_zones(&members);
-            let all = zones(&Vec::from_iter(locations.keys().copied()), &locations);
+            let zone_count = zones(&Vec::from_iter(locations.keys().copied()), &locations);
             let holders = holders(file, &locations);
             prop_assert_eq!(BTreeSet::from_iter(&holders).len(), members.len().min(3));
-            prop_assert_eq!(zones(&holders, &locations), all.min(3));
-            prop_assert_eq!(zones(&holders[..holders.len().min(2)], &locations), all.min(2));
+            prop_assert_eq!(zones(&holders, &locations), zone_count.min(3));
+            prop_assert_eq!(zones(&holders[..holders.len().min(2)], &locations), zone_count.min(2));
         }
     }
 

@@ -59,7 +59,7 @@ impl Storage {
         let record = self.status(caller, &request.cid).await?;
         let content_type = match request.content_type.as_deref() {
             None | Some("") => media_type::from_file_name(&record.name).to_owned(),
-            Some(given) => media_type::parse(given).ok_or_else(|| {
+            Some(requested) => media_type::parse(requested).ok_or_else(|| {
                 let rule = "a file's type is written like image/png, without parameters";
                 StorageError::Name(rule.into())
             })?,
@@ -71,10 +71,10 @@ impl Storage {
             content_type: &content_type,
             until,
         });
-        let kind = content_type.replace('+', "%2B");
-        let end = until.map_or(String::new(), |until| format!("&until={until}"));
+        let encoded_type = content_type.replace('+', "%2B");
+        let expiry_param = until.map_or(String::new(), |until| format!("&until={until}"));
         Ok(FileUrl {
-            path: format!("/v1/files/{namespace}/{cid}?type={kind}{end}&signature={signature}"),
+            path: format!("/v1/files/{namespace}/{cid}?type={encoded_type}{expiry_param}&signature={signature}"),
             content_type,
             expires_at: until.map(|until| Timestamp(until * 1_000_000)),
         })

@@ -14,12 +14,12 @@ use serde::Deserialize;
 
 use super::placement::by_preference;
 use super::record::{self, format_holders};
-use super::replication::{AT_ONCE, MOVE, Nodes};
+use super::replication::{COPY_CONCURRENCY, MOVE, Nodes};
 use super::{Inner, StorageError};
 use crate::database::{SqlCaller, platform_op};
 
 /// The time limit for rebalancing one database, so that repairs and other databases are not delayed.
-const TURN: Duration = Duration::from_secs(2);
+const TIME_PER_DATABASE: Duration = Duration::from_secs(2);
 const PAGE: &str = "SELECT cid, holders FROM _orama_files WHERE cid > ?1 ORDER BY cid LIMIT 500";
 
 #[derive(Deserialize)]
@@ -37,20 +37,20 @@ impl Inner {
         nodes: &Nodes,
     ) -> Result<Option<String>, StorageError> {
         let is_located = |node| nodes.locations.contains_key(node);
-        if nodes.count.len() <= FILE_COPIES || !nodes.count.iter().all(is_located) {
+        if nodes.staying.len() <= FILE_COPIES || !nodes.staying.iter().all(is_located) {
             return Ok(None);
         }
         let request_id = RequestId::random();
         let caller = SqlCaller::new(&database.namespace, &request_id);
-        let until = Instant::now() + TURN;
+        let deadline = Instant::now() + TIME_PER_DATABASE;
         loop {
             let args = vec![SqlValue::Text(after.clone())];
             let rows: Vec<Row> = self.rows(caller, PAGE, args).await?;
             if rows.is_empty() {
                 return Ok(None);
             }
-            for rows in rows.chunks(AT_ONCE) {
-                if Instant::now() >= until {
+            for rows in rows.chunks(COPY_CONCURRENCY) {
+                if Instant::now() >= deadline {
                     return Ok(Some(after));
                 }
                 let moves = futures::future::join_all(
@@ -69,20 +69,20 @@ impl Inner {
     /// Copies a misplaced file, and returns the statement that records its new holders.
     async fn relocate(&self, database: &DatabaseId, row: &Row, nodes: &Nodes) -> Option<SqlOp> {
         let (id, current) = (FileId::parse(&row.cid).ok()?, record::nodes(&row.holders));
-        let members = nodes.count.iter().copied();
-        let wanted = by_preference(id, members, &[], &nodes.locations, |_| false);
-        let wanted = Vec::from_iter(wanted.take(FILE_COPIES));
-        if BTreeSet::from_iter(&current) == BTreeSet::from_iter(&wanted)
-            || !wanted.iter().all(|node| nodes.take.contains(node))
+        let members = nodes.staying.iter().copied();
+        let targets = by_preference(id, members, &[], &nodes.locations, |_| false);
+        let targets = Vec::from_iter(targets.take(FILE_COPIES));
+        if BTreeSet::from_iter(&current) == BTreeSet::from_iter(&targets)
+            || !targets.iter().all(|node| nodes.writable.contains(node))
         {
             return None;
         }
-        for to in &wanted {
+        for to in &targets {
             self.copy_from_any(database, id, &current, *to, nodes)
                 .await
                 .then_some(())?;
         }
-        let args = [row.cid.clone(), row.holders.clone(), format_holders(wanted)];
+        let args = [row.cid.clone(), row.holders.clone(), format_holders(targets)];
         Some(platform_op(MOVE, args.map(SqlValue::Text).to_vec()))
     }
 }

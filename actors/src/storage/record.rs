@@ -124,7 +124,7 @@ impl Inner {
             Instant::now() + DATABASE_TIMEOUT,
         );
         match written.await.map_err(StorageError::Record)?.outcome {
-            SqlOutcome::Committed(done) => Ok(done),
+            SqlOutcome::Committed(results) => Ok(results),
             SqlOutcome::RolledBack { error, .. } => Err(StorageError::Record(error)),
         }
     }
@@ -136,11 +136,11 @@ impl Inner {
         database: &DatabaseId,
         ops: Vec<SqlOp>,
     ) -> Result<(), StorageError> {
-        let (request_id, until) = (RequestId::random(), Instant::now() + DATABASE_TIMEOUT);
-        let noted = self
+        let (request_id, deadline) = (RequestId::random(), Instant::now() + DATABASE_TIMEOUT);
+        let written = self
             .sql
-            .execute_in(database, &request_id, ops, Headroom::Platform, until);
-        match noted.await.map_err(StorageError::Record)?.outcome {
+            .execute_in(database, &request_id, ops, Headroom::Platform, deadline);
+        match written.await.map_err(StorageError::Record)?.outcome {
             SqlOutcome::Committed(_) => Ok(()),
             SqlOutcome::RolledBack { error, .. } => Err(StorageError::Record(error)),
         }
@@ -205,8 +205,8 @@ impl Inner {
             text(&record.holders),
             number(limit),
         ];
-        let done = self.change(caller, vec![platform_op(PUT, args)]).await?;
-        match done.first().map_or(0, |done| done.rows_affected) {
+        let results = self.change(caller, vec![platform_op(PUT, args)]).await?;
+        match results.first().map_or(0, |op| op.rows_affected) {
             0 => Err(StorageError::Quota { limit }),
             _ => Ok(()),
         }
@@ -234,10 +234,10 @@ impl Inner {
             Err(StorageError::NotFound(_)) => return Ok(false),
             found => found?,
         };
-        let done = self
+        let results = self
             .change(caller, vec![platform_op(REMOVE, vec![text(cid)])])
             .await?;
-        Ok(done.first().is_some_and(|done| done.rows_affected > 0))
+        Ok(results.first().is_some_and(|op| op.rows_affected > 0))
     }
 }
 

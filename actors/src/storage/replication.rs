@@ -29,13 +29,13 @@ const REBALANCE_INTERVAL: Duration = Duration::from_secs(3600);
 /// The number of files that one repair query returns.
 const PAGE: u64 = 64;
 /// Files that are copied at the same time.
-pub(super) const AT_ONCE: usize = 8;
+pub(super) const COPY_CONCURRENCY: usize = 8;
 /// The time limit for copying one database's files in a round.
 const DATABASE_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many nodes are tried as the target and as the source of a copy.
-const TRIED: usize = 3;
+const NODES_TRIED_MAX: usize = 3;
 /// How often a node that leaves checks again whether its files are still needed.
-const NEEDED_FOR_INTERVAL: Duration = Duration::from_secs(5);
+const LEAVE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 const SETS: &str = "SELECT holders, count(*) AS files FROM _orama_files GROUP BY holders";
 const FILES_IN_SET: &str =
@@ -62,9 +62,9 @@ struct Row {
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(super) struct Nodes {
     /// Nodes whose copies count towards the replication factor: members that are neither leaving nor lost.
-    pub(super) count: BTreeSet<NodeId>,
+    pub(super) staying: BTreeSet<NodeId>,
     /// Nodes that can take copies now.
-    pub(super) take: BTreeSet<NodeId>,
+    pub(super) writable: BTreeSet<NodeId>,
     /// Nodes that can be read from, also while they leave.
     readable: BTreeSet<NodeId>,
     pub(super) locations: Locations,
@@ -87,7 +87,7 @@ struct Pass {
 }
 
 pub(super) async fn run(storage: Weak<Inner>) {
-    let mut seen: HashMap<DatabaseId, LastCheck> = HashMap::new();
+    let mut last_checks: HashMap<DatabaseId, LastCheck> = HashMap::new();
     let mut passes: HashMap<DatabaseId, Pass> = HashMap::new();
     loop {
         tokio::time::sleep(ROUND_INTERVAL).await;
@@ -98,14 +98,14 @@ pub(super) async fn run(storage: Weak<Inner>) {
         let (meta, data) = (storage.cluster.meta(), storage.cluster.data());
         let led = data.led_groups().into_iter().collect();
         let databases = NamespaceFlag::FILES.databases(meta, &led);
-        seen.retain(|database, _| databases.contains(database));
+        last_checks.retain(|database, _| databases.contains(database));
         passes.retain(|database, pass| {
             let is_outdated = pass.after.is_none() && pass.began.elapsed() >= REBALANCE_INTERVAL;
             databases.contains(database) && pass.nodes == nodes && !is_outdated
         });
         for database in databases.clone() {
-            let due = seen.get(&database).is_none_or(|seen| {
-                seen.missing > 0 || seen.nodes != nodes || seen.at.elapsed() >= RECHECK_INTERVAL
+            let due = last_checks.get(&database).is_none_or(|check| {
+                check.missing > 0 || check.nodes != nodes || check.at.elapsed() >= RECHECK_INTERVAL
             });
             if !due {
                 continue;
@@ -113,13 +113,13 @@ pub(super) async fn run(storage: Weak<Inner>) {
             match storage.repair(&database, &nodes).await {
                 Ok((missing, bytes)) => {
                     let (at, nodes) = (Instant::now(), nodes.clone());
-                    let found = LastCheck {
+                    let check = LastCheck {
                         at,
                         nodes,
                         missing,
                         bytes,
                     };
-                    seen.insert(database, found);
+                    last_checks.insert(database, check);
                 }
                 Err(error) if is_transient(&error) => {
                     tracing::debug!(%database, %error, "the file replication check is postponed");
@@ -129,13 +129,13 @@ pub(super) async fn run(storage: Weak<Inner>) {
                 }
             }
         }
-        let sum = |field: fn(&LastCheck) -> u64| seen.values().map(field).sum::<u64>();
+        let sum = |field: fn(&LastCheck) -> u64| last_checks.values().map(field).sum::<u64>();
         let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
         storage
             .metrics
             .missing
-            .set(number(sum(|seen| seen.missing)));
-        storage.metrics.bytes.set(number(sum(|seen| seen.bytes)));
+            .set(number(sum(|check| check.missing)));
+        storage.metrics.bytes.set(number(sum(|check| check.bytes)));
         for database in &databases {
             passes.entry(database.clone()).or_insert_with(|| Pass {
                 began: Instant::now(),
@@ -150,11 +150,11 @@ pub(super) async fn run(storage: Weak<Inner>) {
 impl Inner {
     /// Continues the unfinished rebalancing passes for a limited time, because repairs are more urgent.
     async fn continue_passes(&self, passes: &mut HashMap<DatabaseId, Pass>) {
-        let until = Instant::now() + DATABASE_COPY_TIMEOUT;
-        let mut open = Vec::from_iter(passes.iter_mut().filter(|(_, pass)| pass.after.is_some()));
+        let deadline = Instant::now() + DATABASE_COPY_TIMEOUT;
+        let mut unfinished = Vec::from_iter(passes.iter_mut().filter(|(_, pass)| pass.after.is_some()));
         let gauge = &self.metrics.rebalancing;
-        gauge.set(i64::try_from(open.len()).unwrap_or(i64::MAX));
-        while let Some((database, pass)) = open.pop().filter(|_| Instant::now() < until) {
+        gauge.set(i64::try_from(unfinished.len()).unwrap_or(i64::MAX));
+        while let Some((database, pass)) = unfinished.pop().filter(|_| Instant::now() < deadline) {
             let after = pass.after.clone().unwrap_or_default();
             match self.rebalance(database, after, &pass.nodes).await {
                 Ok(after) => pass.after = after,
@@ -169,14 +169,14 @@ impl Inner {
         let topology = self.cluster.topology();
         let mut readable: BTreeSet<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
         readable.insert(self.cluster.node_id());
-        let mut take = readable.clone();
-        take.retain(|node| {
+        let mut writable = readable.clone();
+        writable.retain(|node| {
             let member = topology.nodes.get(node);
             member.is_some_and(|member| member.state == NodeState::Active)
         });
         Nodes {
-            count: self.staying(),
-            take,
+            staying: self.staying(),
+            writable,
             readable,
             locations,
         }
@@ -196,35 +196,35 @@ impl Inner {
         }
         let now = i64::try_from(Timestamp::now().0).unwrap_or(i64::MAX);
         let now = || vec![SqlValue::Integer(now)];
-        let ended: Vec<Row> = self.rows(caller, EXPIRED, now()).await?;
-        if !ended.is_empty() {
+        let expired: Vec<Row> = self.rows(caller, EXPIRED, now()).await?;
+        if !expired.is_empty() {
             self.record_holders(database, vec![platform_op(DELETE_EXPIRED, now())])
                 .await?;
         }
-        let wanted = nodes.count.len().min(self.copies());
-        let until = Instant::now() + DATABASE_COPY_TIMEOUT;
+        let target_copies = nodes.staying.len().min(self.copies());
+        let deadline = Instant::now() + DATABASE_COPY_TIMEOUT;
         let mut missing = 0;
         for set in sets {
             let current = self::nodes(&set.holders);
             let healthy: Vec<NodeId> = current
                 .iter()
                 .copied()
-                .filter(|n| nodes.count.contains(n))
+                .filter(|n| nodes.staying.contains(n))
                 .collect();
-            let lacks = wanted.saturating_sub(healthy.len());
-            let leaves = current.iter().any(|node| self.leaves(*node));
-            if lacks == 0 && !leaves {
+            let shortfall = target_copies.saturating_sub(healthy.len());
+            let has_leaving_holder = current.iter().any(|node| self.is_leaving(*node));
+            if shortfall == 0 && !has_leaving_holder {
                 continue;
             }
-            missing += (lacks as u64) * set.files;
-            let copying = CopyJob {
+            missing += (shortfall as u64) * set.files;
+            let job = CopyJob {
                 database,
                 current: &current,
                 healthy: &healthy,
-                lacks: lacks > 0,
+                needs_copy: shortfall > 0,
                 nodes,
             };
-            let copied = self.copy_set(caller, &set.holders, &copying, until).await?;
+            let copied = self.copy_set(caller, &set.holders, &job, deadline).await?;
             missing = missing.saturating_sub(copied);
         }
         Ok((missing, self.used(caller).await?))
@@ -236,11 +236,11 @@ impl Inner {
         &self,
         caller: SqlCaller<'_>,
         holders: &str,
-        copying: &CopyJob<'_>,
-        until: Instant,
+        job: &CopyJob<'_>,
+        deadline: Instant,
     ) -> Result<u64, StorageError> {
         let (mut after, mut copied) = (String::new(), 0);
-        while Instant::now() < until {
+        while Instant::now() < deadline {
             let args = vec![
                 SqlValue::Text(holders.to_owned()),
                 SqlValue::Text(after),
@@ -254,46 +254,46 @@ impl Inner {
             after = last.cid.clone();
             let files = rows.iter().filter_map(|row| FileId::parse(&row.cid).ok());
             let files: Vec<FileId> = files.collect();
-            let held = stream::iter(files).map(|id| self.copy_one(id, copying));
-            let held = held.buffer_unordered(AT_ONCE).filter_map(ready);
+            let copies = stream::iter(files).map(|id| self.copy_one(id, job));
+            let copies = copies.buffer_unordered(COPY_CONCURRENCY).filter_map(ready);
             // Copies are recorded soon after they are made, because unrecorded ones are deleted after a while.
-            let mut held = pin!(held.ready_chunks(AT_ONCE));
-            while let Some(held) = held.next().await {
-                copied += if copying.lacks { held.len() as u64 } else { 0 };
-                let moved = held.into_iter().map(|(id, now)| {
-                    let args = [id.to_string(), holders.to_owned(), format_holders(now)];
+            let mut batches = pin!(copies.ready_chunks(COPY_CONCURRENCY));
+            while let Some(batch) = batches.next().await {
+                copied += if job.needs_copy { batch.len() as u64 } else { 0 };
+                let moved = batch.into_iter().map(|(id, new_holders)| {
+                    let args = [id.to_string(), holders.to_owned(), format_holders(new_holders)];
                     platform_op(MOVE, args.map(SqlValue::Text).to_vec())
                 });
-                self.record_holders(copying.database, moved.collect())
+                self.record_holders(job.database, moved.collect())
                     .await?;
             }
         }
-        if copying.lacks {
+        if job.needs_copy {
             self.metrics.copied.inc_by(copied);
         }
         Ok(copied)
     }
 
     /// Copies a file if it is under-replicated, and returns its new holders. Returns `None` if the copy failed.
-    async fn copy_one(&self, id: FileId, copying: &CopyJob<'_>) -> Option<(FileId, Vec<NodeId>)> {
+    async fn copy_one(&self, id: FileId, job: &CopyJob<'_>) -> Option<(FileId, Vec<NodeId>)> {
         let CopyJob {
             database,
             current,
             healthy,
-            lacks,
+            needs_copy,
             nodes,
-        } = copying;
-        if !lacks {
+        } = job;
+        if !needs_copy {
             return Some((id, healthy.to_vec()));
         }
-        let free = nodes
-            .take
+        let targets = nodes
+            .writable
             .iter()
             .copied()
             .filter(|node| !current.contains(node));
         let is_slow = |node| !self.cluster.is_healthy(node);
-        let free = by_preference(id, free, healthy, &nodes.locations, is_slow);
-        for to in Vec::from_iter(free.take(TRIED)) {
+        let targets = by_preference(id, targets, healthy, &nodes.locations, is_slow);
+        for to in Vec::from_iter(targets.take(NODES_TRIED_MAX)) {
             if self.copy_from_any(database, id, current, to, nodes).await {
                 return Some((id, healthy.iter().copied().chain([to]).collect()));
             }
@@ -315,7 +315,7 @@ impl Inner {
             .iter()
             .copied()
             .filter(|node| nodes.readable.contains(node));
-        let mut from: Vec<NodeId> = from.take(TRIED).collect();
+        let mut from: Vec<NodeId> = from.take(NODES_TRIED_MAX).collect();
         from.sort_by_key(|node| !self.cluster.is_healthy(*node));
         if from.is_empty() {
             // After a recovery, this node may have a copy although the recorded holders are lost.
@@ -332,7 +332,7 @@ impl Inner {
         false
     }
 
-    fn leaves(&self, node: NodeId) -> bool {
+    fn is_leaving(&self, node: NodeId) -> bool {
         let topology = self.cluster.topology();
         let member = topology.nodes.get(&node);
         member.is_none_or(|member| member.state == NodeState::Leaving)
@@ -343,15 +343,15 @@ impl Inner {
     /// # Errors
     /// The reason why it must not leave.
     pub(super) async fn may_leave(&self) -> Result<(), String> {
-        let mut known = self.needed.lock().await;
-        if let Some((at, needed)) = &*known
-            && at.elapsed() < NEEDED_FOR_INTERVAL
+        let mut cached = self.last_leave_check.lock().await;
+        if let Some((at, result)) = &*cached
+            && at.elapsed() < LEAVE_CHECK_INTERVAL
         {
-            return needed.clone();
+            return result.clone();
         }
-        let needed = self.check_holds_no_files().await;
-        *known = Some((Instant::now(), needed.clone()));
-        needed
+        let result = self.check_holds_no_files().await;
+        *cached = Some((Instant::now(), result.clone()));
+        result
     }
 
     async fn check_holds_no_files(&self) -> Result<(), String> {
@@ -361,9 +361,9 @@ impl Inner {
         for database in NamespaceFlag::FILES.databases(self.cluster.meta(), &groups) {
             let request_id = RequestId::random();
             let caller = SqlCaller::new(&database.namespace, &request_id);
-            let here = SqlValue::Text(self.cluster.node_id().to_string());
-            let named: Result<Vec<Row>, _> = self.rows(caller, HELD_BY_NODE, vec![here]).await;
-            match named.map_err(|error| error.to_string())?.is_empty() {
+            let this_node = SqlValue::Text(self.cluster.node_id().to_string());
+            let held_files: Result<Vec<Row>, _> = self.rows(caller, HELD_BY_NODE, vec![this_node]).await;
+            match held_files.map_err(|error| error.to_string())?.is_empty() {
                 true => {}
                 false => return Err(format!("files of {} are being copied", database.namespace)),
             }
@@ -378,6 +378,6 @@ struct CopyJob<'a> {
     current: &'a [NodeId],
     /// The current holders that are neither leaving nor lost.
     healthy: &'a [NodeId],
-    lacks: bool,
+    needs_copy: bool,
     nodes: &'a Nodes,
 }

@@ -126,7 +126,7 @@ impl Inner {
     ) -> Result<HashSet<FileId>, StorageError> {
         let request_id = RequestId::random();
         let caller = SqlCaller::new(&database.namespace, &request_id);
-        let here = self.cluster.node_id();
+        let this_node = self.cluster.node_id();
         let names: Vec<String> = ids.iter().map(FileId::to_string).collect();
         let mut unused = ids;
         for names in names.chunks(LOOKUP_BATCH) {
@@ -135,7 +135,7 @@ impl Inner {
                 .rows(caller, RECORDED, vec![SqlValue::Text(list)])
                 .await?;
             for row in rows {
-                if nodes(&row.holders).contains(&here)
+                if nodes(&row.holders).contains(&this_node)
                     && let Ok(id) = FileId::parse(&row.cid)
                 {
                     unused.remove(&id);

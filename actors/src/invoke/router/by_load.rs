@@ -55,17 +55,17 @@ impl Job {
     /// The peer that would finish first, if that is clearly sooner than this node. Ties go to the first peer.
     pub(super) fn sooner<T>(
         &self,
-        here: CpuLoad,
+        local_load: CpuLoad,
         peers: impl Iterator<Item = (Candidate, T)>,
     ) -> Option<T> {
-        let finishes = peers.map(|(peer, id)| {
+        let finish_times = peers.map(|(peer, id)| {
             let handicap = if peer.is_worker { 1.0 } else { MEMBER_HANDICAP };
             let travel = self.overhead + peer.round_trip.mul_f64(self.trips);
             let seconds = self.seconds_on(peer.load) * handicap + travel.as_secs_f64();
             (seconds, id)
         });
-        let (seconds, best) = finishes.min_by(|a, b| a.0.total_cmp(&b.0))?;
-        (seconds < CLEARLY_SOONER * self.seconds_on(here)).then_some(best)
+        let (seconds, best) = finish_times.min_by(|a, b| a.0.total_cmp(&b.0))?;
+        (seconds < CLEARLY_SOONER * self.seconds_on(local_load)).then_some(best)
     }
 }
 
@@ -98,13 +98,13 @@ mod tests {
     }
 
     /// Where a job of 4 ms goes: the index of a peer, or `None` for here.
-    fn route(here: CpuLoad, peers: &[Candidate]) -> Option<usize> {
+    fn route(local_load: CpuLoad, peers: &[Candidate]) -> Option<usize> {
         let job = Job::new(cost(4_000, 0.0), 0, true).unwrap();
-        job.sooner(here, peers.iter().copied().zip(0..))
+        job.sooner(local_load, peers.iter().copied().zip(0..))
     }
 
     #[test]
-    fn only_a_clear_gain_is_worth_forwarding() {
+    fn job_is_forwarded_only_to_a_clearly_faster_peer() {
         let busy = load(40, 1_000);
         assert_eq!(route(busy, &[]), None);
         assert_eq!(route(busy, &[worker(36, 1_000)]), None);
@@ -143,10 +143,10 @@ mod tests {
             round_trip: Duration::from_millis(5),
             ..worker(0, 1_000)
         };
-        let goes = |sql_calls| {
+        let chosen_peer = |sql_calls| {
             let job = Job::new(cost(4_000, sql_calls), 0, true).unwrap();
             job.sooner(load(40, 1_000), [(far, ())].into_iter())
         };
-        assert_eq!((goes(0.0), goes(10.0)), (Some(()), None));
+        assert_eq!((chosen_peer(0.0), chosen_peer(10.0)), (Some(()), None));
     }
 }

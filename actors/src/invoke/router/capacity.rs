@@ -53,7 +53,7 @@ impl Router {
     }
 
     pub(crate) fn count_local(&self, why: LocalReason) {
-        self.0.shared.metrics.kept(why);
+        self.0.shared.metrics.ran_locally(why);
     }
 
     /// The shortest queueing delay of the peers that could take an invocation.
@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(at_once(Some((4, 0)), 0, 4), 212);
         assert_eq!(at_once(Some((10_000, 0)), 0, 4), 12);
         assert_eq!(at_once(Some((4, 1_000)), 0, 1), 303);
-        assert_eq!(at_once(Some((4, 0)), 53, 1), 106, "a sudden wait");
+        assert_eq!(at_once(Some((4, 0)), 53, 1), 106, "blocked events raise the limit");
     }
 
     #[test]

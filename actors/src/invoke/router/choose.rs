@@ -88,12 +88,12 @@ mod tests {
 
     #[test]
     fn equally_loaded_members_are_chosen_uniformly() {
-        let mut seen = [0_u32; 5];
+        let mut counts = [0_u32; 5];
         for _ in 0..5_000 {
             let equal = (0..5).map(|i| (load(0, 4, 0), i)).collect();
-            seen[two_choices(equal, random_below).unwrap()] += 1;
+            counts[two_choices(equal, random_below).unwrap()] += 1;
         }
-        assert!(seen.iter().all(|n| (800..1_200).contains(n)), "{seen:?}");
+        assert!(counts.iter().all(|n| (800..1_200).contains(n)), "{counts:?}");
         assert!((0..1_000).all(|_| random_below(3) < 3) && random_below(0) == 0);
     }
 
@@ -110,14 +110,14 @@ mod tests {
             }
             busy.into_iter().max().unwrap()
         };
-        let two = fullest(&|busy| {
+        let max_with_two = fullest(&|busy| {
             let all = busy.iter().enumerate();
             let all = all.map(|(i, b)| (load(*b, 1_000, 0), i)).collect();
             two_choices(all, random_below).unwrap()
         });
-        let one = fullest(&|_| random_below(NODES));
+        let max_with_one = fullest(&|_| random_below(NODES));
         let average = PLACED / NODES as u32;
-        assert!(two <= average + 6, "the fullest has {two} of {average}");
-        assert!(one > two, "one choice: {one}, two choices: {two}");
+        assert!(max_with_two <= average + 6, "the fullest has {max_with_two} of {average}");
+        assert!(max_with_one > max_with_two, "one choice: {max_with_one}, two choices: {max_with_two}");
     }
 }

@@ -66,12 +66,12 @@ async fn rounds(shared: Arc<Shared>) {
         }
     };
     tokio::pin!(draining);
-    let mut open = true;
+    let mut is_open = true;
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
             // Report a drain immediately, so that peers stop forwarding to this node.
-            () = &mut draining, if open => open = false,
+            () = &mut draining, if is_open => is_open = false,
         }
         round(&shared, &peers);
     }
@@ -96,8 +96,8 @@ pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
     };
     let cpu = shared.cpu.node.now();
     let others = shared.peer_loads.cpu_loads(None).into_iter();
-    let least = others.map(|load| load.utilization_percent).min();
-    shared.rebalancer.round(cpu.utilization_percent, least);
+    let lowest_peer_percent = others.map(|load| load.utilization_percent).min();
+    shared.rebalancer.round(cpu.utilization_percent, lowest_peer_percent);
     for peer in members.iter() {
         match report.encode(peer.reads_cpu_load().then_some(cpu)) {
             Ok(body) => send_report(shared, peers, peer, body.into()),
@@ -114,11 +114,11 @@ fn send_report(shared: &Shared, peers: &Arc<dyn Peers>, peer: &Arc<PeerLoad>, bo
     };
     let (peers, peer) = (Arc::clone(peers), Arc::clone(peer));
     tokio::spawn(async move {
-        let sent = Instant::now();
-        let deadline = sent + RESPONSE_TIMEOUT;
+        let sent_at = Instant::now();
+        let deadline = sent_at + RESPONSE_TIMEOUT;
         let call = peers.call(peer.id, Lane::Heartbeat, Service::Load, body, deadline);
         match call.await {
-            Ok(_) => peer.report_took(sent.elapsed()),
+            Ok(_) => peer.report_took(sent_at.elapsed()),
             // Not a warning: the link state and the report age already reveal an unreachable peer.
             Err(error) => tracing::trace!(%error, "a peer did not accept a load report"),
         }

@@ -73,11 +73,11 @@ impl Handler for Invocations {
         let received = shared.try_start(incoming.from, &incoming.body);
         Box::pin(async move {
             let (reply, output, _request) = match received? {
-                StartResult::NotStarted(why) => {
-                    (ForwardResponse::NotStarted(why), Bytes::new(), None)
+                StartResult::NotStarted(reason) => {
+                    (ForwardResponse::NotStarted(reason), Bytes::new(), None)
                 }
                 // Dropping this future closes the channel, which stops the guest.
-                StartResult::Running(ended, id) => match ended.await {
+                StartResult::Running(result_receiver, id) => match result_receiver.await {
                     Ok((Ok(completed), request)) => {
                         shared.metrics.received(ReceivedResult::Done);
                         let duration_ms = completed.duration_ms;
@@ -120,13 +120,13 @@ impl Handler for Invocations {
 impl Shared {
     /// Starts the function, or returns the reason why it cannot start.
     fn try_start(self: &Arc<Self>, from: NodeId, body: &Bytes) -> Result<StartResult, Declined> {
-        let declined = |outcome, why: String| {
+        let declined = |outcome, reason: String| {
             self.metrics.received(outcome);
-            Err(Declined(why))
+            Err(Declined(reason))
         };
         let (token, body) = Token::split_invocation(body);
         let (head, input) = match ForwardedInvoke::decode(&body) {
-            Ok((head, at)) => (head, body.slice(at..)),
+            Ok((head, input_offset)) => (head, body.slice(input_offset..)),
             Err(error) => {
                 return declined(
                     ReceivedResult::Malformed,
@@ -135,18 +135,18 @@ impl Shared {
             }
         };
         if head.hops > FORWARD_HOPS_MAX {
-            let why = format!(
+            let reason = format!(
                 "the invocation has been forwarded {} times, the limit is {FORWARD_HOPS_MAX}",
                 head.hops
             );
-            return declined(ReceivedResult::Hops, why);
+            return declined(ReceivedResult::Hops, reason);
         }
         let Some(invoker) = self.invoker() else {
             return Err(shutting_down());
         };
-        let not_started = |outcome, why| {
+        let not_started = |outcome, reason| {
             self.metrics.received(outcome);
-            Ok(StartResult::NotStarted(why))
+            Ok(StartResult::NotStarted(reason))
         };
         if invoker.admission.is_closed() || !self.accepts_forwarding() {
             return not_started(ReceivedResult::Draining, NotStarted::Draining);
@@ -210,7 +210,7 @@ impl Shared {
         let id = request.id.clone();
         let origin = token.map(|token| (from, token));
         match self.run(invoker, request, (input, share), (slot, in_flight), origin) {
-            Some(ended) => Ok(StartResult::Running(ended, id)),
+            Some(result_receiver) => Ok(StartResult::Running(result_receiver, id)),
             None => not_started(ReceivedResult::Draining, NotStarted::Draining),
         }
     }
@@ -225,15 +225,15 @@ impl Shared {
         (slot, in_flight): (Slot, InFlight),
         origin: Option<(NodeId, Token)>,
     ) -> Option<oneshot::Receiver<GuestResult>> {
-        let (mut sender, ended) = oneshot::channel();
+        let (mut sender, result_receiver) = oneshot::channel();
         let shared = Arc::clone(self);
         let cost = self.cpu.costs.for_function(&request.function);
         // It counts as load from now on, even if its thread is still busy.
         let pending_load = self.cpu.node.runnable(Meter::expected(&cost));
-        let counted = invoker.count_for_shedding(&request, &cost);
+        let shedding_guard = invoker.count_for_shedding(&request, &cost);
         let job = move |busy| {
             actix::spawn(async move {
-                let _held = (busy, share, counted);
+                let _guards = (busy, share, shedding_guard);
                 drop(pending_load);
                 let run = invoker.run_here(&request, &cost, input, Some(slot), None);
                 let result = match origin.zip(request.streaming_client()) {
@@ -255,7 +255,7 @@ impl Shared {
                 }
             });
         };
-        self.threads.get()?.run(job).then_some(ended)
+        self.threads.get()?.run(job).then_some(result_receiver)
     }
 
     /// Loads a module in the background, so that the next invocation finds it.

@@ -73,7 +73,7 @@ pub(super) enum ReceivedResult {
     Malformed,
 }
 
-const OUT: [(SentResult, &str); 9] = [
+const SENT_LABELS: [(SentResult, &str); 9] = [
     (SentResult::Done, "done"),
     (SentResult::Failed, "failed"),
     (SentResult::Busy, "busy"),
@@ -84,7 +84,7 @@ const OUT: [(SentResult, &str); 9] = [
     (SentResult::NotSent, "not_sent"),
     (SentResult::Lost, "lost"),
 ];
-const IN: [(ReceivedResult, &str); 9] = [
+const RECEIVED_LABELS: [(ReceivedResult, &str); 9] = [
     (ReceivedResult::Done, "done"),
     (ReceivedResult::Failed, "failed"),
     (ReceivedResult::Cancelled, "cancelled"),
@@ -105,18 +105,19 @@ orama_proto::metrics! {
     /// The handles are looked up only once.
     pub(super) struct Metrics {
         /// Attempts to forward an invocation to another node, by outcome.
-        _sent: Counters("orama_forwarded_out_total", &[("outcome", &OUT.map(|(_, name)| name))]),
-        forwarded: [(SentResult, IntCounter); 9] = OUT.map(|(result, name)| (result, _sent.with_label_values(&[name]))),
+        _sent: Counters("orama_forwarded_out_total", &[("outcome", &SENT_LABELS.map(|(_, name)| name))]),
+        forwarded: [(SentResult, IntCounter); 9] =
+            SENT_LABELS.map(|(result, name)| (result, _sent.with_label_values(&[name]))),
         /// Forwarded invocations received from other nodes, by outcome.
-        _received: Counters("orama_forwarded_in_total", &[("outcome", &IN.map(|(_, name)| name))]),
+        _received: Counters("orama_forwarded_in_total", &[("outcome", &RECEIVED_LABELS.map(|(_, name)| name))]),
         received: [(ReceivedResult, IntCounter); 9] =
-            IN.map(|(result, name)| (result, _received.with_label_values(&[name]))),
+            RECEIVED_LABELS.map(|(result, name)| (result, _received.with_label_values(&[name]))),
         /// Invocations that a peer ran for this node, by the reason for forwarding.
         _reasons: Counters("orama_forwarded_total", &[("reason", &REASONS)]),
         ran_elsewhere: [IntCounter; 3] = REASONS.map(|name| _reasons.with_label_values(&[name])),
         /// Invocations that this node ran although its CPU was busy, by reason. Cheap functions are not counted.
         _not_forwarded: Counters("orama_not_forwarded_total", &[("reason", &LOCAL_REASONS)]),
-        kept: [IntCounter; 4] = LOCAL_REASONS.map(|name| _not_forwarded.with_label_values(&[name])),
+        ran_locally: [IntCounter; 4] = LOCAL_REASONS.map(|name| _not_forwarded.with_label_values(&[name])),
         /// Keep-alive connections closed because this node stayed much busier than a peer.
         pub(super) rebalanced: IntCounter("orama_connections_rebalanced_total"),
         /// Time from forwarding an invocation to receiving its response.
@@ -150,8 +151,8 @@ impl Metrics {
         }
     }
 
-    pub(super) fn kept(&self, why: LocalReason) {
-        self.kept[why as usize].inc();
+    pub(super) fn ran_locally(&self, why: LocalReason) {
+        self.ran_locally[why as usize].inc();
     }
 
     pub(super) fn received(&self, outcome: ReceivedResult) {

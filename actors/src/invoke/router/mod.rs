@@ -142,12 +142,12 @@ impl Router {
         Ok(())
     }
 
-    /// Runs an invocation on a background thread, and passes its result to `ended`. Returns false if the node is
+    /// Runs an invocation on a background thread, and passes its result to `on_result`. Returns false if the node is
     /// shutting down.
     pub(crate) fn run_in_background(
         &self,
         invoke: Invoke,
-        ended: impl FnOnce(Result<InvokeOutput, ApiError>) + Send + 'static,
+        on_result: impl FnOnce(Result<InvokeOutput, ApiError>) + Send + 'static,
     ) -> bool {
         let shared = &self.0.shared;
         let (Some(invoker), Some(threads)) = (shared.invoker(), shared.threads.get()) else {
@@ -156,7 +156,7 @@ impl Router {
         threads.run(move |busy| {
             actix::spawn(async move {
                 let _busy = busy;
-                ended(invoker.invoke(invoke).await);
+                on_result(invoker.invoke(invoke).await);
             });
         })
     }
@@ -171,10 +171,10 @@ impl Router {
         let invoker = self.0.shared.invoker();
         let invoker = invoker.ok_or_else(|| errors::unexpected("a guest runs without a node"))?;
         // A separate task keeps the callee off the caller's stack.
-        let called =
+        let task =
             actix::spawn(async move { invoker.invoke_for_guest(&parent, invoke, None).await });
-        let mut called = StopOnDrop(called);
-        match (&mut called.0).await {
+        let mut task = StopOnDrop(task);
+        match (&mut task.0).await {
             Ok(result) => result,
             Err(_) => Err(errors::unexpected("a nested function call was aborted")),
         }
@@ -187,11 +187,11 @@ impl Router {
     /// Whether the connection of the current response is to be closed, so that it moves to another node.
     pub(crate) fn sheds_connection(&self) -> bool {
         let shared = &self.0.shared;
-        let closes = shared.rebalancer.take();
-        if closes {
+        let should_close = shared.rebalancer.take();
+        if should_close {
             shared.metrics.rebalanced.inc();
         }
-        closes
+        should_close
     }
 
     pub(crate) fn name(&self) -> &Arc<str> {
@@ -201,10 +201,10 @@ impl Router {
     /// The loads of this node and of every linked member whose last report is fresh, by id.
     pub(crate) fn loads(&self) -> Vec<(NodeId, LoadReport)> {
         let shared = &self.0.shared;
-        let mut all = shared.peer_loads.fresh(Instant::now());
-        all.extend(shared.report().map(|own| (shared.node, own)));
-        all.sort_unstable_by_key(|(node, _)| *node);
-        all
+        let mut loads = shared.peer_loads.fresh(Instant::now());
+        loads.extend(shared.report().map(|report| (shared.node, report)));
+        loads.sort_unstable_by_key(|(node, _)| *node);
+        loads
     }
 
     /// The state of the actor.

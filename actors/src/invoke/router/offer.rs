@@ -46,7 +46,7 @@ pub(crate) struct Offer<'a> {
     /// Whether the caller says that it may safely run twice.
     pub(crate) repeatable: bool,
     /// The longest time that the invocation can take.
-    pub(crate) within: Duration,
+    pub(crate) time_limit: Duration,
     pub(crate) reason: Reason,
 }
 
@@ -187,7 +187,7 @@ impl Shared {
         };
         let faster = self.faster_peer(&job, offer.request, tried);
         if faster.is_none() {
-            self.metrics.kept(LocalReason::NoFasterPeer);
+            self.metrics.ran_locally(LocalReason::NoFasterPeer);
         }
         faster
     }
@@ -234,11 +234,11 @@ impl Shared {
             .for_function(function)
             .mean()
             .unwrap_or_default();
-        let _sent = (peer.send(cost.cpu), self.cpu.node.forwarded(cost.load()));
+        let _load_guards = (peer.send(cost.cpu), self.cpu.node.forwarded(cost.load()));
         let start = Instant::now();
-        let deadline = start + offer.within;
-        let called = peers.call(peer.id, Lane::Calls, Service::Invoke, body, deadline);
-        let (outcome, response) = match called.await {
+        let deadline = start + offer.time_limit;
+        let call = peers.call(peer.id, Lane::Calls, Service::Invoke, body, deadline);
+        let (outcome, response) = match call.await {
             Ok(reply) => read(&reply, peer),
             Err(error) => call_failed(&error),
         };
@@ -307,7 +307,7 @@ fn encode(
 }
 
 fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
-    let (response, load, output) = match ForwardResponse::decode(reply) {
+    let (response, load, output_offset) = match ForwardResponse::decode(reply) {
         Ok(decoded) => decoded,
         // There was a response, so the function may have run.
         Err(error) => return (SentResult::Lost, PeerResponse::Lost(error.to_string())),
@@ -316,9 +316,9 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
         peer.set_cpu_load(load);
     }
     match response {
-        ForwardResponse::Done { duration_ms } => success(reply.slice(output..), None, duration_ms),
+        ForwardResponse::Done { duration_ms } => success(reply.slice(output_offset..), None, duration_ms),
         ForwardResponse::DoneHttp { duration_ms, head } => {
-            success(reply.slice(output..), Some(head), duration_ms)
+            success(reply.slice(output_offset..), Some(head), duration_ms)
         }
         ForwardResponse::Failed(error) => (SentResult::Failed, PeerResponse::Failed(error.into())),
         ForwardResponse::NotStarted(why) => {

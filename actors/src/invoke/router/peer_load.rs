@@ -64,8 +64,8 @@ impl PeerLoadTable {
         let members = linked
             .into_iter()
             .map(|member| {
-                let same = |p: &&Arc<PeerLoad>| p.id == member.id && *p.name == *member.name;
-                match known.iter().find(same) {
+                let is_same_peer = |p: &&Arc<PeerLoad>| p.id == member.id && *p.name == *member.name;
+                match known.iter().find(is_same_peer) {
                     Some(peer) => {
                         peer.active.store(member.active, Ordering::Relaxed);
                         peer.reads_cpu_load
@@ -162,8 +162,8 @@ impl PeerLoad {
         let rejected = target.is_some_and(|(module, namespace)| {
             state.missing_modules.contains(module) || state.busy_namespaces.contains(namespace)
         });
-        let room = !report.closed && !state.full && report.queued == 0 && busy < report.capacity;
-        (room && !rejected).then_some(Load {
+        let has_room = !report.closed && !state.full && report.queued == 0 && busy < report.capacity;
+        (has_room && !rejected).then_some(Load {
             busy,
             capacity: report.capacity,
             latency_us: report.latency_us,
@@ -197,8 +197,8 @@ impl PeerLoad {
     /// Records how long a report took. The estimate rises slowly, because a slow report mostly shows a busy CPU,
     /// which the load already covers.
     pub(super) fn report_took(&self, time: Duration) {
-        let known = &mut self.state.lock().round_trip;
-        *known = Some(known.map_or(time, |known| time.min(known + known / 16)));
+        let estimate = &mut self.state.lock().round_trip;
+        *estimate = Some(estimate.map_or(time, |estimate| time.min(estimate + estimate / 16)));
     }
 
     /// Counts an invocation as sent to the member until the guard is dropped or the member's next report
@@ -233,8 +233,8 @@ impl PeerLoad {
 
     /// Marks a load report as in flight. Returns `None` while the previous report is unacknowledged.
     pub(super) fn begin_report(self: &Arc<Self>) -> Option<SentReport> {
-        let free = !self.report_in_flight.swap(true, Ordering::AcqRel);
-        free.then(|| SentReport(Arc::clone(self)))
+        let was_idle = !self.report_in_flight.swap(true, Ordering::AcqRel);
+        was_idle.then(|| SentReport(Arc::clone(self)))
     }
 }
 

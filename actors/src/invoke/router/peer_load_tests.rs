@@ -51,10 +51,10 @@ fn load_report_expires() {
 
 #[test]
 fn full_queued_closed_and_inactive_peers_are_ineligible() {
-    let (all, now) = (peer_loads(true), Instant::now());
+    let (table, now) = (peer_loads(true), Instant::now());
     let eligible = |report| {
-        all.report(ID, report, None, now);
-        busy(&all, now).is_some()
+        table.report(ID, report, None, now);
+        busy(&table, now).is_some()
     };
     assert!(eligible(report(3)) && !eligible(report(4)));
     let queued = LoadReport {
@@ -99,16 +99,16 @@ fn rejection_holds_until_the_next_report() {
     let (a, b) = (ContentId::of(b"a"), ContentId::of(b"b"));
     peer_loads.report(ID, report(0), None, now);
     let peer = Arc::clone(&peer_loads.members()[0]);
-    let (ours, theirs) = (ns("ours"), ns("theirs"));
+    let (free_namespace, busy_namespace) = (ns("ours"), ns("theirs"));
     let eligible = |module, namespace| peer.eligible(Some((module, namespace)), now).is_some();
     peer.mark_module_missing(a);
-    assert!(!eligible(&a, &ours) && eligible(&b, &ours));
-    peer.mark_namespace_busy(&theirs);
-    assert!(!eligible(&b, &theirs) && eligible(&b, &ours));
+    assert!(!eligible(&a, &free_namespace) && eligible(&b, &free_namespace));
+    peer.mark_namespace_busy(&busy_namespace);
+    assert!(!eligible(&b, &busy_namespace) && eligible(&b, &free_namespace));
     peer.mark_busy();
-    assert!(!eligible(&b, &ours));
+    assert!(!eligible(&b, &free_namespace));
     peer_loads.report(ID, report(0), None, now);
-    assert!(eligible(&a, &theirs));
+    assert!(eligible(&a, &busy_namespace));
     for i in 0..100_u8 {
         peer.mark_module_missing(ContentId::of(&[i]));
         peer.mark_namespace_busy(&ns(&format!("n{i}")));
@@ -128,17 +128,17 @@ fn only_connected_members_are_tracked() {
     peer_loads.report(NodeId(99), report(0), None, now);
     assert!(peer_loads.fresh(now).is_empty());
     peer_loads.report(ID, report(0), None, now);
-    let again = || ConnectedPeer {
+    let connected_peer = || ConnectedPeer {
         id: ID,
         name: "b".into(),
         active: true,
         is_worker: false,
         reads_cpu_load: true,
     };
-    peer_loads.set_linked(vec![again()]);
+    peer_loads.set_linked(vec![connected_peer()]);
     assert_eq!(peer_loads.fresh(now).len(), 1, "an entry survives a round");
     peer_loads.set_linked(vec![]);
-    peer_loads.set_linked(vec![again()]);
+    peer_loads.set_linked(vec![connected_peer()]);
     assert!(
         peer_loads.fresh(now).is_empty(),
         "a reconnect discards the old report"

@@ -78,9 +78,9 @@ impl Peers for Members {
 
     fn active(&self) -> bool {
         let topology = self.cluster.topology();
-        let mut everyone = topology.all_nodes();
-        let own = everyone.find(|node| node.id == self.cluster.node_id());
-        own.is_some_and(|node| node.state == NodeState::Active)
+        let mut nodes = topology.all_nodes();
+        let this_node = nodes.find(|node| node.id == self.cluster.node_id());
+        this_node.is_some_and(|node| node.state == NodeState::Active)
     }
 
     fn is_worker(&self) -> bool {

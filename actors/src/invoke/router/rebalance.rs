@@ -20,10 +20,10 @@ pub(super) struct Rebalancer {
 
 impl Rebalancer {
     /// Begins a round, given the utilization of this node and of its least busy peer.
-    pub(super) fn round(&self, own: u8, least: Option<u8>) {
-        let own = u32::from(own);
-        let much_less = |peer: u8| u32::from(peer) * 100 < own * MUCH_LESS_PERCENT;
-        let rounds = match own >= BUSY_PERCENT && least.is_some_and(much_less) {
+    pub(super) fn round(&self, local_percent: u8, lowest_peer_percent: Option<u8>) {
+        let local_percent = u32::from(local_percent);
+        let is_much_less_busy = |peer: u8| u32::from(peer) * 100 < local_percent * MUCH_LESS_PERCENT;
+        let rounds = match local_percent >= BUSY_PERCENT && lowest_peer_percent.is_some_and(is_much_less_busy) {
             true => self.busier_rounds.load(Ordering::Relaxed).saturating_add(1),
             false => 0,
         };
@@ -34,9 +34,9 @@ impl Rebalancer {
 
     /// Whether one more connection is to be closed now.
     pub(super) fn take(&self) -> bool {
-        let less = |left: u32| left.checked_sub(1);
+        let decrement = |left: u32| left.checked_sub(1);
         self.allowance
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less)
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
             .is_ok()
     }
 }
@@ -46,9 +46,9 @@ mod tests {
     use super::*;
 
     /// Counts the connections closed over `rounds` rounds of 100 responses each.
-    fn closed(rebalancer: &Rebalancer, rounds: u32, own: u8, least: Option<u8>) -> u32 {
+    fn closed(rebalancer: &Rebalancer, rounds: u32, local_percent: u8, lowest_peer_percent: Option<u8>) -> u32 {
         let round = |_| {
-            rebalancer.round(own, least);
+            rebalancer.round(local_percent, lowest_peer_percent);
             (0..100).map(|_| u32::from(rebalancer.take())).sum::<u32>()
         };
         (0..rounds).map(round).sum()

@@ -128,13 +128,13 @@ impl Shared {
         run: impl Future<Output = Result<InvokeOutput, ApiError>>,
     ) -> Result<InvokeOutput, ApiError> {
         let relaying = async {
-            let has_arrived = tokio::select! {
+            let is_delivered = tokio::select! {
                 biased;
                 () = cancelled => false,
-                has_arrived = self.send_parts(origin, token, http) => has_arrived,
+                is_delivered = self.send_parts(origin, token, http) => is_delivered,
             };
             http.leave();
-            has_arrived
+            is_delivered
         };
         let running = async {
             let result = tokio::select! {
@@ -145,7 +145,7 @@ impl Shared {
             http.end(matches!(result, Some(Ok(_))));
             result
         };
-        let (has_arrived, result) = futures::future::join(relaying, running).await;
+        let (is_delivered, result) = futures::future::join(relaying, running).await;
         let lost = || {
             Err(errors::node_lost(
                 &self.name,
@@ -153,7 +153,7 @@ impl Shared {
                 &request.function.name,
             ))
         };
-        result.filter(|_| has_arrived).unwrap_or_else(lost)
+        result.filter(|_| is_delivered).unwrap_or_else(lost)
     }
 
     /// Returns whether the origin got every part.
@@ -172,8 +172,8 @@ impl Shared {
             drop(encoded);
             let deadline = Instant::now() + PART_TIMEOUT;
             loop {
-                let sent = peers.call(origin, Lane::Calls, Service::Invoke, body.clone(), deadline);
-                match sent.await {
+                let call = peers.call(origin, Lane::Calls, Service::Invoke, body.clone(), deadline);
+                match call.await {
                     Ok(_) => break,
                     Err(CallError::Busy(_)) => tokio::time::sleep(BUSY_PAUSE).await,
                     Err(_) => return false,

@@ -49,8 +49,8 @@ impl Threads {
     /// Runs `job` on the thread with the fewest jobs. The job may keep the guard for longer. Returns false if the
     /// threads have stopped. The concurrency limit bounds the number of jobs.
     pub(super) fn run(&self, job: impl FnOnce(RunningJob) + Send + 'static) -> bool {
-        let least = |thread: &&Thread| thread.busy.load(Ordering::Relaxed);
-        let Some(thread) = self.0.iter().min_by_key(least) else {
+        let job_count = |thread: &&Thread| thread.busy.load(Ordering::Relaxed);
+        let Some(thread) = self.0.iter().min_by_key(job_count) else {
             return false;
         };
         thread.busy.fetch_add(1, Ordering::Relaxed);

@@ -197,20 +197,20 @@ impl Admission {
         bytes: usize,
     ) -> Result<Slot, Rejection> {
         let (ticket, slots, memory) = self.enter(namespace)?;
-        let until = Instant::now() + self.limits.wait;
+        let deadline = Instant::now() + self.limits.wait;
         let tenant = match Arc::clone(&slots).try_acquire_owned() {
             Ok(permit) => permit,
             Err(TryAcquireError::Closed) => return Err(Rejection::Draining),
             Err(TryAcquireError::NoPermits) => {
                 let _queued = ticket.queue()?;
-                acquire_by(until, slots.acquire_owned(), Rejection::NamespaceBusy).await?
+                acquire_by(deadline, slots.acquire_owned(), Rejection::NamespaceBusy).await?
             }
         };
         let memory = match memory.reserve(bytes) {
             Some(reservation) => reservation,
             None => {
                 let _queued = ticket.queue()?;
-                self.wait_for_memory(until, &memory, bytes).await?
+                self.wait_for_memory(deadline, &memory, bytes).await?
             }
         };
         let node = match Arc::clone(&self.node).try_acquire_owned() {
@@ -219,7 +219,7 @@ impl Admission {
             Err(TryAcquireError::NoPermits) => {
                 let _queued = self.queue_for_node()?;
                 let acquire = Arc::clone(&self.node).acquire_owned();
-                acquire_by(until, acquire, Rejection::NodeBusy).await?
+                acquire_by(deadline, acquire, Rejection::NodeBusy).await?
             }
         };
         Ok(self.new_slot(node, tenant, memory, ticket))
@@ -227,14 +227,14 @@ impl Admission {
 
     async fn wait_for_memory(
         &self,
-        until: Instant,
+        deadline: Instant,
         holder: &Arc<Holder>,
         bytes: usize,
     ) -> Result<Reservation, Rejection> {
         tokio::select! {
             biased;
             () = self.closing() => Err(Rejection::Draining),
-            waited = timeout_at(until, holder.wait_for(bytes)) => {
+            waited = timeout_at(deadline, holder.wait_for(bytes)) => {
                 waited.map_err(|_| no_memory(holder, bytes))
             }
         }
@@ -338,14 +338,14 @@ impl Admission {
 }
 
 async fn acquire_by(
-    until: Instant,
+    deadline: Instant,
     acquire: impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>>,
-    late: Rejection,
+    on_timeout: Rejection,
 ) -> Result<OwnedSemaphorePermit, Rejection> {
-    match timeout_at(until, acquire).await {
+    match timeout_at(deadline, acquire).await {
         Ok(Ok(permit)) => Ok(permit),
         Ok(Err(_)) => Err(Rejection::Draining),
-        Err(_) => Err(late),
+        Err(_) => Err(on_timeout),
     }
 }
 

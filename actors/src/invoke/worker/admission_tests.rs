@@ -24,7 +24,7 @@ fn ns(text: &str) -> Namespace {
     Namespace::parse(text).unwrap()
 }
 
-fn empty(admission: &Admission) -> bool {
+fn is_idle(admission: &Admission) -> bool {
     admission.tenants.lock().map.is_empty()
         && admission.node.available_permits() == admission.limits.running
         && admission.metrics.running.get() == 0
@@ -33,7 +33,7 @@ fn empty(admission: &Admission) -> bool {
 }
 
 /// Polls a future once.
-async fn started<F: Future + Unpin>(future: &mut F) -> bool {
+async fn is_blocked<F: Future + Unpin>(future: &mut F) -> bool {
     futures::poll!(future).is_pending()
 }
 
@@ -43,7 +43,7 @@ async fn dropping_the_last_slot_removes_the_namespace_entry() {
     let slot = admission.acquire_slot(&ns("aa"), SMALL).await.unwrap();
     assert_eq!(admission.metrics.running.get(), 1);
     drop(slot);
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
 }
 
 #[tokio::test]
@@ -62,17 +62,17 @@ async fn try_acquire_neither_waits_nor_jumps_the_queue() {
         ((2, 0), 0)
     );
     drop((first, second));
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
     // A queued invocation takes priority over a new one.
     let held = admission.acquire_slot(&ns("aa"), SMALL).await.unwrap();
     let name = ns("aa");
     let mut waiting = Box::pin(admission.acquire_slot(&name, SMALL));
-    assert!(started(&mut waiting).await);
+    assert!(is_blocked(&mut waiting).await);
     drop(held);
     assert!(admission.try_acquire_slot(&name, SMALL).is_none());
     drop(waiting);
     let mut closing = Box::pin(admission.closing());
-    assert!(started(&mut closing).await && !admission.is_closed());
+    assert!(is_blocked(&mut closing).await && !admission.is_closed());
     admission.close();
     closing.await;
     assert!(admission.is_closed() && admission.try_acquire_slot(&name, SMALL).is_none());
@@ -84,7 +84,7 @@ async fn a_namespaces_queue_is_bounded_in_length_and_time() {
     let held = admission.acquire_slot(&ns("aa"), SMALL).await.unwrap();
     let name = ns("aa");
     let mut waiting = Box::pin(admission.acquire_slot(&name, SMALL));
-    assert!(started(&mut waiting).await);
+    assert!(is_blocked(&mut waiting).await);
     assert_eq!(admission.metrics.queued.get(), 1);
     let rejected = admission.acquire_slot(&name, SMALL).await.err();
     assert_eq!(rejected, Some(Rejection::NamespaceQueueFull));
@@ -95,7 +95,7 @@ async fn a_namespaces_queue_is_bounded_in_length_and_time() {
     assert_eq!(waiting.await.err(), Some(Rejection::NamespaceBusy));
     assert_eq!(admission.metrics.rejections(), 2);
     drop(held);
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn the_nodes_queue_is_bounded_in_length_and_time() {
         .map(|name| Box::pin(admission.acquire_slot(name, SMALL)))
         .collect();
     for future in &mut waiting {
-        assert!(started(future).await);
+        assert!(is_blocked(future).await);
     }
     let rejected = admission.acquire_slot(&ns("zz"), SMALL).await.err();
     assert_eq!(rejected, Some(Rejection::NodeQueueFull));
@@ -116,7 +116,7 @@ async fn the_nodes_queue_is_bounded_in_length_and_time() {
         assert_eq!(future.await.err(), Some(Rejection::NodeBusy));
     }
     drop(held);
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
 }
 
 #[tokio::test]
@@ -127,13 +127,13 @@ async fn a_greedy_namespace_does_not_starve_another() {
     let mut waiting = Vec::new();
     for _ in 0..50 {
         let mut future = Box::pin(admission.acquire_slot(&greedy, SMALL));
-        assert!(started(&mut future).await);
+        assert!(is_blocked(&mut future).await);
         waiting.push(future);
     }
     assert!(admission.acquire_slot(&modest, SMALL).await.is_ok());
     drop(waiting);
     drop(held);
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
 }
 
 #[tokio::test]
@@ -143,12 +143,12 @@ async fn cancelled_waiters_leave_the_queues() {
     let held = admission.acquire_slot(&a, SMALL).await.unwrap();
     let mut same = Box::pin(admission.acquire_slot(&a, SMALL));
     let mut other = Box::pin(admission.acquire_slot(&b, SMALL));
-    assert!(started(&mut same).await && started(&mut other).await);
+    assert!(is_blocked(&mut same).await && is_blocked(&mut other).await);
     assert_eq!(admission.metrics.queued.get(), 2);
     drop((same, other));
     assert_eq!(admission.metrics.queued.get(), 0);
     drop(held);
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
     assert!(admission.acquire_slot(&b, SMALL).await.is_ok());
 }
 
@@ -174,7 +174,7 @@ async fn no_slot_leaks_under_concurrent_cancellation() {
     for task in tasks {
         task.await.unwrap();
     }
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
     assert_eq!(admission.idle(Duration::ZERO).await, 0);
 }
 
@@ -187,7 +187,7 @@ async fn drain_rejects_queued_invocations_and_awaits_running_ones() {
     let mut same = Box::pin(admission.acquire_slot(&a, SMALL));
     let mut other = Box::pin(admission.acquire_slot(&b, SMALL));
     let mut pause = Box::pin(admission.pause(Duration::from_secs(3_600)));
-    assert!(started(&mut same).await && started(&mut other).await && started(&mut pause).await);
+    assert!(is_blocked(&mut same).await && is_blocked(&mut other).await && is_blocked(&mut pause).await);
     admission.close();
     assert_eq!(same.await.err(), Some(Rejection::Draining));
     assert_eq!(other.await.err(), Some(Rejection::Draining));
@@ -198,7 +198,7 @@ async fn drain_rejects_queued_invocations_and_awaits_running_ones() {
     );
     assert_eq!(admission.idle(Duration::from_millis(1)).await, 1);
     let mut idle = Box::pin(admission.idle(Duration::from_secs(10)));
-    assert!(started(&mut idle).await);
+    assert!(is_blocked(&mut idle).await);
     drop(held);
     drop(request);
     assert_eq!(idle.await, 0);
@@ -208,9 +208,9 @@ async fn drain_rejects_queued_invocations_and_awaits_running_ones() {
 fn namespace_limit_returns_429_and_node_limit_503() {
     let admission = setup(4, 2, 8, 1);
     let error = |r: Rejection| r.error(&ns("aa"), admission.limits());
-    let own = error(Rejection::NamespaceQueueFull);
-    assert_eq!(own.code, ErrorCode::RateLimited);
-    assert!(own.message.contains("\"aa\"") && own.message.contains('2'));
+    let namespace_error = error(Rejection::NamespaceQueueFull);
+    assert_eq!(namespace_error.code, ErrorCode::RateLimited);
+    assert!(namespace_error.message.contains("\"aa\"") && namespace_error.message.contains('2'));
     assert_eq!(
         error(Rejection::NodeBusy).code,
         ErrorCode::ServiceUnavailable
@@ -235,11 +235,11 @@ async fn slot_is_granted_only_with_its_memory() {
     assert_eq!(rejected, Some(Rejection::NodeMemory));
     assert!(admission.acquire_slot(&modest, 100 * SMALL).await.is_ok());
     // A nested call gets its memory without waiting, even while the node drains.
-    let called = |mib| admission.try_reserve_memory(&greedy, mib * SMALL);
-    assert!(called(0).is_ok_and(|memory| memory.is_some()));
-    assert_eq!(called(250).err(), Some(Rejection::NamespaceMemory));
+    let reserve_nested = |mib| admission.try_reserve_memory(&greedy, mib * SMALL);
+    assert!(reserve_nested(0).is_ok_and(|memory| memory.is_some()));
+    assert_eq!(reserve_nested(250).err(), Some(Rejection::NamespaceMemory));
     drop(held);
-    assert!(empty(&admission));
+    assert!(is_idle(&admission));
 }
 
 #[tokio::test]
@@ -248,12 +248,12 @@ async fn waiting_for_memory_holds_no_node_slot_and_ends_on_drain() {
     let (greedy, modest) = (ns("greedy"), ns("modest"));
     let held = admission.acquire_slot(&greedy, 700 * SMALL).await.unwrap();
     let mut waiting = Box::pin(admission.acquire_slot(&greedy, 700 * SMALL));
-    assert!(started(&mut waiting).await);
+    assert!(is_blocked(&mut waiting).await);
     assert!(admission.try_acquire_slot(&modest, SMALL).is_some());
     drop(held);
     let second = waiting.await.unwrap();
     let mut waiting = Box::pin(admission.acquire_slot(&greedy, 700 * SMALL));
-    assert!(started(&mut waiting).await);
+    assert!(is_blocked(&mut waiting).await);
     admission.close();
     assert_eq!(waiting.await.err(), Some(Rejection::Draining));
     drop(second);

@@ -164,7 +164,7 @@ impl Attempts<'_> {
             number => (number, 0),
         };
         let last = first.saturating_add(retries);
-        let mut failed = None;
+        let mut last_error = None;
         for number in first..=last {
             let slot = match slot.take() {
                 Some(slot) => Some(slot),
@@ -173,7 +173,7 @@ impl Attempts<'_> {
                     Ok(slot) => Some(slot),
                     // The guest's earlier error is more useful than the rejection.
                     Err(rejection) => {
-                        return Err(failed.map_or(Failure::Rejected(rejection), Failure::Guest));
+                        return Err(last_error.map_or(Failure::Rejected(rejection), Failure::Guest));
                     }
                 },
             };
@@ -186,13 +186,13 @@ impl Attempts<'_> {
                 }
             };
             let open = OpenAttempt::new(self, number);
-            let ended = attempt(open.span.id_within(&self.request.id), memory).await;
+            let result = attempt(open.span.id_within(&self.request.id), memory).await;
             drop(slot);
-            let error = match ended {
+            let error = match result {
                 Err(unavailable) => {
                     open.unavailable(&unavailable);
                     // If an earlier attempt ran, report its error instead of `NotStarted`.
-                    return Err(failed.map_or(Failure::NotStarted(unavailable), Failure::Guest));
+                    return Err(last_error.map_or(Failure::NotStarted(unavailable), Failure::Guest));
                 }
                 Ok(mut outcome) => {
                     let (http, took) = (outcome.http.take(), outcome.duration);
@@ -211,10 +211,10 @@ impl Attempts<'_> {
                 return Err(Failure::Guest(error));
             }
             self.metrics.retries.inc();
-            failed = Some(error);
+            last_error = Some(error);
         }
         // This is never reached, because the last round returns.
-        Err(failed.map_or(Failure::Rejected(Rejection::Draining), Failure::Guest))
+        Err(last_error.map_or(Failure::Rejected(Rejection::Draining), Failure::Guest))
     }
 
     async fn wait_for_slot(&self) -> Result<Slot, Rejection> {
@@ -335,9 +335,9 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             ..
         } = self.attempts;
         metrics.ended(end.status, request.trigger, end.took);
-        let mut ended = request.record(self.number, end);
-        std::mem::take(&mut self.span).end_attempt(&mut ended);
-        record(ended);
+        let mut entry = request.record(self.number, end);
+        std::mem::take(&mut self.span).end_attempt(&mut entry);
+        record(entry);
     }
 }
 
@@ -346,7 +346,7 @@ impl Drop for OpenAttempt<'_, '_> {
         if !self.done {
             self.attempts.metrics.cancelled.inc();
             let client = self.attempts.request.streaming_client();
-            let why = match self.attempts.admission.is_closed() {
+            let reason = match self.attempts.admission.is_closed() {
                 _ if client.is_some_and(|http| http.is_complete()) => {
                     "the background work was stopped, because the node stopped or the namespace was suspended"
                 }
@@ -359,9 +359,9 @@ impl Drop for OpenAttempt<'_, '_> {
             match partial {
                 Some(partial) => {
                     // Partial output is discarded.
-                    let _ = self.record_outcome(InvocationStatus::Error, why.to_owned(), partial);
+                    let _ = self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);
                 }
-                None => self.record_error(why.to_owned()),
+                None => self.record_error(reason.to_owned()),
             }
         }
     }

@@ -202,10 +202,10 @@ async fn retries_stop_at_the_limit_or_on_permanent_errors() {
     assert!(matches!(result, Err(Failure::Guest(_))));
     assert_eq!(fixture.journal().len(), 2);
     let fixture = Fixture::new(5);
-    let late = GuestError::Timeout {
+    let timeout = GuestError::Timeout {
         after: Duration::from_secs(1),
     };
-    let result = fixture.run(|| async { outcome(Err(late.clone())) }).await;
+    let result = fixture.run(|| async { outcome(Err(timeout.clone())) }).await;
     assert!(matches!(
         result,
         Err(Failure::Guest(GuestError::Timeout { .. }))
@@ -213,8 +213,8 @@ async fn retries_stop_at_the_limit_or_on_permanent_errors() {
     assert_eq!(fixture.journal()[0].1, InvocationStatus::Timeout);
     assert_eq!(fixture.journal().len(), 1);
     let fixture = Fixture::new(5);
-    let gone = || ApiError::new(ErrorCode::FunctionUnavailable, "no module");
-    let result = fixture.run(|| async { Err(gone()) }).await;
+    let unavailable = || ApiError::new(ErrorCode::FunctionUnavailable, "no module");
+    let result = fixture.run(|| async { Err(unavailable()) }).await;
     assert!(matches!(result, Err(Failure::NotStarted(_))));
     assert_eq!(
         fixture.journal(),

@@ -60,10 +60,10 @@ impl BodyMemory {
         Ok(memory)
     }
 
-    fn reject(&self, whose: &str) -> ApiError {
+    fn reject(&self, holders: &str) -> ApiError {
         self.rejected.inc();
         let text = format!(
-            "the bodies of {whose} have reached their share of this node's memory for request bodies ({} MiB)",
+            "the bodies of {holders} have reached their share of this node's memory for request bodies ({} MiB)",
             self.total_kib / KIB
         );
         ApiError::new(ErrorCode::ServiceUnavailable, text).after(RETRY_AFTER_SECS)
@@ -101,32 +101,32 @@ impl Bodies<'_> {
     /// # Errors
     /// As [`Self::take`]; the share stays as it was.
     pub async fn extend(&self, share: &mut Option<Share>, bytes: usize) -> Result<(), ApiError> {
-        let (own, all) = self.shortfall(share.as_ref(), bytes);
-        if bytes <= UNCOUNTED_BYTES || all == 0 {
+        let (namespace_kib, node_kib) = self.shortfall(share.as_ref(), bytes);
+        if bytes <= UNCOUNTED_BYTES || node_kib == 0 {
             return Ok(());
         }
         let memory = self.memory;
-        let until = Instant::now() + SHARE_TIMEOUT;
-        let own = memory
+        let deadline = Instant::now() + SHARE_TIMEOUT;
+        let namespace_permit = memory
             .namespaces
             .for_key(self.namespace)
-            .acquire_many_owned(own);
-        let Ok(Ok(own)) = timeout_at(until, own).await else {
+            .acquire_many_owned(namespace_kib);
+        let Ok(Ok(namespace_permit)) = timeout_at(deadline, namespace_permit).await else {
             return Err(memory.reject("the namespace's other requests"));
         };
-        let all = Arc::clone(&memory.kib).acquire_many_owned(all);
-        let Ok(Ok(all)) = timeout_at(until, all).await else {
+        let node_permit = Arc::clone(&memory.kib).acquire_many_owned(node_kib);
+        let Ok(Ok(node_permit)) = timeout_at(deadline, node_permit).await else {
             return Err(memory.reject("other requests"));
         };
-        let reserved = memory.budget.wait_for(all.num_permits() * KIB);
-        let Ok(reserved) = timeout_at(until, reserved).await else {
+        let reserved = memory.budget.wait_for(node_permit.num_permits() * KIB);
+        let Ok(reserved) = timeout_at(deadline, reserved).await else {
             memory.budget.count_rejection();
             memory.rejected.inc();
             let text = "this node has no memory free for the body of this request now";
             let error = ApiError::new(ErrorCode::ServiceUnavailable, text);
             return Err(error.after(RETRY_AFTER_SECS));
         };
-        self.add(share, own, all, reserved);
+        self.add(share, namespace_permit, node_permit, reserved);
         Ok(())
     }
 
@@ -135,18 +135,18 @@ impl Bodies<'_> {
         if bytes <= UNCOUNTED_BYTES {
             return Ok(None);
         }
-        let (own, all) = self.shortfall(None, bytes);
+        let (namespace_kib, node_kib) = self.shortfall(None, bytes);
         let namespaces = &self.memory.namespaces;
-        let own = namespaces
+        let namespace_permit = namespaces
             .for_key(self.namespace)
-            .try_acquire_many_owned(own);
-        let own = own.map_err(|_| BodyMemoryFull::Namespace)?;
-        let all = Arc::clone(&self.memory.kib).try_acquire_many_owned(all);
-        let all = all.map_err(|_| BodyMemoryFull::Node)?;
-        let reserved = self.memory.budget.reserve(all.num_permits() * KIB);
+            .try_acquire_many_owned(namespace_kib);
+        let namespace_permit = namespace_permit.map_err(|_| BodyMemoryFull::Namespace)?;
+        let node_permit = Arc::clone(&self.memory.kib).try_acquire_many_owned(node_kib);
+        let node_permit = node_permit.map_err(|_| BodyMemoryFull::Node)?;
+        let reserved = self.memory.budget.reserve(node_permit.num_permits() * KIB);
         let reserved = reserved.ok_or(BodyMemoryFull::Node)?;
         let mut share = None;
-        self.add(&mut share, own, all, reserved);
+        self.add(&mut share, namespace_permit, node_permit, reserved);
         Ok(share)
     }
 
@@ -154,35 +154,35 @@ impl Bodies<'_> {
     /// capped at that limit, since a single body has its own size limit.
     fn shortfall(&self, share: Option<&Share>, bytes: usize) -> (u32, u32) {
         let kib = bytes.div_ceil(KIB);
-        let (own, all) = share.map_or((0, 0), |s| (s.own.num_permits(), s.all.num_permits()));
-        let more = |most: usize, held| {
-            let more = kib.min(most).saturating_sub(held);
-            u32::try_from(more).unwrap_or(u32::MAX)
+        let (namespace_kib, node_kib) = share.map_or((0, 0), |s| (s.namespace_permit.num_permits(), s.node_permit.num_permits()));
+        let missing = |limit: usize, held| {
+            let missing = kib.min(limit).saturating_sub(held);
+            u32::try_from(missing).unwrap_or(u32::MAX)
         };
         (
-            more(namespace_limit(self.memory.total_kib), own),
-            more(self.memory.total_kib, all),
+            missing(namespace_limit(self.memory.total_kib), namespace_kib),
+            missing(self.memory.total_kib, node_kib),
         )
     }
 
     fn add(
         &self,
         share: &mut Option<Share>,
-        own: OwnedSemaphorePermit,
-        all: OwnedSemaphorePermit,
+        namespace_permit: OwnedSemaphorePermit,
+        node_permit: OwnedSemaphorePermit,
         reserved: Reservation,
     ) {
-        self.memory.used.add(bytes_of(&all));
+        self.memory.used.add(bytes_of(&node_permit));
         match share {
             Some(share) => {
-                share.own.merge(own);
-                share.all.merge(all);
+                share.namespace_permit.merge(namespace_permit);
+                share.node_permit.merge(node_permit);
                 share.reserved.merge(reserved);
             }
             None => {
                 *share = Some(Share {
-                    own,
-                    all,
+                    namespace_permit,
+                    node_permit,
                     reserved,
                     used: self.memory.used.clone(),
                 });
@@ -206,21 +206,21 @@ pub(crate) enum BodyMemoryFull {
 
 /// The memory of one body, which is given back when this is dropped.
 pub struct Share {
-    own: OwnedSemaphorePermit,
-    all: OwnedSemaphorePermit,
+    namespace_permit: OwnedSemaphorePermit,
+    node_permit: OwnedSemaphorePermit,
     reserved: Reservation,
     used: IntGauge,
 }
 
 impl Share {
     pub fn bytes(&self) -> usize {
-        self.all.num_permits() * KIB
+        self.node_permit.num_permits() * KIB
     }
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.used.sub(bytes_of(&self.all));
+        self.used.sub(bytes_of(&self.node_permit));
     }
 }
 
@@ -250,9 +250,9 @@ mod tests {
         assert!(bodies.try_take(40 * KIB).is_err());
         // Other namespaces still get memory.
         let other = memory.for_namespace(&second);
-        let theirs = other.take(40 * KIB).await.unwrap();
+        let other_share = other.take(40 * KIB).await.unwrap();
         assert!(memory.for_namespace(&third).try_take(20 * KIB).is_err());
-        drop((held, theirs));
+        drop((held, other_share));
         assert_eq!(memory.used.get(), 0);
         let mut grown = bodies.take(20 * KIB).await.unwrap();
         bodies.extend(&mut grown, 40 * KIB).await.unwrap();

@@ -16,7 +16,7 @@ pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Batches confirmations: only one request to the leader is in flight. Callers that arrive meanwhile wait for the next
 /// request, because the current one may predate the change that they need to see.
 pub(crate) struct Confirmations {
-    begun: AtomicU64,
+    rounds_started: AtomicU64,
     last: Mutex<LastConfirmation>,
     confirmed: IntCounter,
     failed: IntCounter,
@@ -38,7 +38,7 @@ impl Confirmations {
             &[("result", &["confirmed", "failed"])],
         )?;
         Ok(Self {
-            begun: AtomicU64::new(0),
+            rounds_started: AtomicU64::new(0),
             last: Mutex::default(),
             confirmed: rounds.with_label_values(&["confirmed"]),
             failed: rounds.with_label_values(&["failed"]),
@@ -50,14 +50,14 @@ impl Confirmations {
     where
         F: Future<Output = Result<(), String>>,
     {
-        let wanted = self.begun.load(Ordering::SeqCst) + 1;
+        let min_round = self.rounds_started.load(Ordering::SeqCst) + 1;
         let confirmed = async {
             // One caller holds the lock while it asks the leader, and the others wait for the lock.
             let mut last = self.last.lock().await;
-            if last.round >= wanted {
+            if last.round >= min_round {
                 return last.ok;
             }
-            let round = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
+            let round = self.rounds_started.fetch_add(1, Ordering::SeqCst) + 1;
             let response = confirm().await;
             match &response {
                 Ok(()) => self.confirmed.inc(),
@@ -98,7 +98,7 @@ mod tests {
 
     #[tokio::test]
     async fn concurrent_callers_share_the_next_confirmation() {
-        let (all, rounds) = (Arc::new(confirmations()), Arc::new(AtomicUsize::new(0)));
+        let (batcher, rounds) = (Arc::new(confirmations()), Arc::new(AtomicUsize::new(0)));
         let responses = Arc::new(Semaphore::new(0));
         let confirm = || {
             let (rounds, responses) = (Arc::clone(&rounds), Arc::clone(&responses));
@@ -108,10 +108,10 @@ mod tests {
                 Ok(())
             }
         };
-        let mut first = Box::pin(all.after_now(soon(), confirm()));
+        let mut first = Box::pin(batcher.after_now(soon(), confirm()));
         assert!(futures::poll!(&mut first).is_pending());
         let mut others: Vec<_> = (0..500)
-            .map(|_| Box::pin(all.after_now(soon(), confirm())))
+            .map(|_| Box::pin(batcher.after_now(soon(), confirm())))
             .collect();
         for other in &mut others {
             assert!(futures::poll!(other).is_pending());
@@ -132,10 +132,10 @@ mod tests {
 
     #[tokio::test]
     async fn next_caller_takes_over_a_cancelled_confirmation() {
-        let all = confirmations();
-        let mut first = Box::pin(all.after_now(soon(), std::future::pending));
+        let batcher = confirmations();
+        let mut first = Box::pin(batcher.after_now(soon(), std::future::pending));
         assert!(futures::poll!(&mut first).is_pending());
-        let mut second = Box::pin(all.after_now(soon(), || async { Ok(()) }));
+        let mut second = Box::pin(batcher.after_now(soon(), || async { Ok(()) }));
         assert!(futures::poll!(&mut second).is_pending());
         drop(first);
         assert!(second.await);
@@ -143,11 +143,11 @@ mod tests {
 
     #[tokio::test]
     async fn failure_or_timeout_does_not_confirm() {
-        let all = confirmations();
+        let batcher = confirmations();
         let failed = || async { Err("no leader".to_owned()) };
-        assert!(!all.after_now(soon(), failed).await);
-        let now = Instant::now() + Duration::from_millis(5);
-        assert!(!all.after_now(now, std::future::pending).await);
-        assert!(all.after_now(soon(), || async { Ok(()) }).await);
+        assert!(!batcher.after_now(soon(), failed).await);
+        let deadline = Instant::now() + Duration::from_millis(5);
+        assert!(!batcher.after_now(deadline, std::future::pending).await);
+        assert!(batcher.after_now(soon(), || async { Ok(()) }).await);
     }
 }

@@ -42,8 +42,8 @@ impl Invoker {
                 self.offer(request, input, repeatable, Reason::Cpu(job))
                     .await
             }
-            Err(why) => {
-                self.router.count_local(why);
+            Err(reason) => {
+                self.router.count_local(reason);
                 OfferResult::Here
             }
         }
@@ -75,7 +75,7 @@ impl Invoker {
         loop {
             match self.offer(request, input, repeatable, Reason::Module).await {
                 OfferResult::Here => {}
-                taken => return taken,
+                result => return result,
             }
             let Ok(loaded) = tokio::time::timeout(pause, &mut loading).await else {
                 pause = (pause * 2).min(LONGEST_OFFER_INTERVAL);
@@ -106,17 +106,17 @@ impl Invoker {
             input,
             bodies: &self.bodies,
             repeatable,
-            within: match request.trigger {
+            time_limit: match request.trigger {
                 // Allow twice the time, because a step that starts late still gets the function's full timeout.
                 Trigger::Workflow => 2 * max_duration,
                 _ => max_duration,
             },
             reason,
         };
-        let lost = |started_at, took, error: &orama_proto::ApiError| {
+        let on_lost = |started_at, took, error: &orama_proto::ApiError| {
             let record = request.lost(started_at, took, error.message.clone());
             self.journal.record(record);
         };
-        self.router.offer(&offer, &lost).await
+        self.router.offer(&offer, &on_lost).await
     }
 }

@@ -111,15 +111,15 @@ impl Invoker {
         match resolve::resolve(&*self.catalog, namespace, name, version) {
             Ok(function) => Ok(function),
             // Boxed, so that the future of every other invocation stays small.
-            Err(missing) => {
-                Box::pin(self.confirm_and_resolve(missing, namespace, name, version)).await
+            Err(not_found) => {
+                Box::pin(self.confirm_and_resolve(not_found, namespace, name, version)).await
             }
         }
     }
 
     async fn confirm_and_resolve(
         &self,
-        missing: ApiError,
+        not_found: ApiError,
         namespace: &Namespace,
         name: &FunctionName,
         version: Option<u64>,
@@ -127,7 +127,7 @@ impl Invoker {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         let confirm = || self.catalog.confirm(deadline);
         if !self.confirmations.after_now(deadline, confirm).await {
-            return Err(errors::unconfirmed(&missing));
+            return Err(errors::unconfirmed(&not_found));
         }
         resolve::resolve(&*self.catalog, namespace, name, version)
     }
@@ -166,19 +166,19 @@ impl Invoker {
         };
         let (input, repeatable) = (&invoke.input, invoke.repeatable);
         let cost = self.cpu.costs.for_function(&request.function);
-        let mut _counted = None;
+        let mut _shedding_guard = None;
         if !cost.is_cheap() {
             self.shed(&request, &cost, input.len())?;
-            _counted = self.count_for_shedding(&request, &cost);
-            let sooner = self.offer_by_load(&request, &cost, input, repeatable);
-            if let Some(result) = Box::pin(sooner).await.ended() {
+            _shedding_guard = self.count_for_shedding(&request, &cost);
+            let offer = self.offer_by_load(&request, &cost, input, repeatable);
+            if let Some(result) = Box::pin(offer).await.ended() {
                 return result.map_err(|error| failures::for_caller(error, &request));
             }
         }
         let slot = self
             .admission
             .try_acquire_slot(&request.function.namespace, request.memory);
-        let elsewhere = match slot {
+        let offer_result = match slot {
             _ if request.streams() => OfferResult::Here,
             _ if !self.router.has_peers() || self.admission.is_closed() => OfferResult::Here,
             None => Box::pin(self.offer_for_slot(&request, input, repeatable)).await,
@@ -187,7 +187,7 @@ impl Invoker {
             Some(_) => Box::pin(self.offer_while_loading(&request, input, repeatable)).await,
         };
         let for_caller = |error| failures::for_caller(error, &request);
-        if let Some(result) = elsewhere.ended() {
+        if let Some(result) = offer_result.ended() {
             return result.map_err(for_caller);
         }
         let mut turn = None;
@@ -234,15 +234,15 @@ impl Invoker {
         };
         let (input, repeatable) = (&invoke.input, invoke.repeatable);
         let cost = self.cpu.costs.for_function(&request.function);
-        let _counted = self.count_for_shedding(&request, &cost);
-        let elsewhere = if self.router.has_peers() && !self.has_module(&request) {
+        let _shedding_guard = self.count_for_shedding(&request, &cost);
+        let offer_result = if self.router.has_peers() && !self.has_module(&request) {
             Box::pin(self.offer_while_loading(&request, input, repeatable)).await
         } else if cost.is_cheap() {
             OfferResult::Here
         } else {
             Box::pin(self.offer_by_load(&request, &cost, input, repeatable)).await
         };
-        match elsewhere.ended() {
+        match offer_result.ended() {
             Some(result) => result,
             None => {
                 self.run_here(&request, &cost, invoke.input, slot, None)

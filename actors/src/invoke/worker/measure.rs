@@ -35,11 +35,11 @@ impl Invoker {
         input: &Bytes,
         repeatable: bool,
     ) -> ControlFlow<Result<InvokeOutput, ApiError>, Box<Meter<'a>>> {
-        let (deadline, late) = self.cpu_deadline(request);
+        let (deadline, on_timeout) = self.cpu_deadline(request);
         let mut pause = FIRST_OFFER_PAUSE;
         loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
-            let waiting = Span::wait(&request.id, "wait for CPU");
+            let wait_span = Span::wait(&request.id, "wait for CPU");
             let faster_peer = async {
                 loop {
                     tokio::time::sleep(pause).await;
@@ -53,12 +53,12 @@ impl Invoker {
                 biased;
                 () = meter.wait_for_turn() => return ControlFlow::Continue(meter),
                 () = tokio::time::sleep_until(deadline) => {
-                    return ControlFlow::Break(Err(self.reject(late, request)));
+                    return ControlFlow::Break(Err(self.reject(on_timeout, request)));
                 }
-                () = faster_peer => drop((meter, waiting)),
+                () = faster_peer => drop((meter, wait_span)),
             }
-            let offered = self.offer_by_load(request, cost, input, repeatable);
-            if let Some(result) = offered.await.ended() {
+            let offer = self.offer_by_load(request, cost, input, repeatable);
+            if let Some(result) = offer.await.ended() {
                 return ControlFlow::Break(result);
             }
         }
@@ -77,13 +77,13 @@ impl Invoker {
         partial: &PartialOutcome,
     ) -> Result<Outcome, ApiError> {
         // A nested call skips the CPU queue: its caller has already queued, and the caller's timeout is running.
-        let waits = turn.is_none() && !request.in_callers_slot && !cost.is_cheap();
+        let must_wait = turn.is_none() && !request.in_callers_slot && !cost.is_cheap();
         let mut meter = turn.map_or_else(|| Meter::new(&self.cpu.node, cost), |meter| *meter);
-        if waits {
+        if must_wait {
             let _span = Span::wait(&call.request_id, "wait for CPU");
-            let (deadline, late) = self.cpu_deadline(request);
+            let (deadline, on_timeout) = self.cpu_deadline(request);
             let turn = tokio::time::timeout_at(deadline, meter.wait_for_turn());
-            turn.await.map_err(|_| self.reject(late, request))?;
+            turn.await.map_err(|_| self.reject(on_timeout, request))?;
         }
         call.activity = Some(meter.activity());
         let guest = self.runtime.run_cancellable(module, call, partial);
@@ -94,11 +94,11 @@ impl Invoker {
     fn cpu_deadline(&self, request: &Request) -> (tokio::time::Instant, Rejection) {
         let limit = retry::cpu_wait(&request.function.spec, self.admission.limits().wait);
         // Also shed invocations that wait too long, because the delay may have been underestimated on arrival.
-        let (limit, late) = match self.shedder_for(request) {
+        let (limit, on_timeout) = match self.shedder_for(request) {
             Some(shedder) => (limit.min(2 * shedder.limit), Rejection::Overloaded),
             None => (limit, Rejection::CpuBusy),
         };
-        (tokio::time::Instant::now() + limit, late)
+        (tokio::time::Instant::now() + limit, on_timeout)
     }
 
     /// Only HTTP invocations are shed. Events have a queue of their own, and a nested invocation belongs to work that

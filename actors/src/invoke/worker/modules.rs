@@ -65,8 +65,8 @@ impl Modules {
     }
 
     async fn find(&self, cid: ContentId) -> Result<Arc<PreparedModule>, LoadError> {
-        let turn = self.loading.for_key(&cid);
-        let _turn = turn.acquire().await;
+        let semaphore = self.loading.for_key(&cid);
+        let _load_permit = semaphore.acquire().await;
         // The previous holder of the permit may have loaded it.
         if let Some(module) = self.runtime.loaded(&cid) {
             return Ok(module);

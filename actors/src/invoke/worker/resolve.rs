@@ -69,12 +69,12 @@ pub(super) fn resolve(
 }
 
 fn missing(name: &FunctionName, version: Option<u64>, disabled: bool) -> ApiError {
-    let which = match version {
+    let label = match version {
         Some(version) => format!("{name}@{version}"),
         None => name.to_string(),
     };
-    let why = if disabled { " is disabled" } else { "" };
-    ApiError::not_found(format!("Function not found: {which:?}{why}"))
+    let suffix = if disabled { " is disabled" } else { "" };
+    ApiError::not_found(format!("Function not found: {label:?}{suffix}"))
 }
 
 /// Checks that the principal may invoke a function of `namespace`.
@@ -87,8 +87,8 @@ pub(super) fn authorize(
     name: &FunctionName,
     spec: &FunctionSpec,
 ) -> Result<(), ApiError> {
-    let own = principal.namespace() == Some(namespace);
-    if (!spec.is_internal && (spec.is_public || own)) || is_privileged(principal, namespace) {
+    let is_same_namespace = principal.namespace() == Some(namespace);
+    if (!spec.is_internal && (spec.is_public || is_same_namespace)) || is_privileged(principal, namespace) {
         return Ok(());
     }
     if *principal == Principal::Anonymous {
@@ -97,13 +97,13 @@ pub(super) fn authorize(
             format!("function {name:?} is not public: a credential is required"),
         ));
     }
-    let why = match spec.is_internal {
+    let reason = match spec.is_internal {
         true => "it is internal",
         false => "the credential belongs to another namespace",
     };
     Err(ApiError::new(
         ErrorCode::Forbidden,
-        format!("function {name:?} may not be invoked with this credential: {why}"),
+        format!("function {name:?} may not be invoked with this credential: {reason}"),
     ))
 }
 
@@ -111,8 +111,8 @@ pub(super) fn authorize(
 fn is_privileged(principal: &Principal, namespace: &Namespace) -> bool {
     match principal {
         Principal::Admin | Principal::System => true,
-        Principal::ApiKey { namespace: own, .. } => {
-            own == namespace && principal.has_scope(Scope::Admin)
+        Principal::ApiKey { namespace: key_namespace, .. } => {
+            key_namespace == namespace && principal.has_scope(Scope::Admin)
         }
         Principal::Anonymous | Principal::Jwt { .. } => false,
     }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_permission_matrix_holds() {
+    fn access_depends_on_caller_and_function_visibility() {
         let key = |n: &str| Principal::ApiKey {
             namespace: ns(n),
             key_id: "key_1".into(),
@@ -198,10 +198,10 @@ mod tests {
                     is_internal,
                     ..FunctionSpec::default()
                 };
-                let got = authorize(caller, &ns("own"), &name, &spec);
-                let got = got.map_or_else(|e| e.code.status(), |()| 0);
+                let actual = authorize(caller, &ns("own"), &name, &spec);
+                let actual = actual.map_or_else(|e| e.code.status(), |()| 0);
                 assert_eq!(
-                    got, want,
+                    actual, want,
                     "{caller:?} public={is_public} internal={is_internal}"
                 );
             }
@@ -210,13 +210,13 @@ mod tests {
 
     #[test]
     fn caller_from_another_namespace_is_anonymous() {
-        let theirs = Arc::new(Principal::Jwt {
+        let outsider = Arc::new(Principal::Jwt {
             namespace: ns("other"),
             subject: "0xvictim".into(),
             claims: Default::default(),
         });
-        assert_eq!(seen_by_guest(&theirs, &ns("own")).wallet(), "");
-        assert_eq!(seen_by_guest(&theirs, &ns("other")).wallet(), "0xvictim");
+        assert_eq!(seen_by_guest(&outsider, &ns("own")).wallet(), "");
+        assert_eq!(seen_by_guest(&outsider, &ns("other")).wallet(), "0xvictim");
         let admin = Arc::new(Principal::Admin);
         assert_eq!(*seen_by_guest(&admin, &ns("own")), Principal::Admin);
     }

@@ -26,9 +26,9 @@ pub(super) fn is_retryable(error: &GuestError) -> bool {
 /// from retrying at the same moment. `random` is in 0..=1.
 pub(super) fn pause(spec: &FunctionSpec, retry: u32, random: f64) -> Duration {
     let max = f64::from(RETRY_BACKOFF_MAX_SECS);
-    let plain = f64::from(spec.retry_delay_seconds) * 2_f64.powi(retry.min(30) as i32);
+    let base_secs = f64::from(spec.retry_delay_seconds) * 2_f64.powi(retry.min(30) as i32);
     let jitter = 0.75 + 0.5 * random.clamp(0.0, 1.0);
-    Duration::from_secs_f64((plain.min(max) * jitter).min(max))
+    Duration::from_secs_f64((base_secs.min(max) * jitter).min(max))
 }
 
 /// The pause before retry number `retry` of an event, which stays in its queue meanwhile.
@@ -67,11 +67,11 @@ mod tests {
             retry_delay_seconds: delay,
             ..FunctionSpec::default()
         };
-        for (delay, retry, plain) in [(5, 0, 5.0), (5, 1, 10.0), (5, 4, 80.0), (1, 2, 4.0)] {
+        for (delay, retry, base_secs) in [(5, 0, 5.0), (5, 1, 10.0), (5, 4, 80.0), (1, 2, 4.0)] {
             let secs = |r| pause(&spec(delay), retry, r).as_secs_f64();
-            assert_eq!(secs(0.0), plain * 0.75);
-            assert_eq!(secs(0.5), plain);
-            assert_eq!(secs(1.0), plain * 1.25);
+            assert_eq!(secs(0.0), base_secs * 0.75);
+            assert_eq!(secs(0.5), base_secs);
+            assert_eq!(secs(1.0), base_secs * 1.25);
         }
         assert_eq!(pause(&spec(300), 4, 1.0), Duration::from_secs(300));
         assert_eq!(pause(&spec(300), u32::MAX, 0.0), Duration::from_secs(225));

@@ -43,10 +43,10 @@ impl SocketSession {
         client: ClientId,
         protocol: Option<&str>,
     ) -> Result<Option<Self>, ApiError> {
-        let seen = seen_by_guest(principal, &function.namespace);
+        let guest_principal = seen_by_guest(principal, &function.namespace);
         let hello = json!({
             "client_id": client.to_string(),
-            "wallet": seen.wallet(),
+            "wallet": guest_principal.wallet(),
             "namespace": function.namespace,
             "protocol": protocol,
         });
@@ -92,11 +92,11 @@ impl SocketSession {
 
     /// Notifies the function of the disconnect and its reason. This bypasses admission, so that it also runs during a
     /// drain.
-    pub async fn close(self, principal: &Arc<Principal>, why: &'static str) {
+    pub async fn close(self, principal: &Arc<Principal>, reason: &'static str) {
         if self.is_alive().await {
-            let why = Bytes::from_static(why.as_bytes());
+            let reason = Bytes::from_static(reason.as_bytes());
             // Errors are already written to the function's log.
-            let _ = self.deliver(ClientEvent::Close, principal, why, true).await;
+            let _ = self.deliver(ClientEvent::Close, principal, reason, true).await;
         }
     }
 
@@ -203,8 +203,8 @@ where
         partial: &partial,
         record: &|record| invoker.record(record),
     };
-    let ended = attempts.run(None, attempt).await;
-    ended
+    let result = attempts.run(None, attempt).await;
+    result
         .map(drop)
         .map_err(|failure| invoker.client_error(failure, request))
 }

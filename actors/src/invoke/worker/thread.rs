@@ -27,7 +27,7 @@ static NEXT_NODE: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     /// This thread's worker for each platform of the process. Only tests have more than one.
-    static HERE: RefCell<Vec<ThreadWorker>> = const { RefCell::new(Vec::new()) };
+    static THREAD_WORKERS: RefCell<Vec<ThreadWorker>> = const { RefCell::new(Vec::new()) };
 }
 
 struct ThreadWorker {
@@ -50,7 +50,7 @@ pub(super) struct WorkerState {
     supervised: AtomicBool,
     created_at: Instant,
     /// Milliseconds from `created_at` to the last heartbeat.
-    beat: AtomicU64,
+    last_heartbeat_ms: AtomicU64,
 }
 
 impl WorkerState {
@@ -64,13 +64,13 @@ impl WorkerState {
             restarts: AtomicU64::new(0),
             supervised: AtomicBool::new(false),
             created_at: Instant::now(),
-            beat: AtomicU64::new(0),
+            last_heartbeat_ms: AtomicU64::new(0),
         }
     }
 
     fn record_heartbeat(&self) {
         let millis = u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.beat.store(millis, Ordering::Relaxed);
+        self.last_heartbeat_ms.store(millis, Ordering::Relaxed);
     }
 
     /// Counts a guest as running here until the guard is dropped.
@@ -91,22 +91,22 @@ impl WorkerState {
     /// as many attempts are longer as are shorter.
     pub(super) fn took(&self, time: Duration) {
         let sample = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-        let now = self.median_us.load(Ordering::Relaxed);
-        let step = now / 16 + 1;
-        let next = match sample.cmp(&now) {
-            _ if now == 0 => sample,
-            std::cmp::Ordering::Greater => now.saturating_add(step).min(sample),
-            std::cmp::Ordering::Less => now.saturating_sub(step).max(sample),
-            std::cmp::Ordering::Equal => now,
+        let estimate = self.median_us.load(Ordering::Relaxed);
+        let step = estimate / 16 + 1;
+        let next = match sample.cmp(&estimate) {
+            _ if estimate == 0 => sample,
+            std::cmp::Ordering::Greater => estimate.saturating_add(step).min(sample),
+            std::cmp::Ordering::Less => estimate.saturating_sub(step).max(sample),
+            std::cmp::Ordering::Equal => estimate,
         };
         self.median_us.store(next, Ordering::Relaxed);
     }
 
     fn info(&self) -> ActorInfo {
-        let since = Duration::from_millis(self.beat.load(Ordering::Relaxed));
-        let silent = self.created_at.elapsed().saturating_sub(since) > HEARTBEAT_TIMEOUT;
+        let last_heartbeat = Duration::from_millis(self.last_heartbeat_ms.load(Ordering::Relaxed));
+        let is_silent = self.created_at.elapsed().saturating_sub(last_heartbeat) > HEARTBEAT_TIMEOUT;
         let state = match self.running.load(Ordering::Relaxed) {
-            _ if silent && self.supervised.load(Ordering::Relaxed) => "stopped",
+            _ if is_silent && self.supervised.load(Ordering::Relaxed) => "stopped",
             0 => "idle",
             _ => "running",
         };
@@ -175,10 +175,10 @@ impl Workers {
     }
 
     fn here_as(&self, name: impl FnOnce() -> String) -> Arc<WorkerState> {
-        HERE.with(|here| {
+        THREAD_WORKERS.with(|here| {
             let mut here = here.borrow_mut();
-            if let Some(known) = here.iter().find(|h| h.node == self.node) {
-                return Arc::clone(&known.state);
+            if let Some(worker) = here.iter().find(|h| h.node == self.node) {
+                return Arc::clone(&worker.state);
             }
             let state = self.start(name());
             // Without an actix runtime there is no actor, which invocations do not need.
@@ -208,10 +208,10 @@ impl Workers {
     /// The median of the threads' median durations; 0 before anything ran.
     pub(crate) fn median_us(&self) -> u32 {
         let list = self.list.lock();
-        let known = list.iter().map(|w| w.median_us.load(Ordering::Relaxed));
-        let mut known: Vec<_> = known.filter(|us| *us > 0).collect();
-        known.sort_unstable();
-        known.get(known.len() / 2).copied().unwrap_or(0)
+        let medians = list.iter().map(|w| w.median_us.load(Ordering::Relaxed));
+        let mut medians: Vec<_> = medians.filter(|us| *us > 0).collect();
+        medians.sort_unstable();
+        medians.get(medians.len() / 2).copied().unwrap_or(0)
     }
 
     /// The state of the workers, oldest first.

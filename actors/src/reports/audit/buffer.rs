@@ -27,14 +27,14 @@ impl Buffer {
 
     /// Returns `false` if there is no room. The record is then only logged.
     pub(super) fn push(&mut self, record: AuditRecord, is_sampled: bool) -> bool {
-        let own = self.records.iter();
-        let own = own.filter(|(other, _)| other.namespace == record.namespace);
+        let same_namespace = self.records.iter();
+        let same_namespace = same_namespace.filter(|(other, _)| other.namespace == record.namespace);
         let has_room = if is_sampled {
             self.len() < SAMPLED_MAX
         } else if record.actor == OPERATOR {
             self.len() < MAX
         } else {
-            self.len() < FOR_TENANTS && own.count() < PER_NAMESPACE
+            self.len() < FOR_TENANTS && same_namespace.count() < PER_NAMESPACE
         };
         match has_room {
             true => self.records.push_back((record, is_sampled)),

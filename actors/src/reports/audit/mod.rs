@@ -40,7 +40,7 @@ pub struct AuditLog {
     buffer: Mutex<Buffer>,
     sampler: Mutex<Sampler>,
     /// The last position of the outbox that this node has stored. Its lock admits one writer.
-    copied: tokio::sync::Mutex<u64>,
+    stored_position: tokio::sync::Mutex<u64>,
     /// Whether the last write failed or was slow. Responses do not wait for the database then.
     stalled: AtomicBool,
     metrics: Metrics,
@@ -59,7 +59,7 @@ impl AuditLog {
             db,
             buffer: Mutex::default(),
             sampler: Mutex::new(Sampler::new(Instant::now())),
-            copied: tokio::sync::Mutex::new(0),
+            stored_position: tokio::sync::Mutex::new(0),
             stalled: AtomicBool::new(false),
             metrics: Metrics::register(registry)?,
         })
@@ -136,22 +136,22 @@ impl AuditLog {
     pub async fn read(&self, query: &AuditQuery) -> Result<(Vec<AuditEvent>, bool), ApiError> {
         self.meta.require(Release::PLATFORM_DATABASE)?;
         self.meta.catch_up().await?;
-        let failed = |error| database::api_error(&error);
-        self.flush().await.map_err(failed)?;
+        let to_api_error = |error| database::api_error(&error);
+        self.flush().await.map_err(to_api_error)?;
         let creation_times = match &query.namespace {
             Some(namespace) if query.is_tenant_query => self.creation_times(namespace).await?,
             _ => Vec::new(),
         };
         let (sql, args) = table::select(query, &creation_times);
-        let mut events: Vec<AuditEvent> = self.db.rows(&sql, args).await.map_err(failed)?;
+        let mut events: Vec<AuditEvent> = self.db.rows(&sql, args).await.map_err(to_api_error)?;
         // Return `NOT_FOUND` for an unknown namespace, so that a typo does not look like an empty log.
         if let Some(namespace) = query.namespace.as_ref().filter(|_| events.is_empty())
-            && let Err(unknown) = self.meta.existing_namespace(namespace)
+            && let Err(not_found) = self.meta.existing_namespace(namespace)
         {
             let (sql, args) = table::select_any_record(namespace);
-            let any: Vec<IgnoredAny> = self.db.rows(sql, args).await.map_err(failed)?;
-            if any.is_empty() {
-                return Err(unknown);
+            let any_record: Vec<IgnoredAny> = self.db.rows(sql, args).await.map_err(to_api_error)?;
+            if any_record.is_empty() {
+                return Err(not_found);
             }
         }
         let has_more = events.len() > query.limit;
@@ -161,19 +161,19 @@ impl AuditLog {
 
     /// The creation times of a namespace and of the namespaces that it was restored from.
     async fn creation_times(&self, namespace: &Namespace) -> Result<Vec<Timestamp>, ApiError> {
-        let failed = |error| database::api_error(&error);
+        let to_api_error = |error| database::api_error(&error);
         let created_at = self.meta.existing_namespace(namespace)?.created_at;
-        let first = self
+        let original = self
             .db
             .original_created_at(namespace, created_at)
             .await
-            .map_err(failed)?;
-        if first == created_at {
+            .map_err(to_api_error)?;
+        if original == created_at {
             return Ok(vec![created_at]);
         }
-        let (sql, args) = table::restored_from(namespace, first);
-        let restored: Vec<table::Restored> = self.db.rows(sql, args).await.map_err(failed)?;
+        let (sql, args) = table::restored_from(namespace, original);
+        let restored: Vec<table::Restored> = self.db.rows(sql, args).await.map_err(to_api_error)?;
         let restored = restored.iter().map(|row| Timestamp(row.born));
-        Ok(restored.chain([first]).collect())
+        Ok(restored.chain([original]).collect())
     }
 }

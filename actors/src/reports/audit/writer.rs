@@ -30,16 +30,16 @@ impl AuditLog {
             if !self.db.is_available() {
                 continue;
             }
-            let leads = self.meta.leader() == Some(self.node);
-            let drains = leads && in_outbox > 0;
-            if drains || buffered > 0 || self.stalled.load(Ordering::Relaxed) {
+            let is_leader = self.meta.leader() == Some(self.node);
+            let should_drain = is_leader && in_outbox > 0;
+            if should_drain || buffered > 0 || self.stalled.load(Ordering::Relaxed) {
                 // A failure is logged, and the next round tries again.
                 let _ = self.flush().await;
             }
-            if drains {
+            if should_drain {
                 self.drain_outbox().await;
             }
-            if leads && Instant::now() >= next_prune {
+            if is_leader && Instant::now() >= next_prune {
                 next_prune = Instant::now() + PRUNE_INTERVAL;
                 if let Err(error) = self.prune().await {
                     tracing::warn!(error = error.message, "failed to prune the audit log");
@@ -62,10 +62,10 @@ impl AuditLog {
 
     /// Stores the outbox and the buffer. Nodes may call this concurrently, and a cancelled call loses nothing.
     pub(super) async fn flush(&self) -> Result<(), SqlError> {
-        let mut copied = self.copied.lock().await;
+        let mut stored_position = self.stored_position.lock().await;
         loop {
             // The outbox comes first, so that an export is listed after the change that preceded it.
-            let changes = self.meta.audit_outbox(*copied, BATCH);
+            let changes = self.meta.audit_outbox(*stored_position, BATCH);
             let buffered = self.buffer.lock().oldest(BATCH - changes.len());
             let records = changes.iter().map(|(_, record)| (&**record, false));
             let others = buffered.iter().map(|(record, sampled)| (record, *sampled));
@@ -80,7 +80,7 @@ impl AuditLog {
                 self.stall();
                 return Err(error);
             }
-            *copied = changes.last().map_or(*copied, |(position, _)| *position);
+            *stored_position = changes.last().map_or(*stored_position, |(position, _)| *position);
             self.buffer.lock().remove_oldest(buffered.len());
             self.stalled.store(false, Ordering::Relaxed);
             if records.len() < BATCH {
@@ -90,7 +90,7 @@ impl AuditLog {
     }
 
     async fn drain_outbox(&self) {
-        let through = *self.copied.lock().await;
+        let through = *self.stored_position.lock().await;
         let oldest = self.meta.audit_outbox(0, 1);
         if oldest.first().is_none_or(|(first, _)| *first > through) {
             return;

@@ -75,8 +75,8 @@ impl PlatformDb {
 
     async fn commit(&self, ops: Vec<SqlOp>) -> Result<Written, SqlError> {
         if !self.is_available() {
-            let why = "the platform's database is unavailable until all members are upgraded";
-            return Err(SqlError::new(SqlCode::Unavailable, why));
+            let message = "the platform's database is unavailable until all members are upgraded";
+            return Err(SqlError::new(SqlCode::Unavailable, message));
         }
         let transaction = SqlTransaction {
             database: self.id.clone(),

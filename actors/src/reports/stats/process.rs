@@ -56,12 +56,12 @@ impl Readings {
     /// One point for each minute from `first_minute` on that has a reading.
     pub(super) fn points(&self, now: Reading, first_minute: u64) -> Vec<NodePoint> {
         let readings: Vec<Reading> = self.0.iter().copied().chain([now]).collect();
-        let (mut points, mut before) = (Vec::new(), readings[0]);
+        let (mut points, mut previous) = (Vec::new(), readings[0]);
         for chunk in readings.chunk_by(|a, b| minute_of(a.at) == minute_of(b.at)) {
             let last = chunk[chunk.len() - 1];
-            let seconds = last.at.0.saturating_sub(before.at.0) as f64 / 1e6;
+            let seconds = last.at.0.saturating_sub(previous.at.0) as f64 / 1e6;
             // Average over at least a second, or the statistics request itself could look like full load.
-            let cores = last.cpu.saturating_sub(before.cpu).as_secs_f64() / seconds.max(1.0);
+            let cores = last.cpu.saturating_sub(previous.cpu).as_secs_f64() / seconds.max(1.0);
             if minute_of(last.at) >= first_minute {
                 points.push(NodePoint {
                     at: start_of(minute_of(last.at)),
@@ -70,7 +70,7 @@ impl Readings {
                     running: chunk.iter().map(|it| it.running).fold(0, u32::max),
                 });
             }
-            before = last;
+            previous = last;
         }
         points
     }

@@ -43,10 +43,10 @@ impl Usage {
     pub(super) fn collect(&self) {
         let hour = current_hour();
         let backlog = &mut *self.backlog.lock();
-        let counted = backlog.cursor.take();
-        let before = std::mem::replace(&mut backlog.created_at, creation_times(&self.meta));
-        for (namespace, totals) in counted {
-            if let Some(created_at) = before
+        let new_counts = backlog.cursor.take();
+        let previous_created_at = std::mem::replace(&mut backlog.created_at, creation_times(&self.meta));
+        for (namespace, totals) in new_counts {
+            if let Some(created_at) = previous_created_at
                 .get(&namespace)
                 .or(backlog.created_at.get(&namespace))
             {
@@ -70,8 +70,8 @@ impl Usage {
             self.collect();
             // A leaving member flushes now, because it cannot write once it has been removed.
             let topology = self.cluster.topology();
-            let own = topology.nodes.get(&self.cluster.node_id());
-            if own.is_some_and(|member| member.state == NodeState::Leaving) {
+            let this_node = topology.nodes.get(&self.cluster.node_id());
+            if this_node.is_some_and(|member| member.state == NodeState::Leaving) {
                 let _ = self.flush().await;
             }
             if changes.changed().await.is_err() {

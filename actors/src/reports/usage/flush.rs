@@ -133,8 +133,8 @@ impl Usage {
             Err(error) if error.code != SqlCode::ConstraintViolation => return Err(error),
             _ => writer.unconfirmed = Vec::new(),
         }
-        let left = self.backlog.lock().rows.len();
-        self.metrics.backlog.set(left as i64);
+        let remaining = self.backlog.lock().rows.len();
+        self.metrics.backlog.set(remaining as i64);
         Ok(())
     }
 

@@ -87,13 +87,13 @@ impl Usage {
         let UsageQuery {
             month,
             by,
-            scope: of,
+            scope,
         } = query;
-        let silent = match of {
+        let silent = match scope {
             UsageScope::All { after: Some(_) } => Vec::new(),
             _ => self.flush_cluster().await,
         };
-        let page = match of {
+        let page = match scope {
             UsageScope::All { after } => self.page(month, by, after).await,
             UsageScope::Named(name) => {
                 let rows = self.rows_of(&name, month, by).await;
@@ -104,8 +104,8 @@ impl Usage {
             }
             UsageScope::Tenant(name) => {
                 let created_at = self.meta.existing_namespace(&name)?.created_at;
-                let own = self.rows_of_tenant(&name, created_at, month, by).await;
-                own.map(|rows| (rows, None))
+                let tenant_rows = self.rows_of_tenant(&name, created_at, month, by).await;
+                tenant_rows.map(|rows| (rows, None))
             }
         };
         let (rows, next) = page.map_err(|error| api_error(&error))?;
@@ -125,8 +125,8 @@ impl Usage {
             SqlValue::Text(name.to_string()),
         );
         let args = vec![integer(now.0), integer(MONTHS_KEPT + 1), name_text];
-        let any = self.db.rows::<NextName>(ANY_ROW, args).await;
-        if any.map_err(|error| api_error(&error))?.is_empty() {
+        let any_row = self.db.rows::<NextName>(ANY_ROW, args).await;
+        if any_row.map_err(|error| api_error(&error))?.is_empty() {
             self.meta.namespace_confirmed(name).await?;
         }
         Ok(())
@@ -181,13 +181,13 @@ impl Usage {
             UsagePeriod::Hour => 1,
         };
         let key = vec![integer(month.0), SqlValue::Text(name.to_string())];
-        let grouped = [key.clone(), vec![integer(hours.start), integer(step)]].concat();
-        let (counted, spans) = futures::try_join!(
-            self.db.rows::<CountsRow>(COUNTS, grouped),
+        let grouping_args = [key.clone(), vec![integer(hours.start), integer(step)]].concat();
+        let (count_rows, spans) = futures::try_join!(
+            self.db.rows::<CountsRow>(COUNTS, grouping_args),
             self.db.rows::<Span>(STORAGE, key),
         )?;
         let mut periods = BTreeMap::<(u64, u64), UsageRow>::new();
-        for row in counted {
+        for row in count_rows {
             periods.entry((row.created, row.start)).or_default().counts = row.counts;
         }
         // Spans can overlap after a restore, and an hour must count once.

@@ -73,14 +73,14 @@ impl Usage {
         storage_usage: &StorageUsage,
         progress: &mut Progress,
     ) -> Result<(), SqlError> {
-        let (mut stored, platform_bytes) = storage_usage.measure(&RequestId::random()).await;
-        stored.retain(|size| size.total() > 0);
-        stored.sort_by_key(|size| Reverse(size.total()));
+        let (mut sizes, platform_bytes) = storage_usage.measure(&RequestId::random()).await;
+        sizes.retain(|size| size.total() > 0);
+        sizes.sort_by_key(|size| Reverse(size.total()));
         self.metrics
             .database_bytes
             .set(platform_bytes.cast_signed());
         self.metrics.storage.reset();
-        for size in stored.iter().take(NAMESPACES_IN_METRICS) {
+        for size in sizes.iter().take(NAMESPACES_IN_METRICS) {
             let (name, gauges) = (size.id.namespace.as_str(), &self.metrics.storage);
             for (kind, bytes) in [
                 ("database", size.database_bytes),
@@ -102,12 +102,12 @@ impl Usage {
                 ..Progress::default()
             };
         }
-        stored.retain(|size| !progress.recorded.contains(&size.id));
-        let recorded = self.record_storage(hour, &stored).await;
+        sizes.retain(|size| !progress.recorded.contains(&size.id));
+        let recorded = self.record_storage(hour, &sizes).await;
         if recorded.is_ok() {
             progress
                 .recorded
-                .extend(stored.into_iter().map(|size| size.id));
+                .extend(sizes.into_iter().map(|size| size.id));
         }
         // Prune even after an error, because the database may be full.
         if !progress.pruned {
@@ -121,9 +121,9 @@ impl Usage {
     pub(super) async fn record_storage(
         &self,
         hour: u64,
-        stored: &[NamespaceSize],
+        sizes: &[NamespaceSize],
     ) -> Result<(), SqlError> {
-        for batch in stored.chunks(BATCH_ROWS) {
+        for batch in sizes.chunks(BATCH_ROWS) {
             let rows: Value = batch.iter().map(json_row).collect();
             let month = integer(month_of(hour).0);
             let args = vec![month, integer(hour), SqlValue::Text(rows.to_string())];

@@ -26,9 +26,9 @@ impl Usage {
         &self,
         statements: [(&'static str, Vec<SqlValue>); N],
     ) -> Result<Written, SqlError> {
-        let mut all = Vec::from(SCHEMA.map(|sql| (sql, Vec::new())));
-        all.extend(statements);
-        self.db.execute(all).await
+        let mut transaction = Vec::from(SCHEMA.map(|sql| (sql, Vec::new())));
+        transaction.extend(statements);
+        self.db.execute(transaction).await
     }
 }
 

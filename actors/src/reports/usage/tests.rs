@@ -40,7 +40,7 @@ fn count(usage: &Usage, namespace: &str, hour: u64, invocations: u64) {
 }
 
 async fn store(usage: &Usage, hour: u64, file_bytes: u64) {
-    let stored = NamespaceSize {
+    let size = NamespaceSize {
         id: DatabaseId {
             namespace: name("shop"),
             created_at: CREATED_AT,
@@ -49,17 +49,17 @@ async fn store(usage: &Usage, hour: u64, file_bytes: u64) {
         file_bytes,
         module_bytes: 2,
     };
-    usage.record_storage(hour, &[stored]).await.unwrap();
+    usage.record_storage(hour, &[size]).await.unwrap();
 }
 
 async fn report(usage: &Usage, month: Month, by: UsagePeriod, after: Option<&str>) -> UsageReport {
     let after = after.map(name);
-    let of = UsageScope::All { after };
+    let scope = UsageScope::All { after };
     usage
         .report(UsageQuery {
             month,
             by,
-            scope: of,
+            scope,
         })
         .await
         .unwrap()
@@ -164,13 +164,13 @@ async fn old_months_are_pruned_by_age_and_row_limit() {
         );
     }
     usage.flush().await.unwrap();
-    for (rows_max, kept, dropped) in [(10_000, 3, 0), (5, 2, 2), (0, 1, 4)] {
+    for (rows_max, months_kept, dropped) in [(10_000, 3, 0), (5, 2, 2), (0, 1, 4)] {
         usage.prune(MONTH, rows_max).await.unwrap();
         for (age, month) in months.into_iter().rev().enumerate() {
             let rows = summary(&usage, month, UsagePeriod::Month).await;
-            assert_eq!(rows.len(), usize::from(age < kept), "{month}, {rows_max}");
+            assert_eq!(rows.len(), usize::from(age < months_kept), "{month}, {rows_max}");
         }
-        assert_eq!(usage.metrics.rows.get(), 2 * kept as i64);
+        assert_eq!(usage.metrics.rows.get(), 2 * months_kept as i64);
         assert_eq!(usage.metrics.dropped.get(), dropped);
     }
     usage.cluster.shutdown().await;

@@ -31,7 +31,7 @@ impl Modules {
     ) -> Start {
         let (start, result) = match self.snapshot(module, program, wasm).await {
             Ok(start) => (start, "ready"),
-            Err(ModuleError::Invalid(why)) => (Start::Unsupported(why.into()), "refused"),
+            Err(ModuleError::Invalid(reason)) => (Start::Unsupported(reason.into()), "refused"),
             // A transient error, such as a disk failure or an unreachable peer, so retry later.
             Err(error) => {
                 tracing::warn!(function = %program.function, %error, "a snapshot cannot be created yet");
@@ -54,18 +54,18 @@ impl Modules {
         }
         let (module, function) = (module.clone(), program.function.clone());
         let name = CodeName::snapshot(&program.module, &function);
-        let begin = {
+        let load_from_disk = {
             let (modules, name) = (self.clone(), name.clone());
             let (module, function) = (module.clone(), function.clone());
             move || match modules.read_code(&name)? {
                 Some(snapshot) => {
-                    let start = modules.begin(&module, &function, snapshot);
+                    let start = modules.verify_snapshot(&module, &function, snapshot);
                     start.map(Some).map_err(ModuleError::Invalid)
                 }
                 None => Ok(None),
             }
         };
-        if let Some(start) = blocking(begin.clone()).await? {
+        if let Some(start) = blocking(load_from_disk.clone()).await? {
             return Ok(start);
         }
         let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
@@ -76,11 +76,11 @@ impl Modules {
             let (wasm, _) = to_compile(wasm);
             // A memory shortage is transient, and not the function's fault.
             let short_of_memory = Cell::new(false);
-            let suspend = |up, seed| {
+            let suspend = |start_up, seed| {
                 let frames =
                     modules
                         .compiler
-                        .suspend(wasm.clone(), &function, up, seed, &modules.memory);
+                        .suspend(wasm.clone(), &function, start_up, seed, &modules.memory);
                 let frames = Handle::current().block_on(frames);
                 frames.map_err(|error| {
                     short_of_memory.set(matches!(error, ModuleError::NoMemory));
@@ -89,9 +89,9 @@ impl Modules {
             };
             let (linker, name) = (&modules.linker, &function);
             let taken = snapshot::take(&module, &wasm, linker, name, suspend);
-            let snapshot = taken.map_err(|why| match short_of_memory.get() {
+            let snapshot = taken.map_err(|reason| match short_of_memory.get() {
                 true => ModuleError::NoMemory,
-                false => ModuleError::Invalid(why),
+                false => ModuleError::Invalid(reason),
             })?;
             Ok((snapshot, functions.unwrap_or_default()))
         });
@@ -113,19 +113,19 @@ impl Modules {
             stored.map_err(unavailable)
         });
         stored.await?;
-        let start = blocking(begin).await?;
+        let start = blocking(load_from_disk).await?;
         start.ok_or_else(|| lost("it has vanished"))
     }
 
     /// Verifies that a snapshot behaves like its module, and measures its start time.
-    fn begin(
+    fn verify_snapshot(
         &self,
         module: &PreparedModule,
         function: &FunctionName,
         snapshot: PreparedModule,
     ) -> Result<Start, String> {
         snapshot::compare(module, &snapshot, &self.linker, function)?;
-        let took = snapshot::start_time(&snapshot, &self.linker, function, StartUp::PLAIN)?;
-        Ok(Start::Snapshot(Arc::new(snapshot), took))
+        let start_time = snapshot::start_time(&snapshot, &self.linker, function, StartUp::PLAIN)?;
+        Ok(Start::Snapshot(Arc::new(snapshot), start_time))
     }
 }

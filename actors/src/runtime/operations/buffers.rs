@@ -11,13 +11,13 @@ use crate::runtime::limiter::MemoryAccount;
 
 /// The minimum buffer allowance. Linear memory never shrinks, so a guest that once neared its limit would otherwise get
 /// none.
-const ROOM_MIN_BYTES: usize = MIB;
+const ALLOWANCE_MIN_BYTES: usize = MIB;
 
 /// The buffers of one invocation.
 pub(super) struct Buffers {
     limit_mb: u32,
     /// The memory limit minus the guest's linear memory.
-    room: AtomicUsize,
+    allowance: AtomicUsize,
     used: AtomicUsize,
     /// An empty reservation, from which each buffer's reservation is split.
     budget: Option<Reservation>,
@@ -34,7 +34,7 @@ impl Buffers {
     pub(super) fn new(account: &MemoryAccount) -> Self {
         Self {
             limit_mb: account.limit_mb(),
-            room: AtomicUsize::new(0),
+            allowance: AtomicUsize::new(0),
             used: AtomicUsize::new(0),
             budget: account.reservation().map(|reserved| reserved.split(0)),
         }
@@ -42,13 +42,13 @@ impl Buffers {
 
     /// Updates the limit of the buffers from the size of the guest's linear memory.
     pub(super) fn follow(&self, account: &MemoryAccount) {
-        let room = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
-        self.room.store(room.max(ROOM_MIN_BYTES), Ordering::Relaxed);
+        let allowance = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
+        self.allowance.store(allowance.max(ALLOWANCE_MIN_BYTES), Ordering::Relaxed);
     }
 
     pub(super) fn hold(self: &Arc<Self>, bytes: usize) -> Result<BufferReservation, Failed> {
         // This check cannot race with the update below, because the guest and its tasks share a thread.
-        if self.used.load(Ordering::Relaxed) + bytes > self.room.load(Ordering::Relaxed) {
+        if self.used.load(Ordering::Relaxed) + bytes > self.allowance.load(Ordering::Relaxed) {
             metrics::rejected("memory");
             return Err(Failed(format!(
                 "memory limit exceeded ({} MB): it includes pending requests and unread responses",

@@ -28,10 +28,10 @@ pub(crate) struct Mailbox(Mutex<Mail>);
 #[derive(Default)]
 struct Mail {
     call: Option<Call>,
-    served: Option<InvocationEnd>,
+    invocation_end: Option<InvocationEnd>,
     is_idle: bool,
     /// Why the host ends the instance.
-    stopped: Option<Discard>,
+    stop_reason: Option<Discard>,
 }
 
 pub(super) struct Reusable {
@@ -56,7 +56,7 @@ impl Reusable {
         let command = Command {
             store,
             mailbox: Arc::clone(&mailbox),
-            ended: None,
+            run_result: None,
         };
         Self {
             command: Box::pin(command.run(start)),
@@ -79,16 +79,16 @@ impl Reusable {
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<InvocationEnd> {
         // Ignore the poll result: the outcome arrives in the mailbox even if the command exits.
         let _ = self.command.as_mut().poll(cx);
-        let served = self.mailbox.0.lock().served.take();
-        served.map_or(Poll::Pending, Poll::Ready)
+        let invocation_end = self.mailbox.0.lock().invocation_end.take();
+        invocation_end.map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Ends the instance during an invocation.
     pub(super) fn stop(&mut self, reason: Discard) -> InvocationEnd {
-        self.mailbox.0.lock().stopped = Some(reason);
+        self.mailbox.0.lock().stop_reason = Some(reason);
         self.command = Box::pin(pending());
-        match self.mailbox.0.lock().served.take() {
-            Some(served) => served,
+        match self.mailbox.0.lock().invocation_end.take() {
+            Some(invocation_end) => invocation_end,
             None => unreachable!("a command that is dropped leaves an outcome"),
         }
     }
@@ -97,7 +97,7 @@ impl Reusable {
 struct Command {
     store: Store<Guest>,
     mailbox: Arc<Mailbox>,
-    ended: Option<Result<(), Failure>>,
+    run_result: Option<Result<(), Failure>>,
 }
 
 impl Command {
@@ -105,7 +105,7 @@ impl Command {
         let start = run::entry_point(&module, &mut self.store).await;
         // An idle instance must not keep its module loaded.
         drop(module);
-        self.ended = Some(match start {
+        self.run_result = Some(match start {
             Ok(start) => run::call(&start, &mut self.store, ()).await,
             Err(failure) => Err(failure),
         });
@@ -116,17 +116,17 @@ impl Drop for Command {
     fn drop(&mut self) {
         let mut mail = self.mailbox.0.lock();
         if !mail.is_idle {
-            let ended = self.ended.take().unwrap_or(match mail.stopped {
+            let run_result = self.run_result.take().unwrap_or(match mail.stop_reason {
                 Some(Discard::Timeout) => Err(Failure::Timeout),
                 _ => Ok(()),
             });
-            let outcome = finish(self.store.data_mut(), ended.map(|()| None));
-            let reason = mail.stopped.unwrap_or(match &outcome.result {
+            let outcome = finish(self.store.data_mut(), run_result.map(|()| None));
+            let reason = mail.stop_reason.unwrap_or(match &outcome.result {
                 Err(GuestError::Timeout { .. }) => Discard::Timeout,
                 Err(error) if error.expected().is_none() => Discard::Failure,
                 _ => Discard::Exit,
             });
-            mail.served = Some((outcome, Err(reason)));
+            mail.invocation_end = Some((outcome, Err(reason)));
         }
         drop(mail);
         warm_memory::release_pages(&mut self.store);
@@ -145,18 +145,18 @@ pub(crate) async fn next_invocation(
     };
     let code = code.cast_signed();
     if let Some(reason) = discard_reason(guest, code) {
-        mailbox.0.lock().stopped = Some(reason);
+        mailbox.0.lock().stop_reason = Some(reason);
         return Err(Stop::Exit(code).into());
     }
-    let ended = match code {
+    let run_result = match code {
         0 => Ok(None),
         _ => Err(Failure::Run(Stop::Exit(code).into())),
     };
-    let served = (finish(guest, ended), Ok(guest.account.bytes()));
+    let invocation_end = (finish(guest, run_result), Ok(guest.account.bytes()));
     guest.become_idle();
     {
         let mut mail = mailbox.0.lock();
-        (mail.served, mail.is_idle) = (Some(served), true);
+        (mail.invocation_end, mail.is_idle) = (Some(invocation_end), true);
     }
     // No waker is needed, because the invocation that posts a call also polls the command.
     let next = poll_fn(|_| {

@@ -27,16 +27,16 @@ pub(super) async fn run(
     partial: &PartialOutcome,
 ) -> Outcome {
     let (limit, memory) = (call.timeout(), call.memory.clone());
-    let secrets = pool.secrets_version(&call.function.namespace);
+    let secrets_version = pool.secrets_version(&call.function.namespace);
     let http = call.http_request.clone().filter(|_| call.is_workers());
     if let Some(http) = &http {
         http.set_survives(true);
     }
-    let mut instance = match pool.take(&call, secrets) {
+    let mut instance = match pool.take(&call, secrets_version) {
         Some(instance) => instance.with_call(call),
         None => {
             pool.make_room();
-            Reusable::new(module, Arc::clone(start), call, secrets)
+            Reusable::new(module, Arc::clone(start), call, secrets_version)
         }
     };
     let mut serving = Serving {
@@ -49,8 +49,8 @@ pub(super) async fn run(
     let served = timeout(limit, poll_fn(|cx| serving.instance.poll(cx))).await;
     serving.partial = None;
     drop(serving);
-    let (outcome, fate) = served.unwrap_or_else(|_| instance.stop(Discard::Timeout));
-    match fate {
+    let (outcome, idle_bytes) = served.unwrap_or_else(|_| instance.stop(Discard::Timeout));
+    match idle_bytes {
         Ok(bytes) => pool.put(instance, bytes, memory.as_deref()),
         Err(reason) => pool.count(reason),
     }

@@ -106,10 +106,10 @@ impl IdlePool {
     /// Takes the instance for a call, preferably the one that this thread used last. Its memory moves to the call's
     /// reservation.
     pub(super) fn take(&self, call: &Call, secrets: u64) -> Option<Reusable> {
-        let (before, from_own) = self.shards.split_at(self.own_shard());
+        let (before, own_and_after) = self.shards.split_at(self.own_shard());
         let key = key(&call.function);
         let pop = |shard: &Shard| shard.0.lock().get_mut(&key)?.pop_back();
-        let idle = from_own.iter().chain(before).find_map(pop)?;
+        let idle = own_and_after.iter().chain(before).find_map(pop)?;
         let bytes = idle.bytes;
         let instance = self.leave(idle);
         if instance.secrets != secrets {
@@ -162,15 +162,15 @@ impl IdlePool {
 
     /// Discards the least recently used instance. Returns false if none is idle.
     fn evict(&self, reason: Discard) -> bool {
-        let oldest_of = |(at, shard): (usize, &Shard)| {
+        let oldest_of = |(shard_index, shard): (usize, &Shard)| {
             let lists = shard.0.lock();
-            let firsts = lists.iter();
-            let firsts = firsts.filter_map(|(key, list)| Some((list.front()?.since, at, *key)));
-            firsts.min()
+            let oldest_entries = lists.iter();
+            let oldest_entries = oldest_entries.filter_map(|(key, list)| Some((list.front()?.since, shard_index, *key)));
+            oldest_entries.min()
         };
         // Retry if another thread takes the instance between the search and the removal.
-        while let Some((_, at, key)) = self.shards.iter().enumerate().filter_map(oldest_of).min() {
-            let shard = &self.shards[at];
+        while let Some((_, shard_index, key)) = self.shards.iter().enumerate().filter_map(oldest_of).min() {
+            let shard = &self.shards[shard_index];
             let removed = shard.0.lock().get_mut(&key).and_then(VecDeque::pop_front);
             if let Some(idle) = removed {
                 self.count(reason);

@@ -51,9 +51,9 @@ impl Bundle {
                 Payload::DataSection(section) => {
                     for segment in section {
                         let segment = segment.map_err(invalid)?;
-                        let at = address(&segment)
+                        let offset = address(&segment)
                             .ok_or("the data of a script's engine must have fixed addresses")?;
-                        data.push((at, wasm.slice_ref(segment.data)));
+                        data.push((offset, wasm.slice_ref(segment.data)));
                     }
                 }
                 other => copy(&mut code, other.as_section(), wasm)?,
@@ -90,7 +90,7 @@ fn address(segment: &Data<'_>) -> Option<usize> {
 
 /// Keeps only the characters that are valid in a version, because it is shown to users.
 fn version(bytes: &[u8]) -> String {
-    let fits = |byte: &&u8| byte.is_ascii_alphanumeric() || b".-+".contains(byte);
-    let kept = bytes.iter().filter(fits).take(RELEASE_MAX_BYTES);
-    kept.copied().map(char::from).collect()
+    let is_allowed = |byte: &&u8| byte.is_ascii_alphanumeric() || b".-+".contains(byte);
+    let allowed = bytes.iter().filter(is_allowed).take(RELEASE_MAX_BYTES);
+    allowed.copied().map(char::from).collect()
 }

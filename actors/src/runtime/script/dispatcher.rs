@@ -50,9 +50,9 @@ pub(super) struct Sections {
 impl Dispatcher {
     /// The engine must have passed validation, so that it imports only host functions, which take and return integers.
     pub(crate) fn for_engine(engine: &[u8]) -> Result<Self, String> {
-        let found = Self::read(engine).map_err(|e| format!("the engine is not valid: {e}"))?;
-        match found.imports.len() {
-            ..=IMPORTS_MAX => Ok(found),
+        let dispatcher = Self::read(engine).map_err(|e| format!("the engine is not valid: {e}"))?;
+        match dispatcher.imports.len() {
+            ..=IMPORTS_MAX => Ok(dispatcher),
             _ => Err(format!("an engine imports at most {IMPORTS_MAX} functions")),
         }
     }
@@ -130,20 +130,20 @@ impl Dispatcher {
         }
         code.unreachable().end();
         // The dispatcher's type index and function index both equal the number of imports.
-        let own = sections.imports.len();
+        let dispatcher_index = sections.imports.len();
         self.add_type(&mut sections.types);
-        sections.functions.function(own);
-        sections.exports.export(DISPATCHER, ExportKind::Func, own);
+        sections.functions.function(dispatcher_index);
+        sections.exports.export(DISPATCHER, ExportKind::Func, dispatcher_index);
         sections.code.function(&body);
         sections
     }
 
     /// A module with nothing but the dispatcher.
     pub(super) fn module(&self) -> Vec<u8> {
-        let (own, mut module) = (self.sections(), Module::new());
-        module.section(&own.types).section(&own.imports);
-        module.section(&own.functions).section(&own.exports);
-        module.section(&own.code);
+        let (sections, mut module) = (self.sections(), Module::new());
+        module.section(&sections.types).section(&sections.imports);
+        module.section(&sections.functions).section(&sections.exports);
+        module.section(&sections.code);
         module.finish()
     }
 

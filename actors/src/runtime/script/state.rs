@@ -60,23 +60,23 @@ pub(super) fn module(
         shared: false,
         page_size_log2: None,
     });
-    let mut own = dispatcher.sections();
-    let exports = &mut own.exports;
+    let mut sections = dispatcher.sections();
+    let exports = &mut sections.exports;
     exports.export("memory", ExportKind::Memory, 0);
     exports.export(&serde_json::to_string(description)?, ExportKind::Memory, 0);
     // One segment, since wasmtime copies scattered data into each instance instead of mapping it.
     let first = memory.iter().position(|byte| *byte != 0).unwrap_or(0);
     let end = memory.iter().rposition(|byte| *byte != 0);
     let used = &memory[first..end.map_or(first, |last| last + 1)];
-    let at = ConstExpr::i32_const(i32::try_from(first).unwrap_or(i32::MAX));
+    let offset = ConstExpr::i32_const(i32::try_from(first).unwrap_or(i32::MAX));
     let mut data = DataSection::new();
-    data.active(0, &at, used.iter().copied());
+    data.active(0, &offset, used.iter().copied());
     let mut module = Module::new();
-    module.section(&own.types).section(&own.imports);
-    module.section(&own.functions).section(&memories);
+    module.section(&sections.types).section(&sections.imports);
+    module.section(&sections.functions).section(&memories);
     module
-        .section(&own.exports)
-        .section(&own.code)
+        .section(&sections.exports)
+        .section(&sections.code)
         .section(&data);
     Ok(module.finish())
 }

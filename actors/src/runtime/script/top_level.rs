@@ -65,7 +65,7 @@ pub(crate) async fn state_after_top_level(
     let loading = load(code, bundle, &dispatcher, imports, &mut store);
     let loaded = tokio::time::timeout(limit, loading).await;
     ticks.abort();
-    let (memory, handles) = match loaded.unwrap_or(Err(Failure::Timeout)) {
+    let (memory, handler_flags) = match loaded.unwrap_or(Err(Failure::Timeout)) {
         Ok(loaded) => loaded,
         Err(failure) => {
             return Err(module_error(
@@ -76,10 +76,10 @@ pub(crate) async fn state_after_top_level(
     let description = Description {
         engine: bundle.engine,
         release: bundle.release.clone(),
-        reads_request: handles & READS_REQUEST != 0,
-        serves_sockets: handles & SERVES_SOCKETS != 0,
-        lacks_message_handler: handles & LACKS_MESSAGE_HANDLER != 0,
-        lacks_schedule_handler: handles & LACKS_SCHEDULE_HANDLER != 0,
+        reads_request: handler_flags & READS_REQUEST != 0,
+        serves_sockets: handler_flags & SERVES_SOCKETS != 0,
+        lacks_message_handler: handler_flags & LACKS_MESSAGE_HANDLER != 0,
+        lacks_schedule_handler: handler_flags & LACKS_SCHEDULE_HANDLER != 0,
         env_reads: env_reads(store.data()),
     };
     let memory = memory.data(&store);
@@ -114,12 +114,12 @@ async fn load(
     linked
         .and_then(|()| linker.define_unknown_imports_as_traps(&dispatcher))
         .map_err(Failure::Instance)?;
-    let wanted = code.imports().find_map(|i| i.ty().memory().cloned());
-    let wanted = wanted.ok_or_else(|| engine_failure("it imports no memory"))?;
-    let memory = Memory::new(&mut *store, wanted).map_err(Failure::Instance)?;
+    let memory_type = code.imports().find_map(|i| i.ty().memory().cloned());
+    let memory_type = memory_type.ok_or_else(|| engine_failure("it imports no memory"))?;
+    let memory = Memory::new(&mut *store, memory_type).map_err(Failure::Instance)?;
     store.data_mut().memory = Some(memory);
-    for (at, data) in &bundle.data {
-        let written = memory.write(&mut *store, *at, data);
+    for (address, data) in &bundle.data {
+        let written = memory.write(&mut *store, *address, data);
         written.map_err(|_| engine_failure("its data is not within its memory"))?;
     }
     let dispatcher = linker.instantiate_async(&mut *store, &dispatcher).await;
@@ -135,26 +135,26 @@ async fn load(
 
     let length = len32(bundle.files.len());
     let allocate = instance.get_typed_func::<u32, u32>(&mut *store, "orama_alloc");
-    let at = call(&allocate.map_err(Failure::Run)?, store, length).await?;
-    if at == 0
+    let address = call(&allocate.map_err(Failure::Run)?, store, length).await?;
+    if address == 0
         || memory
-            .write(&mut *store, at as usize, &bundle.files)
+            .write(&mut *store, address as usize, &bundle.files)
             .is_err()
     {
         return Err(engine_failure("it has no memory for the files"));
     }
     // Engines before 0.2.13 do everything in `orama_load`.
     if let Ok(compile) = instance.get_typed_func::<(u32, u32), ()>(&mut *store, "orama_compile") {
-        call(&compile, store, (at, length)).await?;
+        call(&compile, store, (address, length)).await?;
         // The engine compares its memory with this copy, to be able to undo the top level.
-        let kept = store.data().account.keep(memory.data_size(&*store));
-        kept.map_err(|stop| Failure::Run(stop.into()))?;
+        let reserved = store.data().account.keep(memory.data_size(&*store));
+        reserved.map_err(|stop| Failure::Run(stop.into()))?;
         store.data_mut().stdin = Bytes::copy_from_slice(memory.data(&*store));
     }
     let load = instance.get_typed_func::<(u32, u32), u32>(&mut *store, "orama_load");
-    let handles = call(&load.map_err(Failure::Run)?, store, (at, length)).await?;
+    let handler_flags = call(&load.map_err(Failure::Run)?, store, (address, length)).await?;
     store.data_mut().stdin = Bytes::new();
-    Ok((memory, handles))
+    Ok((memory, handler_flags))
 }
 
 /// Parses the engine's stdout, which is empty if the top level read no variable.
@@ -167,14 +167,14 @@ fn env_reads(guest: &Guest) -> EnvReads {
     }
 }
 
-fn engine_failure(why: &str) -> Failure {
-    Failure::Run(wasmtime::Error::msg(format!("the engine fails: {why}")))
+fn engine_failure(reason: &str) -> Failure {
+    Failure::Run(wasmtime::Error::msg(format!("the engine fails: {reason}")))
 }
 
 fn module_error(error: Option<GuestError>) -> ModuleError {
     ModuleError::Invalid(match error {
         Some(GuestError::NodeMemory) => return ModuleError::NoMemory,
-        Some(GuestError::Instance(why)) => return ModuleError::Unavailable(why),
+        Some(GuestError::Instance(reason)) => return ModuleError::Unavailable(reason),
         Some(GuestError::Exit { detail, .. }) => format!("the script does not start: {detail}"),
         Some(GuestError::Timeout { .. }) => {
             format!("the script's top level has not ended after {TIMEOUT_SECONDS} seconds")
@@ -184,6 +184,6 @@ fn module_error(error: Option<GuestError>) -> ModuleError {
     })
 }
 
-fn unavailable(why: impl std::fmt::Display) -> ModuleError {
-    ModuleError::Unavailable(format!("failed to create the state of a script: {why}"))
+fn unavailable(reason: impl std::fmt::Display) -> ModuleError {
+    ModuleError::Unavailable(format!("failed to create the state of a script: {reason}"))
 }

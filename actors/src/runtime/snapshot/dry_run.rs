@@ -173,7 +173,7 @@ fn reached(
 
 fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
     let describe = |e: wasmtime::Error| format!("{e:#}");
-    let mut found = Vec::new();
+    let mut stack = Vec::new();
     let mut next = caller.debug_exit_frames().next();
     while let Some(frame) = next {
         let position = frame
@@ -191,7 +191,7 @@ fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
                 &frame.stack(&mut *caller, index).map_err(describe)?,
             )?);
         }
-        found.push(Frame {
+        stack.push(Frame {
             function: function.as_u32(),
             offset: offset.raw(),
             locals,
@@ -199,7 +199,7 @@ fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
         });
         next = frame.parent(&mut *caller).map_err(describe)?;
     }
-    Ok(found)
+    Ok(stack)
 }
 
 /// Runs a guest. This blocks, and the epoch ticker must be running.
@@ -264,15 +264,15 @@ fn run(
     let imports = imports(module, linker, store, until, &shared)?;
 
     let describe = |e: wasmtime::Error| format!("{e:#}");
-    let (instance, began) = instance(store, module, &imports).map_err(describe)?;
+    let (instance, started) = instance(store, module, &imports).map_err(describe)?;
     let memory = match instance.get_module_export(&mut *store, &module.memory) {
         Some(Extern::Memory(memory)) => memory,
         _ => return Err("it has no memory".into()),
     };
     store.data_mut().memory = Some(memory);
-    let ended = enter(module, &instance, store, until);
-    let took = began.elapsed();
-    let end = match ended {
+    let result = enter(module, &instance, store, until);
+    let took = started.elapsed();
+    let end = match result {
         Ok(()) => End::Done(0),
         Err(error) => match (error.downcast_ref(), error.downcast_ref()) {
             (Some(Reached(import)), _) => End::Import(*import),
@@ -327,13 +327,13 @@ fn instance(
     let mut tries = 0;
     loop {
         store.set_epoch_deadline(TICKS_MAX);
-        let began = Instant::now();
+        let started = Instant::now();
         match Instance::new(&mut *store, module.pre.module(), imports) {
             Err(error) if error.is::<PoolConcurrencyLimitError>() && tries < INSTANCE_ATTEMPTS => {
                 tries += 1;
                 std::thread::sleep(INSTANCE_RETRY_DELAY);
             }
-            made => return made.map(|instance| (instance, began)),
+            result => return result.map(|instance| (instance, started)),
         }
     }
 }
@@ -387,23 +387,23 @@ fn imports(
         let function = match (import.module() == WASI, import.name()) {
             (true, "clock_time_get") => Func::wrap(
                 &mut *store,
-                move |mut caller: Caller<'_, Guest>, id: u32, _precision: u64, to: u32| {
+                move |mut caller: Caller<'_, Guest>, id: u32, _precision: u64, out_ptr: u32| {
                     let calls = shared.lock().script.calls.clock_reads;
-                    let ends = matches!(until, Until::StartedUp(start_up) if calls >= start_up.clock_reads);
-                    if id == REALTIME && ends {
+                    let ends_start_up = matches!(until, Until::StartedUp(start_up) if calls >= start_up.clock_reads);
+                    if id == REALTIME && ends_start_up {
                         return Err(reached(&mut caller, &shared, index));
                     }
                     let script = &mut shared.lock().script;
                     script.calls.clock_reads += u32::from(id == REALTIME);
                     script.clock += CLOCK_STEP_NANOS;
                     let (mut memory, _) = split(&mut caller);
-                    let written = memory.put_u64(to, script.clock);
+                    let written = memory.put_u64(out_ptr, script.clock);
                     written.map(|()| 0).map_err(|_| out_of_bounds())
                 },
             ),
             (true, "random_get") => Func::wrap(
                 &mut *store,
-                move |mut caller: Caller<'_, Guest>, to: u32, len: u32| {
+                move |mut caller: Caller<'_, Guest>, out_ptr: u32, len: u32| {
                     let calls = shared.lock().script.calls.draws;
                     if matches!(until, Until::StartedUp(start_up) if calls >= start_up.draws) {
                         return Err(reached(&mut caller, &shared, index));
@@ -411,7 +411,7 @@ fn imports(
                     let script = &mut shared.lock().script;
                     script.calls.draws += 1;
                     let (mut memory, _) = split(&mut caller);
-                    let bytes = memory.slice_mut(to, len).map_err(|_| out_of_bounds())?;
+                    let bytes = memory.slice_mut(out_ptr, len).map_err(|_| out_of_bounds())?;
                     script.random(script.calls.draws, bytes);
                     Ok(0_u32)
                 },

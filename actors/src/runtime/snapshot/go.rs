@@ -60,14 +60,14 @@ pub(super) fn resumption(wasm: &[u8], import: u32) -> Result<Additions, String> 
 /// `_start` sets the stack, calls the runtime's first function, then the loop.
 fn run_loop(start: &FunctionBody<'_>) -> Option<u32> {
     let operators: Vec<_> = start.get_operators_reader().ok()?.into_iter().collect();
-    let called: Vec<u32> = operators
+    let callees: Vec<u32> = operators
         .iter()
         .filter_map(|operator| match operator {
             Ok(Operator::Call { function_index }) => Some(*function_index),
             _ => None,
         })
         .collect();
-    match called[..] {
+    match callees[..] {
         [_, run_loop] if operators.len() <= START_LENGTH => Some(run_loop),
         _ => None,
     }
@@ -79,13 +79,13 @@ fn calls_only(body: &FunctionBody<'_>, import: u32) -> bool {
     if body.range().len() > CALLER_BYTES {
         return false;
     }
-    let mut called = false;
+    let mut has_called = false;
     for operator in body.get_operators_reader().into_iter().flatten() {
         match operator {
-            Ok(Operator::Call { function_index }) if function_index == import && !called => {
-                called = true;
+            Ok(Operator::Call { function_index }) if function_index == import && !has_called => {
+                has_called = true;
             }
-            Ok(Operator::GlobalSet { global_index: 0 }) if !called => return false,
+            Ok(Operator::GlobalSet { global_index: 0 }) if !has_called => return false,
             Err(_)
             | Ok(
                 Operator::Call { .. }
@@ -97,5 +97,5 @@ fn calls_only(body: &FunctionBody<'_>, import: u32) -> bool {
             Ok(_) => {}
         }
     }
-    called
+    has_called
 }

@@ -41,14 +41,14 @@ impl Additions {
         functions: &Functions,
         instructions: &[Instruction<'_>],
     ) -> Self {
-        let mut added = Self::new(entry);
+        let mut additions = Self::new(entry);
         let mut body = Function::new([]);
         for instruction in instructions.iter().chain([&Instruction::End]) {
             body.instruction(instruction);
         }
-        let ty = added.function_type(functions, &[], &[]);
-        added.functions.push((ty, body));
-        added
+        let ty = additions.function_type(functions, &[], &[]);
+        additions.functions.push((ty, body));
+        additions
     }
 
     /// The index of a type, which is added if it is missing.
@@ -126,7 +126,7 @@ pub(crate) fn expose_globals(wasm: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Writes the module whose instances begin in this state.
-pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Vec<u8>, String> {
+pub(super) fn freeze(wasm: &[u8], state: &State, additions: &Additions) -> Result<Vec<u8>, String> {
     let data = data(&state.memory)?;
     let functions = Functions::read(wasm)?;
     let mut module = Module::new();
@@ -139,14 +139,14 @@ pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Ve
                     let ty = FuncType::try_from(ty.clone()).map_err(|_| unknown("type"))?;
                     types.ty().func_type(&ty);
                 }
-                for (params, results) in &added.types {
+                for (params, results) in &additions.types {
                     types.ty().function(params.clone(), results.clone());
                 }
                 module.section(&types);
             }
             Payload::FunctionSection(_) => {
                 let mut section = FunctionSection::new();
-                let new = added.functions.iter().map(|(ty, _)| ty);
+                let new = additions.functions.iter().map(|(ty, _)| ty);
                 for ty in functions.defined.iter().chain(new) {
                     section.function(*ty);
                 }
@@ -167,7 +167,7 @@ pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Ve
                 for (index, global) in (0..).zip(section.clone()) {
                     let global = global.map_err(unreadable)?;
                     let ty = GlobalType::try_from(global.ty).map_err(|_| unknown("global"))?;
-                    let begins = match state.globals.get(&index) {
+                    let initial_value = match state.globals.get(&index) {
                         Some(Value::I32(value)) => ConstExpr::i32_const(*value),
                         Some(Value::I64(value)) => ConstExpr::i64_const(*value),
                         Some(Value::F32(bits)) => ConstExpr::f32_const(Ieee32::new(*bits)),
@@ -176,7 +176,7 @@ pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Ve
                             ConstExpr::try_from(global.init_expr).map_err(|_| unknown("global"))?
                         }
                     };
-                    globals.global(ty, &begins);
+                    globals.global(ty, &initial_value);
                 }
                 module.section(&globals);
             }
@@ -184,8 +184,8 @@ pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Ve
                 let mut exports = ExportSection::new();
                 for export in section.clone() {
                     let export = export.map_err(unreadable)?;
-                    let index = match export.name == added.entry {
-                        true => functions.next_index() + added.functions.len() as u32 - 1,
+                    let index = match export.name == additions.entry {
+                        true => functions.next_index() + additions.functions.len() as u32 - 1,
                         false => export.index,
                     };
                     exports.export(export.name, export.kind.into(), index);
@@ -198,9 +198,9 @@ pub(super) fn freeze(wasm: &[u8], state: &State, added: &Additions) -> Result<Ve
             }
             Payload::CodeSectionStart { count, range, .. } => {
                 let mut code = Vec::with_capacity(range.len() + 64);
-                (count + added.functions.len() as u32).encode(&mut code);
+                (count + additions.functions.len() as u32).encode(&mut code);
                 code.extend_from_slice(after_number(&wasm[range.clone()]));
-                for (_, body) in &added.functions {
+                for (_, body) in &additions.functions {
                     body.encode(&mut code);
                 }
                 module.section(&RawSection {
@@ -349,6 +349,6 @@ fn unreadable(e: BinaryReaderError) -> String {
     e.to_string()
 }
 
-fn unknown(what: &str) -> String {
-    format!("its {what} is of an unsupported kind")
+fn unknown(item: &str) -> String {
+    format!("its {item} is of an unsupported kind")
 }

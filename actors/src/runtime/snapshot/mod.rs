@@ -68,10 +68,10 @@ pub(crate) struct Snapshot {
     pub(crate) metadata: CodeMetadata,
 }
 
-/// Takes a snapshot of a guest at the end of its start-up. `plain` was compiled from `wasm`. This blocks, and the epoch
-/// ticker must be running. `suspend` calls [`suspend`], possibly in another process.
+/// Takes a snapshot of a guest at the end of its start-up. `original` was compiled from `wasm`. This blocks, and the
+/// epoch ticker must be running. `suspend` calls [`suspend`], possibly in another process.
 pub(crate) fn take(
-    plain: &PreparedModule,
+    original: &PreparedModule,
     wasm: &[u8],
     linker: &Linker<Guest>,
     name: &FunctionName,
@@ -88,7 +88,7 @@ pub(crate) fn take(
     for start_up in origin.start_ups() {
         let start = |seed| {
             run_dry(
-                plain,
+                original,
                 linker,
                 name,
                 Until::StartedUp(*start_up),
@@ -99,7 +99,7 @@ pub(crate) fn take(
         let mut took = first.took.min(other.took);
         if took < SURELY_WORTHWHILE_START_UP {
             // Measure again, because page faults and load may have slowed the first two runs.
-            took = start_time(plain, linker, name, *start_up)?;
+            took = start_time(original, linker, name, *start_up)?;
         }
         if took < WORTHWHILE_START_UP {
             if reason.is_empty() {
@@ -111,7 +111,7 @@ pub(crate) fn take(
             0 => Ok(RandomState::default()),
             _ => RandomState::find(origin, wasm, &first, &other),
         };
-        let added = match (&plain.mode, &first.end) {
+        let additions = match (&original.mode, &first.end) {
             (Mode::Command { .. }, End::Import(import)) => match origin {
                 Origin::StandardGo => go::resumption(wasm, *import),
                 _ => suspend(*start_up, seed).and_then(|frames| resume::copies(wasm, &frames)),
@@ -126,8 +126,8 @@ pub(crate) fn take(
             }
             (_, end) => Err(format!("the end of its start-up was not found ({end:?})")),
         };
-        match random.and_then(|random| Ok((random, added?))) {
-            Ok((random, added)) => return snapshot(plain, wasm, &first, random, &added),
+        match random.and_then(|random| Ok((random, additions?))) {
+            Ok((random, additions)) => return snapshot(original, wasm, &first, random, &additions),
             Err(why) => reason = why,
         }
     }
@@ -135,24 +135,24 @@ pub(crate) fn take(
 }
 
 fn snapshot(
-    plain: &PreparedModule,
+    original: &PreparedModule,
     wasm: &[u8],
     run: &Run,
     random: RandomState,
-    added: &Additions,
+    additions: &Additions,
 ) -> Result<Snapshot, String> {
-    let grown = run.state.memory.len() > plain.initial_memory_bytes();
+    let has_grown = run.state.memory.len() > original.initial_memory_bytes();
     Ok(Snapshot {
-        wasm: image::freeze(wasm, &run.state, added)?,
+        wasm: image::freeze(wasm, &run.state, additions)?,
         metadata: CodeMetadata {
             resumed: Some(Box::new(ResumeState {
                 script: run.script,
                 random,
             })),
             // If the memory has grown, the guest has used the headroom, so it counts against the limit.
-            headroom: match grown && !plain.headroom.unused {
+            headroom: match has_grown && !original.headroom.unused {
                 true => Headroom::default(),
-                false => plain.headroom,
+                false => original.headroom,
             },
         },
     })
@@ -202,7 +202,7 @@ pub(crate) fn start_time(
 
 /// Runs the guest from its beginning and from its snapshot, and compares the two results completely.
 pub(crate) fn compare(
-    plain: &PreparedModule,
+    original: &PreparedModule,
     snapshot: &PreparedModule,
     linker: &Linker<Guest>,
     name: &FunctionName,
@@ -211,20 +211,20 @@ pub(crate) fn compare(
         return Err("it is not a snapshot".into());
     };
     let run = |module, script| run_dry(module, linker, name, Until::LeavesWasi, script);
-    let (whole, continued): (Run, Run) = (
-        run(plain, script(resumed.script.seed))?,
+    let (from_start, from_snapshot): (Run, Run) = (
+        run(original, script(resumed.script.seed))?,
         run(snapshot, resumed.script)?,
     );
-    let same = [
-        ("end", whole.end == continued.end),
-        ("output", whole.output == continued.output),
-        ("clock", whole.script == continued.script),
-        ("memory", whole.state == continued.state),
+    let checks = [
+        ("end", from_start.end == from_snapshot.end),
+        ("output", from_start.output == from_snapshot.output),
+        ("clock", from_start.script == from_snapshot.script),
+        ("memory", from_start.state == from_snapshot.state),
     ];
-    match same.iter().find(|(_, same)| !same) {
+    match checks.iter().find(|(_, is_equal)| !is_equal) {
         None => Ok(()),
-        Some((what, _)) => Err(format!(
-            "it behaves differently when resumed from the snapshot: its {what} differs"
+        Some((aspect, _)) => Err(format!(
+            "it behaves differently when resumed from the snapshot: its {aspect} differs"
         )),
     }
 }

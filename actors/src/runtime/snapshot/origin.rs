@@ -36,10 +36,10 @@ impl Origin {
             let Payload::CustomSection(section) = payload else {
                 continue;
             };
-            let names = |maker: &[u8]| section.data().windows(maker.len()).any(|w| w == maker);
+            let mentions = |producer: &[u8]| section.data().windows(producer.len()).any(|w| w == producer);
             match section.name() {
                 GO_SECTION => return Self::StandardGo,
-                "producers" if names(b"TinyGo") => return Self::TinyGo,
+                "producers" if mentions(b"TinyGo") => return Self::TinyGo,
                 _ => {}
             }
         }

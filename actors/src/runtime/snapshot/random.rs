@@ -75,10 +75,10 @@ impl RandomState {
         script: &Script,
     ) -> Result<Self, String> {
         let unknown = "this TinyGo release has an unsupported random number generator";
-        let mut given = [0; KEY_BYTES];
-        script.random(1, &mut given);
+        let mut host_bytes = [0; KEY_BYTES];
+        script.random(1, &mut host_bytes);
         // The first output block is the next key. The second begins with TinyGo's seed.
-        let [key, bytes] = libc_blocks(&given);
+        let [key, bytes] = libc_blocks(&host_bytes);
         let found = addresses(image, &key[..KEY_BYTES]);
         let [at] = found[..] else {
             return Err(unknown.into());
@@ -94,7 +94,7 @@ impl RandomState {
         // is a global variable that the code updates, and whose value follows from the seed. A program that never uses
         // a generator does not contain it.
         let seed = long(&bytes, 0) | 1;
-        let follow: HashSet<u32> = successors(Some(seed as u32), |x| Some(xorshift(*x)))
+        let sequence: HashSet<u32> = successors(Some(seed as u32), |x| Some(xorshift(*x)))
             .take(SMALL_NUMBERS)
             .collect();
         let libc = state..state + KEY + KEY_BYTES + RESERVE as usize;
@@ -106,12 +106,12 @@ impl RandomState {
             addresses.into_iter().filter(differs).collect()
         };
         let (words, longs) = (changed(words, 0), changed(longs, 4));
-        let small = |at: &u32| word(image, *at as usize).is_some_and(|x| follow.contains(&x));
-        let large = |at: &u32| long(image, *at as usize) == seed;
+        let is_state32 = |at: &u32| word(image, *at as usize).is_some_and(|x| sequence.contains(&x));
+        let is_state64 = |at: &u32| long(image, *at as usize) == seed;
         Ok(Self {
             libc: u32::try_from(state).ok(),
-            tinygo: only(longs, large).ok_or(unknown)?,
-            words: only(words, small).ok_or(unknown)?.into_iter().collect(),
+            tinygo: pick_generator(longs, is_state64).ok_or(unknown)?,
+            words: pick_generator(words, is_state32).ok_or(unknown)?.into_iter().collect(),
             ..Self::default()
         })
     }
@@ -137,10 +137,10 @@ impl RandomState {
                 words.extend(after.filter(differs));
             }
         }
-        let at32 = |list: Vec<usize>| list.into_iter().filter_map(|at| u32::try_from(at).ok());
+        let to_u32 = |list: Vec<usize>| list.into_iter().filter_map(|at| u32::try_from(at).ok());
         Ok(Self {
-            generators: at32(generators).collect(),
-            words: at32(words).collect(),
+            generators: to_u32(generators).collect(),
+            words: to_u32(words).collect(),
             ..Self::default()
         })
     }
@@ -194,7 +194,7 @@ fn long(image: &[u8], at: usize) -> u64 {
 
 /// Whether a generator's state is at this address: its buffer must follow from its seed and block number.
 fn is_generator(image: &[u8], at: usize) -> bool {
-    let counter = |by| word(image, at + by).unwrap_or(u32::MAX);
+    let counter = |offset| word(image, at + offset).unwrap_or(u32::MAX);
     let (used, filled, block) = (counter(USED), counter(FILLED), counter(BLOCK));
     // The cheap test comes first, and excludes nearly every address.
     if used > filled || !(28..=32).contains(&filled) || block > 12 || block % 4 != 0 {
@@ -261,7 +261,7 @@ fn xorshift(mut x: u32) -> u32 {
 }
 
 /// Picks the generator among these addresses. Returns `None` if that is ambiguous.
-fn only(changed: Vec<u32>, is_generator: impl Fn(&u32) -> bool) -> Option<Option<u32>> {
+fn pick_generator(changed: Vec<u32>, is_generator: impl Fn(&u32) -> bool) -> Option<Option<u32>> {
     let found: Vec<u32> = changed.iter().copied().filter(is_generator).collect();
     match found[..] {
         [one] => Some(Some(one)),
@@ -309,8 +309,8 @@ fn variables(wasm: &[u8]) -> Result<(BTreeSet<u32>, BTreeSet<u32>), String> {
 
 /// The word-aligned addresses at which these bytes occur.
 fn addresses(image: &[u8], bytes: &[u8]) -> Vec<usize> {
-    let all = (0..image.len()).step_by(4);
-    all.filter(|at| image[*at..].starts_with(bytes)).collect()
+    let aligned = (0..image.len()).step_by(4);
+    aligned.filter(|at| image[*at..].starts_with(bytes)).collect()
 }
 
 /// Four interleaved ChaCha8 blocks, as in Go's `internal/chacha8rand`: the counter has 32 bits, the nonce is zero, and
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_block_of_wasi_libc_is_that_of_chacha20() {
+    fn first_wasi_libc_block_matches_chacha20() {
         let [block, _] = libc_blocks(&[0; 32]);
         assert_eq!(block[..8], [0x76, 0xb8, 0xe0, 0xad, 0xa0, 0xf1, 0x3d, 0x90]);
     }
@@ -383,17 +383,17 @@ mod tests {
             calls: StartUp::PLAIN,
         };
         let image = |seed, used: u32, draws| {
-            let mut given = [0; 32];
-            script(seed).random(1, &mut given);
-            let [key, bytes] = libc_blocks(&given);
+            let mut host_bytes = [0; 32];
+            script(seed).random(1, &mut host_bytes);
+            let [key, bytes] = libc_blocks(&host_bytes);
             let mut image = vec![0; 2048];
             image[64] = 1;
             image[68..72].copy_from_slice(&used.to_le_bytes());
             image[72..104].copy_from_slice(&key[..32]);
-            let own = long(&bytes, 0) | 1;
-            let small = successors(Some(own as u32), |x| Some(xorshift(*x))).nth(draws);
-            image[1024..1028].copy_from_slice(&small.unwrap().to_le_bytes());
-            image[1032..1040].copy_from_slice(&own.to_le_bytes());
+            let state64 = long(&bytes, 0) | 1;
+            let state32 = successors(Some(state64 as u32), |x| Some(xorshift(*x))).nth(draws);
+            image[1024..1028].copy_from_slice(&state32.unwrap().to_le_bytes());
+            image[1032..1040].copy_from_slice(&state64.to_le_bytes());
             // A map holds a copy of the same number, which must not be reseeded.
             image.copy_within(1024..1028, 1536);
             image
@@ -436,7 +436,7 @@ mod tests {
         for at in &found.generators {
             let at = *at as usize;
             assert_ne!(reseeded[at + SEED..at + USED], first[at + SEED..at + USED]);
-            let counters = [USED, FILLED, BLOCK].map(|by| word(&reseeded, at + by).unwrap());
+            let counters = [USED, FILLED, BLOCK].map(|offset| word(&reseeded, at + offset).unwrap());
             assert_eq!(counters, [32, 32, 0]);
         }
         // The process's flag and the bytes between the states are unchanged.

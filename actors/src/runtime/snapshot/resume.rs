@@ -42,7 +42,7 @@ pub(crate) struct Frame {
 /// The copies of functions that continue these frames, the innermost first.
 pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Additions, String> {
     let functions = Functions::read(wasm)?;
-    let mut added = Additions::new("_start");
+    let mut additions = Additions::new("_start");
     let mut bodies: Vec<Option<(u32, Function)>> = frames.iter().map(|_| None).collect();
     let mut validator = Validator::new_with_features(WasmFeatures::all());
     for payload in Parser::new(0).parse_all(wasm) {
@@ -64,16 +64,16 @@ pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Additions, String>
             let inner = depth
                 .checked_sub(1)
                 .map(|inner| functions.next_index() + inner as u32);
-            let copy = site.copy(frame, inner, &functions, &mut added)?;
+            let copy = site.copy(frame, inner, &functions, &mut additions)?;
             let results = functions.signature(function.ty)?.results().to_vec();
-            let ty = added.function_type(&functions, &[], &value_types(&results)?);
+            let ty = additions.function_type(&functions, &[], &value_types(&results)?);
             bodies[depth] = Some((ty, copy));
         }
     }
     for body in bodies {
-        added.functions.push(body.ok_or("a frame has no function")?);
+        additions.functions.push(body.ok_or("a frame has no function")?);
     }
-    Ok(added)
+    Ok(additions)
 }
 
 /// A block, loop or condition around the call, or the function itself.
@@ -181,7 +181,7 @@ impl<'a> CallSite<'a> {
         frame: &Frame,
         inner: Option<u32>,
         functions: &Functions,
-        added: &mut Additions,
+        additions: &mut Additions,
     ) -> Result<Function, String> {
         let resuming = self.locals.len() as u32;
         let locals = self.locals.iter().chain([&ValType::I32]).map(|ty| (1, *ty));
@@ -205,13 +205,13 @@ impl<'a> CallSite<'a> {
             // The condition of an `if` must select the arm that contains the call.
             let condition = matches!(self.operators[end], Operator::If { .. })
                 .then(|| next.is_some_and(|next| next.first == end + 1));
-            let mut left = self.operands[level.height..height].to_vec();
-            left.extend(condition.map(|_| ValType::I32));
-            if end == level.first && left.is_empty() {
+            let mut result_types = self.operands[level.height..height].to_vec();
+            result_types.extend(condition.map(|_| ValType::I32));
+            if end == level.first && result_types.is_empty() {
                 continue;
             }
             copy.instruction(&Instruction::LocalGet(resuming));
-            copy.instruction(&Instruction::If(added.block_type(functions, &[], &left)));
+            copy.instruction(&Instruction::If(additions.block_type(functions, &[], &result_types)));
             for at in level.height..height {
                 // The call has consumed its arguments. Zeros replace them, and are dropped later.
                 let value = frame.operands.get(at).copied();
@@ -225,7 +225,7 @@ impl<'a> CallSite<'a> {
             self.nested(level.first..end, &mut copy)?;
             copy.instruction(&Instruction::End);
         }
-        self.enter(inner, resuming, functions, added, &mut copy)?;
+        self.enter(inner, resuming, functions, additions, &mut copy)?;
         self.repeat(self.call + 1..self.operators.len(), &mut copy)?;
         Ok(copy)
     }
@@ -255,15 +255,15 @@ impl<'a> CallSite<'a> {
         inner: Option<u32>,
         resuming: u32,
         functions: &Functions,
-        added: &mut Additions,
+        additions: &mut Additions,
         copy: &mut Function,
     ) -> Result<(), String> {
-        let done = |copy: &mut Function| {
+        let clear_resuming = |copy: &mut Function| {
             copy.instruction(&Instruction::I32Const(0));
             copy.instruction(&Instruction::LocalSet(resuming));
         };
         let Some(inner) = inner else {
-            done(copy);
+            clear_resuming(copy);
             return self.repeat(self.call..self.call + 1, copy);
         };
         let (ty, indirect) = match &self.operators[self.call] {
@@ -276,12 +276,12 @@ impl<'a> CallSite<'a> {
         params.extend(indirect.then_some(ValType::I32));
         let results = value_types(signature.results())?;
         copy.instruction(&Instruction::LocalGet(resuming));
-        let block = added.block_type(functions, &params, &results);
+        let block = additions.block_type(functions, &params, &results);
         copy.instruction(&Instruction::If(block));
         for _ in &params {
             copy.instruction(&Instruction::Drop);
         }
-        done(copy);
+        clear_resuming(copy);
         copy.instruction(&Instruction::Call(inner));
         copy.instruction(&Instruction::Else);
         self.repeat(self.call..self.call + 1, copy)?;
@@ -299,22 +299,22 @@ impl<'a> CallSite<'a> {
 
     /// Copies instructions into an extra block, and increments the depth of branches that leave it.
     fn nested(&self, range: std::ops::Range<usize>, copy: &mut Function) -> Result<(), String> {
-        let mut open = 0;
+        let mut open_blocks = 0;
         for operator in &self.operators[range] {
-            let outwards = |depth: u32| depth + u32::from(depth >= open);
-            let written = match instruction(operator)? {
-                Instruction::Br(depth) => Instruction::Br(outwards(depth)),
-                Instruction::BrIf(depth) => Instruction::BrIf(outwards(depth)),
+            let adjust_depth = |depth: u32| depth + u32::from(depth >= open_blocks);
+            let rewritten = match instruction(operator)? {
+                Instruction::Br(depth) => Instruction::Br(adjust_depth(depth)),
+                Instruction::BrIf(depth) => Instruction::BrIf(adjust_depth(depth)),
                 Instruction::BrTable(depths, other) => {
-                    let depths: Vec<u32> = depths.iter().map(|depth| outwards(*depth)).collect();
-                    Instruction::BrTable(depths.into(), outwards(other))
+                    let depths: Vec<u32> = depths.iter().map(|depth| adjust_depth(*depth)).collect();
+                    Instruction::BrTable(depths.into(), adjust_depth(other))
                 }
                 other => other,
             };
-            copy.instruction(&written);
+            copy.instruction(&rewritten);
             match operator {
-                Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. } => open += 1,
-                Operator::End => open -= 1,
+                Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. } => open_blocks += 1,
+                Operator::End => open_blocks -= 1,
                 _ => {}
             }
         }

@@ -47,10 +47,10 @@ async fn stdin_goes_to_stdout() {
 async fn nonzero_exit_reports_the_code_and_last_output() {
     let node = Node::new();
     let print = "(call $say (i32.const 1) (i32.const 100) (i32.const 9))";
-    let zero = writer(&format!("{print} (call $exit (i32.const 0)) unreachable"));
-    assert_eq!(node.run(&zero, b"").await.result.unwrap(), "to stdout");
-    let three = writer(&format!("{print} (call $exit (i32.const 3))"));
-    let outcome = node.run(&three, b"").await;
+    let exits_with_0 = writer(&format!("{print} (call $exit (i32.const 0)) unreachable"));
+    assert_eq!(node.run(&exits_with_0, b"").await.result.unwrap(), "to stdout");
+    let exits_with_3 = writer(&format!("{print} (call $exit (i32.const 3))"));
+    let outcome = node.run(&exits_with_3, b"").await;
     let error = outcome.result.unwrap_err();
     assert_eq!(
         error,
@@ -144,8 +144,8 @@ async fn panic_on_stdout_is_logged_and_reported() {
         );
     }
     // The same text from a successful function is ordinary output.
-    let fine = guest("").replace("unreachable", "");
-    let outcome = node.run(&fine, b"").await;
+    let succeeding = guest("").replace("unreachable", "");
+    let outcome = node.run(&succeeding, b"").await;
     assert_eq!(outcome.result.unwrap(), "panic: boom\n");
     assert!(outcome.logs.is_empty());
 }
@@ -202,10 +202,10 @@ async fn exceeding_the_memory_limit_is_reported() {
         "{outcome:?}"
     );
     // Reaching the module's own maximum is not a memory limit error.
-    let own = r#"(module (memory (export "memory") 1 2)
+    let with_own_maximum = r#"(module (memory (export "memory") 1 2)
         (func (export "_start") (drop (memory.grow (i32.const 5))) unreachable))"#;
     assert!(matches!(
-        node.run(own, b"").await.result,
+        node.run(with_own_maximum, b"").await.result,
         Err(GuestError::Trap(_))
     ));
 }
@@ -246,12 +246,12 @@ async fn module_that_reads_memory_size_gets_headroom() {
 async fn output_is_limited() {
     let node = Node::new();
     let times = OUTPUT_MAX_BYTES / 65536;
-    let guest = |times: usize, more: usize| {
+    let guest = |times: usize, extra_bytes: usize| {
         writer(&format!(
             "(local $i i32) (local.set $i (i32.const {times}))
              (loop $l (call $say (i32.const 1) (i32.const 100) (i32.const 65536))
                (br_if $l (local.tee $i (i32.sub (local.get $i) (i32.const 1)))))
-             (call $say (i32.const 1) (i32.const 100) (i32.const {more}))"
+             (call $say (i32.const 1) (i32.const 100) (i32.const {extra_bytes}))"
         ))
     };
     let full = node.run(&guest(times, 0), b"").await;

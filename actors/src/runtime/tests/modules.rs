@@ -32,8 +32,8 @@ async fn neither_a_second_deploy_nor_a_restart_compiles_again() {
     let (cid, wasm) = echo();
     assert!(node.runtime.loaded(&cid).is_none());
     assert!(node.runtime.load(cid).await.unwrap().is_none());
-    let many = (0..20).map(|_| node.runtime.prepare(cid, wasm.clone()));
-    for module in futures::future::join_all(many).await {
+    let deploys = (0..20).map(|_| node.runtime.prepare(cid, wasm.clone()));
+    for module in futures::future::join_all(deploys).await {
         module.unwrap();
     }
     assert_eq!(node.counter(COMPILED), 1);
@@ -93,11 +93,11 @@ async fn damaged_files_are_compiled_again() {
     // An interrupted write does not count as corruption.
     let dir = node.dir.clone();
     fs::remove_file(files(&node, "check").remove(0)).unwrap();
-    let left = files(&node, "cwasm").remove(0).with_extension("cwasm.tmp");
-    fs::write(&left, b"half").unwrap();
+    let leftover = files(&node, "cwasm").remove(0).with_extension("cwasm.tmp");
+    fs::write(&leftover, b"half").unwrap();
     drop(node);
     let node = Node::with(dir, 16, 16);
-    assert!(!left.exists());
+    assert!(!leftover.exists());
     assert!(node.runtime.load(cid).await.unwrap().is_none());
     assert_eq!(node.counter(DAMAGED), 0);
     assert!(files(&node, "cwasm").is_empty());

@@ -44,13 +44,13 @@ async fn an_idle_instance_moves_between_threads_and_expires() {
         assert_eq!(count(&node, &module, &reused).await, expected);
         assert_eq!(count(&node, &module, &isolated).await, 1);
     }
-    let elsewhere = || {
+    let on_other_thread = || {
         let thread = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .build();
         thread.unwrap().block_on(count(&node, &module, &reused))
     };
-    let counted = std::thread::scope(|scope| scope.spawn(elsewhere).join());
+    let counted = std::thread::scope(|scope| scope.spawn(on_other_thread).join());
     assert_eq!(counted.unwrap(), 4);
 
     for (seconds, expected) in [(30, 5), (60, 1)] {
@@ -66,8 +66,8 @@ async fn the_least_recently_used_instance_frees_its_slot() {
     let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 4, 100);
     let module = node.prepare(COUNTER).await;
     let functions = [(); 3].map(|()| function(true));
-    for (which, expected) in [(0, 1), (1, 1), (0, 2), (2, 1), (0, 3), (2, 2), (1, 1)] {
-        assert_eq!(count(&node, &module, &functions[which]).await, expected);
+    for (index, expected) in [(0, 1), (1, 1), (0, 2), (2, 1), (0, 3), (2, 2), (1, 1)] {
+        assert_eq!(count(&node, &module, &functions[index]).await, expected);
     }
 }
 

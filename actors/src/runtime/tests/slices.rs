@@ -7,7 +7,7 @@ use crate::runtime::GuestError;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-fn timed_out(outcome: &Outcome) {
+fn assert_timed_out(outcome: &Outcome) {
     assert_eq!(
         outcome.result,
         Err(GuestError::Timeout { after: TIMEOUT }),
@@ -38,9 +38,9 @@ async fn computing_and_waiting_guests_time_out() {
         node.runtime.run(&sleep, node.call(b"")),
         node.runtime.run(&secret, node.call(b""))
     );
-    timed_out(&spin);
-    timed_out(&sleep);
-    timed_out(&secret);
+    assert_timed_out(&spin);
+    assert_timed_out(&sleep);
+    assert_timed_out(&secret);
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn busy_loops_do_not_starve_short_invocations() {
         (done, slowest)
     };
     let (loops, (done, slowest)) = tokio::join!(loops, echoes);
-    loops.iter().for_each(timed_out);
+    loops.iter().for_each(assert_timed_out);
     // Two echoes are one slice apart, plus any delay on a busy machine.
     assert!(done > 20, "{done} echoes, slowest {slowest:?}");
     assert!(slowest < Duration::from_millis(500), "{slowest:?}");
@@ -134,7 +134,7 @@ async fn a_guest_that_waits_gives_up_the_slow_lane() {
     let (outcome, (working, sleeping)) = tokio::join!(guest, watch);
     assert!(outcome.result.is_ok(), "{outcome:?}");
     assert!(working > 0, "200 ms of work need the slow lane");
-    assert_eq!(sleeping, 0, "held while sleeping");
+    assert_eq!(sleeping, 0, "a sleeping guest must not hold the slow lane");
     assert_eq!(node.lane.turn.available_permits(), 1);
 }
 
@@ -146,10 +146,10 @@ async fn a_long_guest_takes_the_slow_lane_again_after_a_wait() {
     let mut version = (*call.function).clone();
     version.spec.timeout_seconds = 30;
     call.function = Arc::new(version);
-    let ended = std::cell::Cell::new(false);
+    let has_ended = std::cell::Cell::new(false);
     let guest = async {
         let outcome = node.runtime.run(&module, call).await;
-        ended.set(true);
+        has_ended.set(true);
         outcome
     };
     let watch = async {
@@ -157,19 +157,19 @@ async fn a_long_guest_takes_the_slow_lane_again_after_a_wait() {
             tokio::task::yield_now().await;
         }
         // If the permit is free on many consecutive checks, the guest is asleep.
-        let mut free = 0;
-        while free < 20 {
+        let mut free_checks = 0;
+        while free_checks < 20 {
             tokio::time::sleep(Duration::from_millis(2)).await;
-            free = if node.lane.turn.available_permits() == 1 {
-                free + 1
+            free_checks = if node.lane.turn.available_permits() == 1 {
+                free_checks + 1
             } else {
                 0
             };
         }
         let held = node.lane.turn.acquire().await.unwrap();
-        assert!(!ended.get(), "the guest should still be asleep");
+        assert!(!has_ended.get(), "the guest should still be asleep");
         tokio::time::sleep(Duration::from_millis(1_300)).await;
-        assert!(!ended.get(), "it resumed without the lane");
+        assert!(!has_ended.get(), "it resumed without the lane");
         drop(held);
     };
     let (outcome, ()) = tokio::join!(guest, watch);
@@ -203,7 +203,7 @@ async fn idle_websocket_instance_releases_the_slow_lane() {
 }
 
 #[tokio::test]
-async fn a_dropped_run_frees_everything() {
+async fn cancelled_run_releases_its_instance_and_the_slow_lane() {
     let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 1, 100);
     let spin = node.prepare(LOOP).await;
     let run = node.runtime.run(&spin, node.call(b""));
@@ -223,14 +223,14 @@ async fn a_dropped_run_frees_everything() {
 }
 
 #[tokio::test]
-async fn the_clock_sleeps_when_idle_and_wakes() {
+async fn idle_epoch_ticker_wakes_for_the_next_guest() {
     let node = Node::new();
-    let waited = Instant::now();
+    let started = Instant::now();
     while !node.runtime.inner.ticker.is_asleep() {
-        assert!(waited.elapsed() < Duration::from_secs(10));
+        assert!(started.elapsed() < Duration::from_secs(10));
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    timed_out(&node.run(LOOP, b"").await);
+    assert_timed_out(&node.run(LOOP, b"").await);
 }
 
 #[test]

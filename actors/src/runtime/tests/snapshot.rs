@@ -32,16 +32,16 @@ fn counter(from: u32, end: &str, more: &str) -> String {
 }
 
 /// Creates the snapshot that a function's first call requests. Returns how the function starts afterwards.
-async fn settled(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
+async fn create_snapshot(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
     let wasm = Bytes::from(wat::parse_str(wat).unwrap());
     let module = node.prepare(wat).await;
-    let mut orders = node.runtime.snapshot_requests().unwrap();
+    let mut requests = node.runtime.snapshot_requests().unwrap();
     node.runtime
         .run(&module, node.call(b""))
         .await
         .result
         .unwrap();
-    let program = Program::from(&*orders.try_recv().unwrap().function);
+    let program = Program::from(&*requests.try_recv().unwrap().function);
     let start = node
         .runtime
         .take_snapshot(&module, &program, async { Ok(wasm) })
@@ -52,7 +52,7 @@ async fn settled(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
 #[tokio::test]
 async fn reactor_snapshot_starts_after_initialization() {
     let node = Node::new();
-    let (module, start) = settled(&node, &counter(0, "", "")).await;
+    let (module, start) = create_snapshot(&node, &counter(0, "", "")).await;
     let Start::Snapshot(snapshot, _) = start else {
         panic!("{start:?}");
     };
@@ -72,7 +72,7 @@ async fn reactor_snapshot_starts_after_initialization() {
 
 #[tokio::test]
 async fn unsupported_guests_run_without_a_snapshot() {
-    for (end, more, why) in [
+    for (end, more, expected) in [
         (
             "(call $log (i32.const 0) (i32.const 1))",
             "",
@@ -105,11 +105,11 @@ async fn unsupported_guests_run_without_a_snapshot() {
         ),
     ] {
         let node = Node::new();
-        let (module, start) = settled(&node, &counter(0, end, more)).await;
+        let (module, start) = create_snapshot(&node, &counter(0, end, more)).await;
         let Start::Unsupported(reason) = start else {
             panic!("{end} has a snapshot");
         };
-        assert!(reason.contains(why), "{end}: {reason}");
+        assert!(reason.contains(expected), "{end}: {reason}");
         let outcome = node.runtime.run(&module, node.call(b"")).await;
         assert_eq!(outcome.result.unwrap(), "0");
     }
@@ -184,7 +184,7 @@ const NESTED: &str = r#"(module
 #[tokio::test]
 async fn command_resumes_inside_nested_calls() {
     let node = Node::new();
-    let (module, start) = settled(&node, NESTED).await;
+    let (module, start) = create_snapshot(&node, NESTED).await;
     assert!(matches!(start, Start::Snapshot(..)), "{start:?}");
     for input in [&b"12345678"[..], b"abcdefgh"] {
         let outcome = node.runtime.run(&module, node.call(input)).await;

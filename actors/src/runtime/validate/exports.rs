@@ -86,17 +86,17 @@ impl<'a> Exports<'a> {
     /// Either `orama_alloc` or `malloc` must have the right type.
     fn allocator(&self, import: &str) -> Result<(), String> {
         let names = ["orama_alloc", "malloc"];
-        let tried = names.map(|name| self.function(name, &[I32], &[I32]));
-        if tried.iter().any(Result::is_ok) {
+        let checked = names.map(|name| self.function(name, &[I32], &[I32]));
+        if checked.iter().any(Result::is_ok) {
             return Ok(());
         }
-        let wrong = names
+        let mismatch = names
             .iter()
-            .zip(tried)
-            .find_map(|(name, tried)| tried.err().filter(|_| self.has(name)));
-        Err(match wrong {
-            Some(wrong) => {
-                format!("{import} returns bytes and needs the guest's allocator: {wrong}")
+            .zip(checked)
+            .find_map(|(name, checked)| checked.err().filter(|_| self.has(name)));
+        Err(match mismatch {
+            Some(mismatch) => {
+                format!("{import} returns bytes and needs the guest's allocator: {mismatch}")
             }
             None => format!(
                 "{import} returns bytes, so the module must export `orama_alloc` or `malloc` with type (i32) -> (i32); Go does so from 1.24 on"
@@ -113,15 +113,15 @@ impl<'a> Exports<'a> {
         let Some(entity) = self.by_name.get(name) else {
             return Err(format!("the module does not export `{name}`"));
         };
-        let wanted = format_signature(params, results);
+        let expected = format_signature(params, results);
         match signature(self.types, entity) {
             Some(ty) if fits(ty, params, results) => Ok(()),
             Some(ty) => Err(format!(
-                "the module's export `{name}` has type {}, it must have {wanted}",
+                "the module's export `{name}` has type {}, it must have {expected}",
                 format_type(ty)
             )),
             None => Err(format!(
-                "the module's export `{name}` is a {}, it must be a function {wanted}",
+                "the module's export `{name}` is a {}, it must be a function {expected}",
                 kind(entity)
             )),
         }

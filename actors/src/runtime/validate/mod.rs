@@ -24,13 +24,13 @@ const FEATURES: WasmFeatures = WasmFeatures::WASM2
     .union(WasmFeatures::RELAXED_SIMD);
 
 /// Checks a whole module except the bodies of its functions, which the compiler checks.
-pub(crate) fn check(wasm: &[u8], known: &Imports) -> Result<(), String> {
-    check_as(Kind::Function, wasm, known)
+pub(crate) fn check(wasm: &[u8], allowed_imports: &Imports) -> Result<(), String> {
+    check_as(Kind::Function, wasm, allowed_imports)
 }
 
 /// Like [`check`], for the engine of a script.
-pub(crate) fn check_engine(wasm: &[u8], known: &Imports) -> Result<(), String> {
-    check_as(Kind::Engine, wasm, known)
+pub(crate) fn check_engine(wasm: &[u8], allowed_imports: &Imports) -> Result<(), String> {
+    check_as(Kind::Engine, wasm, allowed_imports)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ enum Kind {
     Engine,
 }
 
-fn check_as(kind: Kind, wasm: &[u8], known: &Imports) -> Result<(), String> {
+fn check_as(kind: Kind, wasm: &[u8], allowed_imports: &Imports) -> Result<(), String> {
     header(wasm)?;
     // These features are enabled so that `Shape::check` rejects them, with clearer messages than the validator's.
     let features = FEATURES
@@ -67,7 +67,7 @@ fn check_as(kind: Kind, wasm: &[u8], known: &Imports) -> Result<(), String> {
         }
         if let ValidPayload::End(types) = validator.payload(&payload).map_err(|e| invalid(&e))? {
             let types = types.as_ref();
-            let needs_allocator = imports::check(types, known, kind)?;
+            let needs_allocator = imports::check(types, allowed_imports, kind)?;
             shape.check()?;
             match kind {
                 Kind::Function => exports::check(types, needs_allocator.as_deref())?,
@@ -190,7 +190,7 @@ fn kind(entity: &EntityType) -> &'static str {
 }
 
 fn fits(ty: &FuncType, params: &[WasmType], results: &[WasmType]) -> bool {
-    let same = |found: &[wasmparser::ValType], wanted: &[WasmType]| {
+    let types_match = |found: &[wasmparser::ValType], wanted: &[WasmType]| {
         found.len() == wanted.len()
             && found.iter().zip(wanted).all(|(found, wanted)| {
                 matches!(
@@ -200,7 +200,7 @@ fn fits(ty: &FuncType, params: &[WasmType], results: &[WasmType]) -> bool {
                 )
             })
     };
-    same(ty.params(), params) && same(ty.results(), results)
+    types_match(ty.params(), params) && types_match(ty.results(), results)
 }
 
 /// For example `(i32, i32) -> (i64)`.

@@ -39,8 +39,8 @@ impl Clock {
         let elapsed = || u64::try_from(guest.started.elapsed().as_nanos()).unwrap_or(u64::MAX);
         match self {
             Self::Realtime => {
-                let since = SystemTime::now().duration_since(UNIX_EPOCH);
-                u64::try_from(since.unwrap_or_default().as_nanos()).unwrap_or(u64::MAX)
+                let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+                u64::try_from(since_epoch.unwrap_or_default().as_nanos()).unwrap_or(u64::MAX)
             }
             Self::Monotonic => elapsed().saturating_add(guest.monotonic_start),
             Self::Cpu => elapsed(),
@@ -48,14 +48,14 @@ impl Clock {
     }
 }
 
-fn put_resolution(caller: &mut Caller<'_, Guest>, id: u32, to: u32) -> Result<(), Errno> {
+fn put_resolution(caller: &mut Caller<'_, Guest>, id: u32, out_ptr: u32) -> Result<(), Errno> {
     Clock::from_id(id)?;
     let (mut memory, _) = split(caller);
-    Ok(memory.put_u64(to, 1)?)
+    Ok(memory.put_u64(out_ptr, 1)?)
 }
 
-fn put_time(caller: &mut Caller<'_, Guest>, id: u32, to: u32) -> Result<(), Errno> {
+fn put_time(caller: &mut Caller<'_, Guest>, id: u32, out_ptr: u32) -> Result<(), Errno> {
     let clock = Clock::from_id(id)?;
     let (mut memory, guest) = split(caller);
-    Ok(memory.put_u64(to, clock.now(guest))?)
+    Ok(memory.put_u64(out_ptr, clock.now(guest))?)
 }

@@ -86,15 +86,15 @@ fn read(
     total(&memory, iovs, count)?;
     // Checked before any input is consumed.
     memory.check(read, 4)?;
-    let mut taken = 0;
+    let mut transferred = 0;
     if let Some(operation) = guest.operations.get(fd) {
         operation.readable().ok_or(Errno::AGAIN)?;
         for i in 0..count {
             let (ptr, len) = iovec(&memory, iovs, i)?;
-            taken += operation.read(memory.slice_mut(ptr, len)?);
+            transferred += operation.read(memory.slice_mut(ptr, len)?);
         }
         operations::update_accounts(guest);
-        return Ok(memory.put_u32(read, u32::try_from(taken).unwrap_or(u32::MAX))?);
+        return Ok(memory.put_u32(read, u32::try_from(transferred).unwrap_or(u32::MAX))?);
     }
     for i in 0..count {
         let rest = guest.stdin.get(guest.stdin_read..).unwrap_or_default();
@@ -103,12 +103,12 @@ fn read(
         let chunk = &rest[..rest.len().min(len as usize)];
         memory.write(ptr, chunk)?;
         guest.stdin_read += chunk.len();
-        taken += chunk.len();
+        transferred += chunk.len();
         if chunk.len() == rest.len() {
             break;
         }
     }
-    Ok(memory.put_u32(read, u32::try_from(taken).unwrap_or(u32::MAX))?)
+    Ok(memory.put_u32(read, u32::try_from(transferred).unwrap_or(u32::MAX))?)
 }
 
 fn write(
@@ -125,7 +125,7 @@ fn write(
     }
     let total = total(&memory, iovs, count)?;
     memory.check(written, 4)?;
-    let taken = match (stream, &mut guest.stdout) {
+    let transferred = match (stream, &mut guest.stdout) {
         (Stream::Out, Stdout::Result(output)) => {
             output.reserve(total)?;
             guest.account.keep(output.bytes.len() + total)?;
@@ -142,7 +142,7 @@ fn write(
             guest.stderr.write(chunk, &mut guest.log);
         })?,
     };
-    Ok(memory.put_u32(written, u32::try_from(taken).unwrap_or(u32::MAX))?)
+    Ok(memory.put_u32(written, u32::try_from(transferred).unwrap_or(u32::MAX))?)
 }
 
 /// Passes the buffers to `sink`, up to the limit of one call. Returns the number of bytes.
@@ -152,21 +152,21 @@ fn text(
     count: u32,
     mut sink: impl FnMut(&[u8]),
 ) -> Result<usize, Fault> {
-    let mut taken = 0;
+    let mut transferred = 0;
     for i in 0..count {
         let (ptr, len) = iovec(memory, iovs, i)?;
         let chunk = memory.read(ptr, len)?;
-        let chunk = &chunk[..chunk.len().min(STDERR_CALL_MAX - taken)];
+        let chunk = &chunk[..chunk.len().min(STDERR_CALL_MAX - transferred)];
         sink(chunk);
-        taken += chunk.len();
+        transferred += chunk.len();
     }
-    Ok(taken)
+    Ok(transferred)
 }
 
 /// `fdstat`: type, flags, rights. The type is "unknown", which preview 1 has
 /// in place of a pipe; "character device" would make C libraries take stdout
 /// for a terminal and write it line by line.
-fn fdstat(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<(), Errno> {
+fn fdstat(caller: &mut Caller<'_, Guest>, fd: u32, out_ptr: u32) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
     let rights = stream(guest, fd)?.rights();
     let mut stat = [0; 24];
@@ -175,7 +175,7 @@ fn fdstat(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<(), Errno>
         stat[2] = NONBLOCK;
     }
     stat[8..16].copy_from_slice(&rights.to_le_bytes());
-    Ok(memory.write(to, &stat)?)
+    Ok(memory.write(out_ptr, &stat)?)
 }
 
 /// Accepts flags without effect. No read or write ever waits.
@@ -189,11 +189,11 @@ fn set_flags(caller: &mut Caller<'_, Guest>, fd: u32, flags: u32) -> Result<(), 
     }
 }
 
-fn filestat(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<(), Errno> {
+fn filestat(caller: &mut Caller<'_, Guest>, fd: u32, out_ptr: u32) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
     stream(guest, fd)?;
     // A stream of unknown type, without size, times or links.
-    Ok(memory.write(to, &[0; 64])?)
+    Ok(memory.write(out_ptr, &[0; 64])?)
 }
 
 /// Guests have no preopened directories. Libraries probe descriptors 3, 4, … until they get this error.

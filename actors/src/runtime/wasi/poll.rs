@@ -54,9 +54,9 @@ async fn poll_oneoff(
     subscriptions: u32,
     events: u32,
     count: u32,
-    stored: u32,
+    event_count_ptr: u32,
 ) -> Result<u32, wasmtime::Error> {
-    let subscriptions = match subscribe(&mut caller, subscriptions, events, count, stored) {
+    let subscriptions = match subscribe(&mut caller, subscriptions, events, count, event_count_ptr) {
         Ok(subscriptions) => subscriptions,
         Err(errno) => return to_errno(Err(errno)),
     };
@@ -78,7 +78,7 @@ async fn poll_oneoff(
             wait = 0;
         }
     }
-    to_errno(report(&mut caller, &subscriptions, wait, events, stored))
+    to_errno(report(&mut caller, &subscriptions, wait, events, event_count_ptr))
 }
 
 impl Subscription {
@@ -100,7 +100,7 @@ async fn wait_for_operations(
     // This future owns the operations while it waits, so stopping the guest still cancels them.
     let mut open = std::mem::take(&mut caller.data_mut().operations);
     let mut sleep = std::pin::pin!(sleep);
-    let either = std::future::poll_fn(|cx| {
+    let readable_or_timeout = std::future::poll_fn(|cx| {
         for descriptor in subscriptions.iter().filter_map(Subscription::descriptor) {
             let operation = open.get(descriptor);
             if operation.is_none_or(|operation| operation.poll_readable(cx).is_ready()) {
@@ -109,7 +109,7 @@ async fn wait_for_operations(
         }
         sleep.as_mut().poll(cx).map(|()| false)
     });
-    let is_readable = slices::wait(caller, either).await;
+    let is_readable = slices::wait(caller, readable_or_timeout).await;
     caller.data_mut().operations = open;
     is_readable
 }
@@ -120,7 +120,7 @@ fn subscribe(
     subscriptions: u32,
     events: u32,
     count: u32,
-    stored: u32,
+    event_count_ptr: u32,
 ) -> Result<Vec<Subscription>, Errno> {
     if count == 0 || count > SUBSCRIPTIONS_MAX {
         return Err(Errno::INVAL);
@@ -128,7 +128,7 @@ fn subscribe(
     let (memory, guest) = split(caller);
     memory.check(subscriptions, count * SUBSCRIPTION_BYTES)?;
     memory.check(events, count * EVENT_BYTES)?;
-    memory.check(stored, 4)?;
+    memory.check(event_count_ptr, 4)?;
     (0..count)
         .map(|i| {
             let at = offset(subscriptions, i * SUBSCRIPTION_BYTES)?;
@@ -202,7 +202,7 @@ fn report(
     subscriptions: &[Subscription],
     waited: u64,
     events: u32,
-    stored: u32,
+    event_count_ptr: u32,
 ) -> Result<(), Fault> {
     let (mut memory, guest) = split(caller);
     let mut count = 0;
@@ -230,5 +230,5 @@ fn report(
         memory.write(offset(events, count * EVENT_BYTES)?, &event)?;
         count += 1;
     }
-    memory.put_u32(stored, count)
+    memory.put_u32(event_count_ptr, count)
 }

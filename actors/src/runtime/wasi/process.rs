@@ -75,14 +75,14 @@ fn args_sizes_get(caller: &mut Caller<'_, Guest>, count: u32, size: u32) -> Resu
 
 fn put_sizes(
     caller: &mut Caller<'_, Guest>,
-    count_to: u32,
-    size_to: u32,
+    count_ptr: u32,
+    size_ptr: u32,
     count: u32,
     size: u32,
 ) -> Result<(), Errno> {
     let (mut memory, _) = split(caller);
-    memory.put_u32(count_to, count)?;
-    Ok(memory.put_u32(size_to, size)?)
+    memory.put_u32(count_ptr, count)?;
+    Ok(memory.put_u32(size_ptr, size)?)
 }
 
 fn exit(_: &mut Caller<'_, Guest>, code: u32) -> Result<(), wasmtime::Error> {
@@ -98,19 +98,19 @@ async fn random_get(
     if memory.check(buffer, len).is_err() {
         return to_errno(Err(Errno::FAULT));
     }
-    let mut done = 0;
-    while done < len {
-        let chunk = RANDOM_CHUNK.min(len - done);
+    let mut filled = 0;
+    while filled < len {
+        let chunk = RANDOM_CHUNK.min(len - filled);
         let (mut memory, _) = split(&mut caller);
         // The range was checked as a whole, and memory does not shrink.
-        let Ok(bytes) = memory.slice_mut(buffer.wrapping_add(done), chunk) else {
+        let Ok(bytes) = memory.slice_mut(buffer.wrapping_add(filled), chunk) else {
             return to_errno(Err(Errno::FAULT));
         };
         if getrandom::fill(bytes).is_err() {
             return to_errno(Err(Errno::IO));
         }
-        done += chunk;
-        if done < len {
+        filled += chunk;
+        if filled < len {
             slices::wait(&mut caller, tokio::task::yield_now()).await;
         }
     }

@@ -45,10 +45,10 @@ impl KeySlot {
         entry: &NamespaceEntry,
         now: Instant,
     ) -> Result<&DataKey, VaultError> {
-        let held = match self.0.take() {
-            Some(held) if held.wrapped == entry.data_key => CachedKey {
+        let cached = match self.0.take() {
+            Some(cached) if cached.wrapped == entry.data_key => CachedKey {
                 last_used: now,
-                ..held
+                ..cached
             },
             _ => CachedKey {
                 wrapped: entry.data_key.clone(),
@@ -56,17 +56,17 @@ impl KeySlot {
                 last_used: now,
             },
         };
-        Ok(&self.0.insert(held).key)
+        Ok(&self.0.insert(cached).key)
     }
 
     /// Drops and zeroizes the key if it has been unused for `idle`. Otherwise returns the time until it expires.
     fn expire(&mut self, idle: Duration, now: Instant) -> Option<Duration> {
         let unused = now.duration_since(self.0.as_ref()?.last_used);
-        let left = idle.checked_sub(unused).filter(|left| !left.is_zero());
-        if left.is_none() {
+        let remaining = idle.checked_sub(unused).filter(|remaining| !remaining.is_zero());
+        if remaining.is_none() {
             self.0 = None;
         }
-        left
+        remaining
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) struct Vault {
     masters: MasterKeys,
     slot: KeySlot,
     idle: Duration,
-    watched: bool,
+    has_expiry_timer: bool,
     stats: Arc<Stats>,
 }
 
@@ -85,7 +85,7 @@ impl Vault {
             masters,
             slot: KeySlot::default(),
             idle,
-            watched: false,
+            has_expiry_timer: false,
             stats,
         }
     }
@@ -96,18 +96,18 @@ impl Vault {
         ctx: &mut Context<Self>,
     ) -> Result<&DataKey, VaultError> {
         self.stats.handled.fetch_add(1, Ordering::Relaxed);
-        if !self.watched {
-            self.watched = true;
-            ctx.run_later(self.idle, Self::watch);
+        if !self.has_expiry_timer {
+            self.has_expiry_timer = true;
+            ctx.run_later(self.idle, Self::check_expiry);
         }
         self.stats.unlocked.store(true, Ordering::Relaxed);
         self.slot.key(&self.masters, entry, Instant::now())
     }
 
-    fn watch(&mut self, ctx: &mut Context<Self>) {
+    fn check_expiry(&mut self, ctx: &mut Context<Self>) {
         match self.slot.expire(self.idle, Instant::now()) {
-            Some(left) => {
-                ctx.run_later(left, Self::watch);
+            Some(remaining) => {
+                ctx.run_later(remaining, Self::check_expiry);
             }
             None => self.lock(),
         }
@@ -115,7 +115,7 @@ impl Vault {
 
     fn lock(&mut self) {
         self.slot = KeySlot::default();
-        self.watched = false;
+        self.has_expiry_timer = false;
         self.stats.unlocked.store(false, Ordering::Relaxed);
     }
 }

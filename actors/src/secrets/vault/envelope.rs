@@ -62,7 +62,7 @@ fn encode_aad(parts: &[&[u8]]) -> Vec<u8> {
 pub(crate) fn wrap(
     masters: &MasterKeys,
     purpose: Purpose<'_>,
-    plain: &[u8],
+    plaintext: &[u8],
 ) -> Result<WrappedKey, VaultError> {
     let master = masters.active();
     let nonce = random::bytes::<XNONCE_BYTES>();
@@ -70,7 +70,7 @@ pub(crate) fn wrap(
         .encrypt(
             &nonce.into(),
             Payload {
-                msg: plain,
+                msg: plaintext,
                 aad: &purpose.associated(),
             },
         )
@@ -94,7 +94,7 @@ pub(crate) fn unwrap_key<const N: usize>(
     wrapped: &WrappedKey,
 ) -> Result<Zeroizing<[u8; N]>, VaultError> {
     opened(masters, purpose, wrapped)
-        .and_then(|(_, plain)| <[u8; N]>::try_from(plain.as_slice()).ok())
+        .and_then(|(_, plaintext)| <[u8; N]>::try_from(plaintext.as_slice()).ok())
         .map(Zeroizing::new)
         .ok_or_else(|| VaultError::MasterKey {
             what: purpose.description(),
@@ -126,8 +126,8 @@ fn opened<'m>(
                 aad: &aad,
             };
             let cipher = XChaCha20Poly1305::new(&(*master.key).into());
-            let plain = cipher.decrypt(&nonce.into(), payload).ok()?;
-            Some((master, Zeroizing::new(plain)))
+            let plaintext = cipher.decrypt(&nonce.into(), payload).ok()?;
+            Some((master, Zeroizing::new(plaintext)))
         })
 }
 
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn decryption_fails_if_any_bit_is_flipped() {
         let key = new_data_key();
         let sealed = seal(&key, &ns("aa"), &name("K"), b"0123456789").unwrap();
         for byte in 0..sealed.ciphertext.len() {
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn two_seals_of_one_value_differ() {
+    fn encrypting_a_value_twice_gives_different_ciphertexts() {
         let key = new_data_key();
         let a = seal(&key, &ns("aa"), &name("K"), b"v").unwrap();
         let b = seal(&key, &ns("aa"), &name("K"), b"v").unwrap();

@@ -55,7 +55,7 @@ struct RunningVault {
     addr: Addr<Vault>,
     stats: Arc<Stats>,
     /// The tick of the last use, for LRU eviction.
-    used: u64,
+    last_used: u64,
 }
 
 struct Shared {
@@ -186,8 +186,8 @@ impl Vaults {
         infos
     }
 
-    fn count(&self, operation: &str, good: bool) {
-        let result = if good { "ok" } else { "error" };
+    fn count(&self, operation: &str, succeeded: bool) {
+        let result = if succeeded { "ok" } else { "error" };
         self.0
             .metrics
             .operations
@@ -228,17 +228,17 @@ impl Vaults {
 
     fn vault(&self, namespace: &Namespace) -> (Addr<Vault>, Arc<Stats>) {
         let shared = &*self.0;
-        let used = shared.tick.fetch_add(1, Ordering::Relaxed);
+        let last_used = shared.tick.fetch_add(1, Ordering::Relaxed);
         let mut live = shared.live.lock();
         let mut restarts = 0;
         if let Some(vault) = live.get_mut(namespace) {
             if vault.addr.connected() {
-                vault.used = used;
+                vault.last_used = last_used;
                 return (vault.addr.clone(), Arc::clone(&vault.stats));
             }
             restarts = vault.stats.restarts.load(Ordering::Relaxed) + 1;
         } else if live.len() >= shared.options.max_live {
-            let oldest = live.iter().min_by_key(|(_, vault)| vault.used);
+            let oldest = live.iter().min_by_key(|(_, vault)| vault.last_used);
             if let Some(name) = oldest.map(|(name, _)| name.clone())
                 && let Some(vault) = live.remove(&name)
             {
@@ -255,7 +255,7 @@ impl Vaults {
         let vault = RunningVault {
             addr: addr.clone(),
             stats: Arc::clone(&stats),
-            used,
+            last_used,
         };
         live.insert(namespace.clone(), vault);
         shared.metrics.live.set(live.len() as i64);

@@ -46,13 +46,13 @@ impl MasterKeys {
     /// # Errors
     /// [`VaultError::MasterKeyFormat`], which names the entry by its position and never quotes it.
     pub fn parse(text: &str) -> Result<Self, VaultError> {
-        let wrong = |index: usize, why: &str| {
-            VaultError::MasterKeyFormat(format!("key {} {why}", index + 1))
+        let invalid = |index: usize, reason: &str| {
+            VaultError::MasterKeyFormat(format!("key {} {reason}", index + 1))
         };
         let mut keys: Vec<MasterKey> = Vec::new();
         for (index, entry) in text.trim().split(',').map(str::trim).enumerate() {
             if entry.is_empty() {
-                return Err(wrong(index, "is empty"));
+                return Err(invalid(index, "is empty"));
             }
             if index == MASTER_KEYS_MAX {
                 return Err(VaultError::MasterKeyFormat(format!(
@@ -66,24 +66,24 @@ impl MasterKeys {
             let bytes = BASE64
                 .decode(encoded)
                 .map(Zeroizing::new)
-                .map_err(|_| wrong(index, "is not base64"))?;
+                .map_err(|_| invalid(index, "is not base64"))?;
             let Ok(array) = <[u8; KEY_BYTES]>::try_from(bytes.as_slice()) else {
-                let why = format!("has {} bytes, it must have {KEY_BYTES}", bytes.len());
-                return Err(wrong(index, &why));
+                let reason = format!("has {} bytes, it must have {KEY_BYTES}", bytes.len());
+                return Err(invalid(index, &reason));
             };
             let key = Zeroizing::new(array);
             let id = match id {
                 Some(id) if valid_id(id) => id.to_owned(),
                 Some(_) => {
-                    let why = format!(
+                    let reason = format!(
                         "has an id that is not 1 to {ID_MAX_CHARS} letters, digits, '_', '.' or '-'"
                     );
-                    return Err(wrong(index, &why));
+                    return Err(invalid(index, &reason));
                 }
                 None => derived_id(key.as_slice()),
             };
             if keys.iter().any(|k| k.id == id) {
-                return Err(wrong(index, &format!("has the id {id:?} of another one")));
+                return Err(invalid(index, &format!("has the id {id:?} of another one")));
             }
             keys.push(MasterKey { id, key });
         }
@@ -112,9 +112,9 @@ impl MasterKeys {
     /// the key.
     pub(crate) fn by_likelihood(&self, id: &str) -> impl Iterator<Item = &MasterKey> {
         let all = || std::iter::once(&*self.active).chain(self.older.iter());
-        let called = move |key: &&MasterKey| key.id == id || derived_id(key.key.as_slice()) == id;
-        let others = all().filter(move |key| !called(key));
-        all().filter(called).chain(others)
+        let matches_id = move |key: &&MasterKey| key.id == id || derived_id(key.key.as_slice()) == id;
+        let others = all().filter(move |key| !matches_id(key));
+        all().filter(matches_id).chain(others)
     }
 }
 

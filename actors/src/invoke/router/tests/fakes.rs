@@ -23,7 +23,7 @@ use crate::secrets::SecretStore;
 pub(super) struct Functions {
     pub(super) known: Mutex<Vec<Arc<FunctionVersion>>>,
     /// Functions that other nodes acknowledged. They are known here once the metadata is confirmed.
-    pub(super) later: Mutex<Vec<Arc<FunctionVersion>>>,
+    pub(super) unconfirmed: Mutex<Vec<Arc<FunctionVersion>>>,
     pub(super) no_leader: AtomicBool,
     pub(super) confirms: AtomicUsize,
 }
@@ -66,8 +66,8 @@ impl Catalog for Shared {
             if self.0.no_leader.load(Ordering::SeqCst) {
                 return Err("no leader".to_owned());
             }
-            let later = std::mem::take(&mut *self.0.later.lock());
-            self.0.known.lock().extend(later);
+            let unconfirmed = std::mem::take(&mut *self.0.unconfirmed.lock());
+            self.0.known.lock().extend(unconfirmed);
             Ok(())
         })
     }

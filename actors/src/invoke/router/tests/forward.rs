@@ -10,7 +10,7 @@ use orama_proto::{ErrorCode, NodeId};
 use super::super::metrics::{ReceivedResult, SentResult};
 use super::*;
 
-fn out(node: &Node, outcome: SentResult) -> u64 {
+fn sent(node: &Node, outcome: SentResult) -> u64 {
     node.router.0.shared.metrics.count_out(outcome)
 }
 
@@ -37,9 +37,9 @@ fn head(function: &FunctionVersion) -> ForwardedInvoke {
 /// Sends an RPC from a node outside the test cluster.
 async fn call(to: &Node, body: Bytes) -> Result<Bytes, CallError> {
     let deadline = Instant::now() + Duration::from_secs(20);
-    let (links, way) = (Arc::clone(&to.net.links), (NodeId(99), to.id));
+    let (links, route) = (Arc::clone(&to.net.links), (NodeId(99), to.id));
     links
-        .call(way, Lane::Calls, Service::Invoke, body, deadline)
+        .call(route, Lane::Calls, Service::Invoke, body, deadline)
         .await
 }
 
@@ -83,7 +83,7 @@ async fn invocation_without_a_local_slot_runs_on_a_peer() {
     assert_eq!((&*record.caller_wallet, record.input_size), ("0xabc", 5));
     assert_eq!(
         (
-            out(&a, SentResult::Done),
+            sent(&a, SentResult::Done),
             received(&b, ReceivedResult::Done)
         ),
         (1, 1)
@@ -99,8 +99,8 @@ async fn invocation_without_a_local_slot_runs_on_a_peer() {
     a.gate.open();
     a.idle().await;
     b.idle().await;
-    let here = a.invoker.invoke(invoke(&function)).await.unwrap();
-    assert_eq!(&*here.node, "a", "with a free slot nothing is forwarded");
+    let local = a.invoker.invoke(invoke(&function)).await.unwrap();
+    assert_eq!(&*local.node, "a", "with a free slot nothing is forwarded");
     // Node a has records of its two local invocations, but not of the forwarded one.
     assert_eq!(a.records(&function).await.len(), 2);
 }
@@ -118,14 +118,14 @@ async fn forwarded_error_equals_the_local_error() {
     b.deploy(&failing).await;
     let mut first = invoke(&failing);
     first.request_id = RequestId::from("r-7");
-    let here = a.invoker.invoke(first).await.unwrap_err();
+    let local = a.invoker.invoke(first).await.unwrap_err();
     a.fill(&function).await;
     let mut second = invoke(&failing);
     second.request_id = RequestId::from("r-7");
-    let there = a.invoker.invoke(second).await.unwrap_err();
-    assert_eq!(here, there);
+    let forwarded = a.invoker.invoke(second).await.unwrap_err();
+    assert_eq!(local, forwarded);
     assert_eq!(
-        (there.code, out(&a, SentResult::Failed)),
+        (forwarded.code, sent(&a, SentResult::Failed)),
         (ErrorCode::FunctionExecutionFailed, 1)
     );
 }
@@ -180,9 +180,9 @@ async fn caller_disconnect_stops_the_forwarded_guest() {
 #[actix::test]
 async fn invocation_is_forwarded_at_most_once() {
     let (a, b, function) = pair().await;
-    let mut far = head(&function);
-    far.hops = 2;
-    let declined = send(&b, &far).await;
+    let mut forwarded_twice = head(&function);
+    forwarded_twice.hops = 2;
+    let declined = send(&b, &forwarded_twice).await;
     assert!(
         matches!(declined, Err(CallError::Declined { .. })),
         "{declined:?}"
@@ -193,7 +193,7 @@ async fn invocation_is_forwarded_at_most_once() {
     b.sees(&a, 0).await;
     assert_eq!(rejected(&b, &head(&function)).await, NotStarted::Busy);
     assert_eq!(
-        out(&b, SentResult::Done) + received(&a, ReceivedResult::Done),
+        sent(&b, SentResult::Done) + received(&a, ReceivedResult::Done),
         0
     );
 }
@@ -201,17 +201,17 @@ async fn invocation_is_forwarded_at_most_once() {
 #[actix::test]
 async fn peer_without_the_exact_version_is_not_ready() {
     let (_a, b, function) = pair().await;
-    let another = |change: fn(&mut ForwardedInvoke)| {
+    let modified_head = |change: fn(&mut ForwardedInvoke)| {
         let mut head = head(&function);
         change(&mut head);
         head
     };
-    let wrong = [
-        another(|h| h.version = 9),
-        another(|h| h.function_id = "f-2".into()),
-        another(|h| h.wasm_cid = ContentId::of(b"other")),
+    let mismatched = [
+        modified_head(|h| h.version = 9),
+        modified_head(|h| h.function_id = "f-2".into()),
+        modified_head(|h| h.wasm_cid = ContentId::of(b"other")),
     ];
-    for head in &wrong {
+    for head in &mismatched {
         assert_eq!(rejected(&b, head).await, NotStarted::NotReady);
     }
     assert_eq!(received(&b, ReceivedResult::NotReady), 3);
@@ -271,7 +271,7 @@ async fn namespace_limit_on_a_peer_does_not_block_other_namespaces() {
     let waiting = a.spawn(invoke(&function));
     // Node b has free slots, but none for this namespace, so it is tried only once.
     until(|| a.invoker.admission.load() == (1, 1)).await;
-    assert_eq!(out(&a, SentResult::NamespaceBusy), 1);
+    assert_eq!(sent(&a, SentResult::NamespaceBusy), 1);
     assert_eq!(received(&b, ReceivedResult::NamespaceBusy), 1);
     // Other namespaces are still forwarded to b.
     let mut other = (*function).clone();
@@ -307,7 +307,7 @@ async fn draining_node_reports_closed_and_rejects_forwarding() {
     let waiting = a.spawn(invoke(&function));
     until(|| a.invoker.admission.load() == (1, 1)).await;
     assert_eq!(
-        out(&a, SentResult::Draining) + out(&a, SentResult::Done),
+        sent(&a, SentResult::Draining) + sent(&a, SentResult::Done),
         0,
         "a draining peer is not tried"
     );
@@ -326,8 +326,8 @@ async fn inactive_member_rejects_only_forwarded_invocations() {
     until(closed).await;
     assert_eq!(rejected(&b, &head(&function)).await, NotStarted::Draining);
     b.gate.open();
-    let own = b.invoker.invoke(invoke(&function)).await.unwrap();
-    assert_eq!(&*own.node, "b");
+    let local = b.invoker.invoke(invoke(&function)).await.unwrap();
+    assert_eq!(&*local.node, "b");
 }
 
 #[actix::test]

@@ -6,7 +6,7 @@ use orama_proto::ErrorCode;
 
 use super::*;
 
-async fn alone() -> (Node, Arc<FunctionVersion>) {
+async fn single_node() -> (Node, Arc<FunctionVersion>) {
     let disk = Disk::default();
     let function = gated(&disk, FunctionSpec::default());
     let node = Node::start(&Net::default(), 1, "a", 4, &disk);
@@ -16,17 +16,17 @@ async fn alone() -> (Node, Arc<FunctionVersion>) {
 
 #[actix::test]
 async fn function_deployed_on_another_node_is_found() {
-    let (node, function) = alone().await;
-    node.functions.later.lock().push(Arc::clone(&function));
+    let (node, function) = single_node().await;
+    node.functions.unconfirmed.lock().push(Arc::clone(&function));
     let completed = node.invoker.invoke(invoke(&function)).await.unwrap();
     assert_eq!(&completed.output[..], b"0xabc");
     node.invoker.invoke(invoke(&function)).await.unwrap();
-    assert_eq!(node.functions.confirms.load(Ordering::SeqCst), 1, "once");
+    assert_eq!(node.functions.confirms.load(Ordering::SeqCst), 1, "only the first lookup is confirmed");
 }
 
 #[actix::test]
 async fn function_enabled_on_another_node_is_found() {
-    let (node, function) = alone().await;
+    let (node, function) = single_node().await;
     let mut disabled = (*function).clone();
     disabled.status = FunctionStatus::Inactive;
     node.functions.known.lock().push(Arc::new(disabled));
@@ -35,13 +35,13 @@ async fn function_enabled_on_another_node_is_found() {
     assert!(error.message.ends_with("is disabled"), "{error}");
     assert_eq!(node.functions.confirms.load(Ordering::SeqCst), 1);
     node.functions.known.lock().clear();
-    node.functions.later.lock().push(Arc::clone(&function));
+    node.functions.unconfirmed.lock().push(Arc::clone(&function));
     assert!(node.invoker.invoke(invoke(&function)).await.is_ok());
 }
 
 #[actix::test]
 async fn unknown_function_without_a_leader_returns_503() {
-    let (node, function) = alone().await;
+    let (node, function) = single_node().await;
     node.functions.no_leader.store(true, Ordering::SeqCst);
     let error = node.invoker.invoke(invoke(&function)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);
@@ -53,7 +53,7 @@ async fn unknown_function_without_a_leader_returns_503() {
 
 #[actix::test]
 async fn a_flood_of_unknown_names_costs_few_confirmations() {
-    let (node, function) = alone().await;
+    let (node, function) = single_node().await;
     let calls = (0..500).map(|i| {
         let mut invoke = invoke(&function);
         invoke.name = FunctionName::parse(&format!("f{i}")).unwrap();

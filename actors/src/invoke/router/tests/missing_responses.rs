@@ -14,7 +14,7 @@ const NOT_STARTED: [(CallOutcome, SentResult); 4] = [
 ];
 
 /// Starts three nodes. Only `a` has no free slot.
-async fn three() -> (Node, Node, Node, Arc<FunctionVersion>) {
+async fn three_nodes() -> (Node, Node, Node, Arc<FunctionVersion>) {
     let (a, b, function) = pair().await;
     let c = Node::start(&a.net, 3, "c", 1, &a.disk);
     c.deploy(&function).await;
@@ -25,24 +25,24 @@ async fn three() -> (Node, Node, Node, Arc<FunctionVersion>) {
 
 #[actix::test]
 async fn unstarted_invocation_tries_another_peer_then_runs_locally() {
-    for (fate, outcome) in NOT_STARTED {
+    for (fault, outcome) in NOT_STARTED {
         for repeatable in [false, true] {
-            let (a, b, c, function) = three().await;
-            a.net.fail(&[&b], fate);
+            let (a, b, c, function) = three_nodes().await;
+            a.net.fail(&[&b], fault);
             c.gate.open();
-            let again = || {
+            let new_invoke = || {
                 let mut invoke = invoke(&function);
                 invoke.repeatable = repeatable;
                 invoke
             };
-            let completed = a.invoker.invoke(again()).await.unwrap();
-            assert_eq!(&*completed.node, "c", "{fate:?}");
+            let completed = a.invoker.invoke(new_invoke()).await.unwrap();
+            assert_eq!(&*completed.node, "c", "{fault:?}");
             let metrics = &a.router.0.shared.metrics;
             let tried = metrics.count_out(outcome);
             // Which of the two is drawn first is up to chance.
             assert!(tried <= 1 && metrics.retries.get() == tried);
-            a.net.fail(&[&b, &c], fate);
-            let waiting = a.spawn(again());
+            a.net.fail(&[&b, &c], fault);
+            let waiting = a.spawn(new_invoke());
             until(|| a.invoker.admission.load() == (1, 1)).await;
             a.gate.open();
             assert_eq!(&*waiting.await.unwrap().unwrap().node, "a");
@@ -57,11 +57,11 @@ async fn unstarted_invocation_tries_another_peer_then_runs_locally() {
 
 #[actix::test]
 async fn lost_invocation_is_reported_and_not_retried() {
-    for fate in [CallOutcome::ResponseLost, CallOutcome::Late] {
+    for fault in [CallOutcome::ResponseLost, CallOutcome::Late] {
         let (a, b, function) = pair().await;
         a.fill(&function).await;
         b.gate.open();
-        a.net.fail(&[&b], fate);
+        a.net.fail(&[&b], fault);
         let lost = invoke(&function);
         let id = lost.request_id.clone();
         let error = a.invoker.invoke(lost).await.unwrap_err();
@@ -88,11 +88,11 @@ async fn lost_invocation_is_reported_and_not_retried() {
 
 #[actix::test]
 async fn lost_invocation_with_an_idempotency_key_is_retried() {
-    for fate in [CallOutcome::ResponseLost, CallOutcome::Late] {
+    for fault in [CallOutcome::ResponseLost, CallOutcome::Late] {
         let (a, b, function) = pair().await;
         a.fill(&function).await;
         b.gate.open();
-        a.net.fail(&[&b], fate);
+        a.net.fail(&[&b], fault);
         let mut invoke = invoke(&function);
         invoke.repeatable = true;
         let id = invoke.request_id.clone();
@@ -102,10 +102,10 @@ async fn lost_invocation_with_an_idempotency_key_is_retried() {
         a.gate.open();
         assert_eq!(&*waiting.await.unwrap().unwrap().node, "a");
         let records = a.records(&function).await;
-        let of_it = records.iter().filter(|r| r.request_id == id);
-        let mut ends: Vec<_> = of_it.map(|r| r.status.as_str()).collect();
-        ends.sort_unstable();
-        assert_eq!(ends, ["error", "success"]);
+        let attempts = records.iter().filter(|r| r.request_id == id);
+        let mut statuses: Vec<_> = attempts.map(|r| r.status.as_str()).collect();
+        statuses.sort_unstable();
+        assert_eq!(statuses, ["error", "success"]);
     }
 }
 

@@ -100,5 +100,5 @@ async fn until(mut condition: impl FnMut() -> bool) {
         }
     };
     let waited = tokio::time::timeout(Duration::from_secs(240), waiting).await;
-    waited.expect("the condition came true");
+    waited.expect("timed out waiting for the condition");
 }

@@ -30,10 +30,10 @@ pub(super) struct Net {
 impl Net {
     /// Injects this outcome into all later invocations sent to these nodes. Load reports still arrive, so the nodes
     /// stay eligible.
-    pub(super) fn fail(&self, to: &[&Node], fate: CallOutcome) {
+    pub(super) fn fail(&self, to: &[&Node], outcome: CallOutcome) {
         let to: Vec<NodeId> = to.iter().map(|node| node.id).collect();
         self.links.rule(move |packet| match packet.service {
-            Service::Invoke if to.contains(&packet.to) => fate,
+            Service::Invoke if to.contains(&packet.to) => outcome,
             _ => CallOutcome::Arrives,
         });
     }
@@ -41,7 +41,7 @@ impl Net {
 
 pub(super) struct FakePeers {
     pub(super) net: Net,
-    pub(super) own: NodeId,
+    pub(super) node_id: NodeId,
 }
 
 impl Peers for FakePeers {
@@ -55,11 +55,11 @@ impl Peers for FakePeers {
 
     fn linked(&self) -> Vec<ConnectedPeer> {
         let members = self.net.members.lock();
-        let others = members.values().filter(|member| member.id != self.own);
+        let others = members.values().filter(|member| member.id != self.node_id);
         others.cloned().collect()
     }
     fn active(&self) -> bool {
-        self.net.members.lock()[&self.own].active
+        self.net.members.lock()[&self.node_id].active
     }
     fn call(
         &self,
@@ -70,9 +70,9 @@ impl Peers for FakePeers {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Bytes, CallError>> {
         let links = Arc::clone(&self.net.links);
-        Box::pin(links.call((self.own, to), lane, service, body, deadline))
+        Box::pin(links.call((self.node_id, to), lane, service, body, deadline))
     }
     fn serve(&self, service: Service, handler: Arc<dyn Handler>) {
-        self.net.links.serve(self.own, service, handler);
+        self.net.links.serve(self.node_id, service, handler);
     }
 }

@@ -93,7 +93,7 @@ impl Node {
         };
         let peers = Arc::new(FakePeers {
             net: net.clone(),
-            own: id,
+            node_id: id,
         });
         let cpu = Cpu::new(CpuOptions::default(), Default::default(), &registry).unwrap();
         let router = Router::with_peers(id, name, Some(peers), &cpu, &registry).unwrap();

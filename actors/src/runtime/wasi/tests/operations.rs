@@ -91,12 +91,12 @@ async fn operations_are_bounded_and_end_with_their_call() {
             std::future::pending().await
         })
     };
-    let all: Vec<u64> = (0..OPEN_MAX).map(|_| start(&mut h)).collect();
-    assert!(!all.contains(&0));
+    let descriptors: Vec<u64> = (0..OPEN_MAX).map(|_| start(&mut h)).collect();
+    assert!(!descriptors.contains(&0));
     assert_eq!(start(&mut h), 0);
     run_tasks().await;
     assert_eq!(running.get(), RUNNING_MAX);
-    h.call("fd_close", &[all[0]]).await;
+    h.call("fd_close", &[descriptors[0]]).await;
     run_tasks().await;
     assert_eq!(running.get(), RUNNING_MAX + 1);
 
@@ -105,5 +105,5 @@ async fn operations_are_bounded_and_end_with_their_call() {
     h.store.data_mut().take(call(b"", Arc::default()));
     run_tasks().await;
     assert_eq!(Rc::strong_count(&running), 1);
-    assert!(start(&mut h) > all[OPEN_MAX - 1]);
+    assert!(start(&mut h) > descriptors[OPEN_MAX - 1]);
 }

@@ -49,14 +49,14 @@ async fn poll_sleeps_until_the_earliest_clock() {
     for id in [0, 1] {
         assert_eq!(h.call("clock_time_get", &[id, 0, 800]).await, OK);
         let at = h.u64(800);
-        for (deadline, least) in [(at + 15 * MS, 14), (at, 0), (0, 0)] {
+        for (deadline, min_ms) in [(at + 15 * MS, 14), (at, 0), (0, 0)] {
             h.subscribe_clock(0, 9, id as u32, deadline, 1);
             let started = Instant::now();
             assert_eq!(h.call("poll_oneoff", &[0, 1024, 1, 900]).await, OK);
             assert_eq!((h.u32(900), h.event(1024)), (1, (9, 0, 0, 0, 0)));
             let took = started.elapsed();
             assert!(
-                took >= Duration::from_millis(least) && took < Duration::from_millis(200),
+                took >= Duration::from_millis(min_ms) && took < Duration::from_millis(200),
                 "{took:?}"
             );
         }
@@ -87,7 +87,7 @@ async fn poll_reports_ready_standard_streams() {
     assert_eq!(h.call("poll_oneoff", &[0, 0, 7, 900]).await, OK);
     assert!(
         started.elapsed() < Duration::from_secs(5),
-        "something was ready"
+        "a ready stream must end the wait"
     );
     assert_eq!(h.u32(900), 6);
     assert_eq!(h.event(0), (10, 0, 1, 5, 0));

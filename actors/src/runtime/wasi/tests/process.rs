@@ -38,8 +38,8 @@ async fn all_clocks_advance() {
         assert_eq!(h.u64(0), 1);
         assert_eq!(h.call("clock_time_get", &[id, 0, 0]).await, OK);
         assert_eq!(h.call("clock_time_get", &[id, u64::MAX, 8]).await, OK);
-        let (first, then) = (h.u64(0), h.u64(8));
-        assert!(then > first, "clock {id}: {first} {then}");
+        let (first, second) = (h.u64(0), h.u64(8));
+        assert!(second > first, "clock {id}: {first} {second}");
         assert_eq!(
             h.call("clock_time_get", &[id, 0, END.into()]).await,
             Errno::FAULT
@@ -66,8 +66,8 @@ async fn all_clocks_advance() {
 async fn proc_exit_stops_the_guest_and_random_get_fills_its_buffer() {
     for code in [0, 1, 255, u64::from(u32::MAX)] {
         let mut h = Harness::new(b"").await;
-        let functions = h.instance.get_func(&mut h.store, "proc_exit").unwrap();
-        let error = functions
+        let proc_exit = h.instance.get_func(&mut h.store, "proc_exit").unwrap();
+        let error = proc_exit
             .call_async(&mut h.store, &[Val::I32(code as u32 as i32)], &mut [])
             .await
             .unwrap_err();
@@ -101,7 +101,7 @@ async fn proc_exit_stops_the_guest_and_random_get_fills_its_buffer() {
 #[tokio::test]
 async fn unsupported_calls_return_an_errno() {
     let mut h = Harness::new(b"").await;
-    let pipe = |name: &str| match name {
+    let errno_for_pipe = |name: &str| match name {
         "fd_advise" | "fd_allocate" | "fd_pread" | "fd_pwrite" => Errno::SPIPE,
         "fd_datasync" | "fd_sync" | "fd_filestat_set_size" => Errno::INVAL,
         "fd_fdstat_set_rights" | "fd_filestat_set_times" => Errno::NOTCAPABLE,
@@ -116,8 +116,8 @@ async fn unsupported_calls_return_an_errno() {
         let fd_index = if f.name == "path_symlink" { 2 } else { 0 };
         let mut args = vec![0; f.params.len()];
         for (fd, errno) in [
-            (0, pipe(f.name)),
-            (1, pipe(f.name)),
+            (0, errno_for_pipe(f.name)),
+            (1, errno_for_pipe(f.name)),
             (3, Errno::BADF),
             (u64::MAX, Errno::BADF),
         ] {
