@@ -367,8 +367,8 @@ impl Inner {
                 read_local(&local, || running.lease(), deadline, read).await
             }
             RequestKind::Settled => {
-                let none = self.data.known_register(group, RECORD_KEY).is_none();
-                Response::Settled(none || (local.opened().is_some() && local.holds(from)))
+                let is_unused = self.data.known_register(group, RECORD_KEY).is_none();
+                Response::Settled(is_unused || (local.opened().is_some() && local.holds(from)))
             }
             // This case was handled above.
             RequestKind::ToReplica { .. } => Response::NotLeader(None),
@@ -389,6 +389,11 @@ impl Inner {
         // Live state is disabled until every node supports it, so there is no replica to wait for.
         if !self.all_members_support_live() {
             return true;
+        }
+        // After a quick restart, the leader still lists this node as a holder until its next check.
+        let is_in_use = self.data.known_register(group, RECORD_KEY).is_some();
+        if is_in_use && self.local(group).replica.read().position().is_none() {
+            return false;
         }
         let response = self
             .call_leader(group, RequestKind::Settled, deadline)

@@ -103,7 +103,8 @@ async fn cache_survives_a_rolling_restart() {
         let body = json!({"dmap": "m", "key": format!("k{n}"), "value": {"n": n}});
         cache_call(&tenant, "put", body).await.expect(200);
     }
-    for i in 0..3 {
+    // Two rounds, so that a leader stops right after both of its followers have restarted.
+    for i in (0..3).cycle().take(6) {
         cluster.stop(i).await;
         // Once this node is ready, the next can stop without losing data.
         cluster.start_node(i).await;
