@@ -179,7 +179,11 @@ fn require_same_cluster(reports: &[DirectoryReport]) -> Result<(), RecoveryError
             .map_or_else(String::new, |c| c.to_string())
     };
     let first = reports.first();
-    let other = first.and_then(|first| reports.iter().find(|report| cluster(report) != cluster(first)));
+    let other = first.and_then(|first| {
+        reports
+            .iter()
+            .find(|report| cluster(report) != cluster(first))
+    });
     match first.zip(other) {
         None => Ok(()),
         Some((first, other)) => Err(RecoveryError::DifferentClusters {

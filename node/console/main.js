@@ -70,7 +70,9 @@ async function page(route, view) {
     imported.add(route);
     return module.default(view);
   }
-  const needs = route.needs.map((need) => (need === "operator" ? "the admin token" : `an API key with the scope ${need}`));
+  const needs = route.needs.map((need) =>
+    need === "operator" ? "the admin token" : `an API key with the scope ${need}`,
+  );
   const signIn = h("a.button", { href: link("sign-in") }, "Sign in");
   return [header(route.title), empty("You do not have access", `This page needs ${needs.join(", or ")}.`, signIn)];
 }

@@ -38,7 +38,8 @@ pub fn run(options: Options) -> anyhow::Result<String> {
         return force_new_cluster(dir, &options.others, &options.lost_groups);
     }
     let dirs = std::iter::once(dir).chain(options.others);
-    let reports: Result<Vec<DirectoryReport>, _> = dirs.map(|dir| recovery::inspect(&dir)).collect();
+    let reports: Result<Vec<DirectoryReport>, _> =
+        dirs.map(|dir| recovery::inspect(&dir)).collect();
     Ok(compare(&reports.map_err(without_source)?)?)
 }
 
@@ -53,7 +54,11 @@ fn finish(dir: PathBuf) -> anyhow::Result<String> {
     })
 }
 
-fn force_new_cluster(dir: PathBuf, others: &[PathBuf], lost_groups: &[String]) -> anyhow::Result<String> {
+fn force_new_cluster(
+    dir: PathBuf,
+    others: &[PathBuf],
+    lost_groups: &[String],
+) -> anyhow::Result<String> {
     let lost_groups = lost_groups.iter().map(|name| group(name));
     let lost_groups = lost_groups.collect::<anyhow::Result<Vec<GroupId>>>()?;
     let report = boot::runtime()?.block_on(recovery::force_new_cluster(&dir, others, &lost_groups));

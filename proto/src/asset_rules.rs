@@ -224,7 +224,8 @@ impl RedirectRule {
             let literal_prefix = decoded(target.split([':', '?', '#']).next().unwrap_or_default());
             let literal_prefix = literal_prefix.trim_matches('/');
             let next = files.range(literal_prefix.to_owned()..).next();
-            if !origin.is_empty() || !next.is_some_and(|(path, _)| path.starts_with(literal_prefix)) {
+            if !origin.is_empty() || !next.is_some_and(|(path, _)| path.starts_with(literal_prefix))
+            {
                 return Err(
                     "with status 200 or 404 the target must be a static asset; proxying is not supported",
                 );
@@ -280,7 +281,9 @@ impl Pattern {
                 (segments, Some(around))
             }
         };
-        let mut names = segments.split('/').filter_map(|segment| segment.strip_prefix(':'));
+        let mut names = segments
+            .split('/')
+            .filter_map(|segment| segment.strip_prefix(':'));
         if names.any(|name| name.is_empty() || leading_name(name) != name) {
             return Err("a placeholder must be a whole segment, such as /:name");
         }

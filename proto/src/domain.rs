@@ -53,7 +53,10 @@ impl Domain {
     }
 
     pub fn as_str(&self) -> &str {
-        self.0.as_str().strip_prefix(SETTING_PREFIX).unwrap_or_default()
+        self.0
+            .as_str()
+            .strip_prefix(SETTING_PREFIX)
+            .unwrap_or_default()
     }
 }
 

@@ -125,7 +125,9 @@ impl RequestId {
     /// Derives the id of a request or event that this request causes. `caller` is the function that caused it, if any.
     pub fn cause(&self, caller: Option<&FunctionName>) -> Self {
         match self.trace() {
-            Some(trace) => Self::derived(trace, self.fingerprint(caller)).with_parent(self.parent()),
+            Some(trace) => {
+                Self::derived(trace, self.fingerprint(caller)).with_parent(self.parent())
+            }
             None => Self::random(),
         }
     }
@@ -261,7 +263,10 @@ mod tests {
         assert_eq!(expected, Some(0x448_eb21_1c80_319c));
         let event = RequestId::in_trace(parent.unwrap()).cause(None);
         assert_eq!((event.trace(), event.parent()), (expected, parent));
-        assert_eq!(traceparent(&format!("cc-{trace}-{span}-01-later")), expected);
+        assert_eq!(
+            traceparent(&format!("cc-{trace}-{span}-01-later")),
+            expected
+        );
         assert_eq!(trace_named(trace), expected);
         for bad in [
             String::new(),

@@ -137,7 +137,8 @@ impl KeyLimits {
 
     /// Whether the key has expired, by this machine's clock.
     pub fn have_expired(self) -> bool {
-        self.expires_at().is_some_and(|expiry| expiry <= Timestamp::now())
+        self.expires_at()
+            .is_some_and(|expiry| expiry <= Timestamp::now())
     }
 }
 

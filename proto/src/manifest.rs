@@ -106,7 +106,8 @@ impl Manifest {
     pub fn metadata(&self) -> DeployMetadata {
         let sources = |wants_topics: bool| {
             let all = self.triggers.as_ref()?.iter();
-            let of_kind = all.filter(|source| matches!(source, TriggerSource::Topic(_)) == wants_topics);
+            let of_kind =
+                all.filter(|source| matches!(source, TriggerSource::Topic(_)) == wants_topics);
             Some(of_kind.map(|source| source.as_str().to_owned()).collect())
         };
         let spec = &self.spec;
@@ -242,7 +243,11 @@ fn with_overrides(base: &Mapping, settings: &Mapping) -> Mapping {
     for (key, value) in settings {
         match (merged.get_mut(key), value) {
             (Some(Yaml::Mapping(existing)), Yaml::Mapping(overrides)) => {
-                existing.extend(overrides.iter().map(|(key, value)| (key.clone(), value.clone())));
+                existing.extend(
+                    overrides
+                        .iter()
+                        .map(|(key, value)| (key.clone(), value.clone())),
+                );
             }
             _ => {
                 merged.insert(key.clone(), value.clone());

@@ -134,7 +134,8 @@ fn check_namespace(text: &str) -> Result<(), String> {
     let bytes = text.as_bytes();
     let is_alphanumeric = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     let has_valid_bytes = bytes.iter().all(|b| is_alphanumeric(b) || *b == b'-');
-    let has_valid_ends = bytes.first().is_some_and(is_alphanumeric) && bytes.last().is_some_and(is_alphanumeric);
+    let has_valid_ends =
+        bytes.first().is_some_and(is_alphanumeric) && bytes.last().is_some_and(is_alphanumeric);
     if (2..=40).contains(&bytes.len()) && has_valid_bytes && has_valid_ends {
         return Ok(());
     }
@@ -181,7 +182,8 @@ fn check_secret(text: &str) -> Result<(), String> {
     let has_valid_start = chars
         .next()
         .is_some_and(|c| c.is_ascii_alphabetic() || c == '_');
-    if !has_valid_start || !chars.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-')) {
+    if !has_valid_start || !chars.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'))
+    {
         return Err("it must start with a letter or underscore and contain only letters, digits, '_', '.' or '-'".into());
     }
     Ok(())

@@ -147,7 +147,8 @@ fn parts(text: &str) -> Result<Vec<Part>, String> {
 }
 
 fn set(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Part, String> {
-    let unclosed_error = || "a '[' in a topic starts a character class, which must end with ']'".to_owned();
+    let unclosed_error =
+        || "a '[' in a topic starts a character class, which must end with ']'".to_owned();
     let negated = rest.next_if_eq(&'!').is_some();
     let mut ranges = Vec::new();
     loop {
@@ -216,7 +217,10 @@ mod tests {
             ("*a*b", "xaab", "xba"),
         ] {
             assert!(matches(pattern, matching), "{pattern} {matching}");
-            assert!(other.is_empty() || !matches(pattern, other), "{pattern} {other}");
+            assert!(
+                other.is_empty() || !matches(pattern, other),
+                "{pattern} {other}"
+            );
         }
         for wrong in ["", "[", "a[bc", "[]", "[!]", "[z-a]", &"*".repeat(257)] {
             assert!(TopicPattern::parse(wrong).is_err(), "{wrong}");

@@ -43,7 +43,8 @@ impl TriggerSource {
         };
         let fields: Vec<&str> = cron.split_whitespace().rev().collect();
         let restricts = |field: Option<&&str>| field.is_some_and(|f| !f.starts_with(['*', '?']));
-        let restricts_both_days = fields.len() >= 5 && restricts(fields.first()) && restricts(fields.get(2));
+        let restricts_both_days =
+            fields.len() >= 5 && restricts(fields.first()) && restricts(fields.get(2));
         restricts_both_days.then_some(
             "the schedule runs only on days that match both the day of the month and the day of the week; \
              in crontab one of them is enough. To get that behaviour, add two triggers",

@@ -59,7 +59,9 @@ pub fn read_mapping(text: &str) -> Result<Mapping, String> {
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
     };
     let kinds: Value = from_str_with_options(text, options).map_err(|e| user_message(&e))?;
-    let parsed = with_deserializer_from_str(text, |deserializer| AsWritten(&kinds).deserialize(deserializer));
+    let parsed = with_deserializer_from_str(text, |deserializer| {
+        AsWritten(&kinds).deserialize(deserializer)
+    });
     match parsed.map_err(|e| user_message(&e))? {
         Yaml::Nothing => Ok(Mapping::new()),
         Yaml::Mapping(mapping) => Ok(mapping),

@@ -233,6 +233,9 @@ impl Tab {
             .await;
         let files = json!({"objectId": element["result"]["objectId"], "files": [file]});
         let result = self.command("DOM.setFileInputFiles", files).await;
-        assert!(!result.is_null(), "{selector} is not a file input: {element}");
+        assert!(
+            !result.is_null(),
+            "{selector} is not a file input: {element}"
+        );
     }
 }

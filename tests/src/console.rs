@@ -63,7 +63,8 @@ impl Console {
 
     /// Waits until the page and all its parts have loaded.
     pub async fn settled(&mut self) {
-        let is_loaded = "!!document.querySelector('h1') && !document.querySelector('[aria-busy=true]')";
+        let is_loaded =
+            "!!document.querySelector('h1') && !document.querySelector('[aria-busy=true]')";
         self.until(is_loaded, json!(true)).await;
     }
 
@@ -193,8 +194,9 @@ impl Console {
             problems.push("the page is wider than the window".into());
         }
         let errors = self.take_errors().into_iter();
-        problems
-            .extend(errors.filter(|error| !self.allowed_errors.iter().any(|text| error.contains(text))));
+        problems.extend(
+            errors.filter(|error| !self.allowed_errors.iter().any(|text| error.contains(text))),
+        );
         problems
     }
 

@@ -35,7 +35,9 @@ impl Socket {
         protocols: Option<&str>,
     ) -> Result<(Self, Option<String>), u16> {
         let address = url.strip_prefix("http://").expect("a plain URL");
-        let stream = TcpStream::connect(address).await.expect("the gateway listens");
+        let stream = TcpStream::connect(address)
+            .await
+            .expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
         let request = format!("ws://{address}{path}").into_client_request();
         let mut request = request.expect("an address");

@@ -39,7 +39,9 @@ impl Subscriber {
     /// Opens a socket with any query. Returns the HTTP status if the handshake is rejected.
     pub async fn try_open(url: &str, query: &str) -> Result<Self, u16> {
         let address = url.strip_prefix("http://").expect("a plain URL");
-        let stream = TcpStream::connect(address).await.expect("the gateway listens");
+        let stream = TcpStream::connect(address)
+            .await
+            .expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
         let handshake = client_async(format!("ws://{address}/v1/pubsub/ws?{query}"), stream);
         match timeout(PATIENCE, handshake)

@@ -33,7 +33,12 @@ impl Admin {
             }
         }
         let domains = self.meta.domains();
-        if domains.iter().filter(|(_, owner)| owner == namespace).count() >= DOMAINS_PER_NAMESPACE {
+        if domains
+            .iter()
+            .filter(|(_, owner)| owner == namespace)
+            .count()
+            >= DOMAINS_PER_NAMESPACE
+        {
             let rejection = MetaRejection::LimitReached {
                 what: "domains of a namespace".into(),
                 limit: DOMAINS_PER_NAMESPACE as u64,

@@ -26,7 +26,8 @@ impl Admin {
         let mut limits = Vec::new();
         for limit in Limit::ALL {
             let mut quota = effective.quota(limit);
-            let mut source = effective[limit].map(|_| overrides[limit].map_or("default", |_| "override"));
+            let mut source =
+                effective[limit].map(|_| overrides[limit].map_or("default", |_| "override"));
             let mut used = uses
                 .iter()
                 .find(|usage| usage.limit == limit)

@@ -49,7 +49,8 @@ impl Admin {
         let Some(current) = self.meta.platform_keys() else {
             return Err(errors::unexpected("the cluster has no keys"));
         };
-        let cluster_keys = PlatformKeys::unwrap(masters, &current).map_err(|e| secrets::api_error(&e))?;
+        let cluster_keys =
+            PlatformKeys::unwrap(masters, &current).map_err(|e| secrets::api_error(&e))?;
         if cluster_keys.pepper() == keys.pepper() {
             return Ok(true);
         }

@@ -58,12 +58,20 @@ impl Admin {
     }
 }
 
-fn compare(past_tables: &[Table], current_tables: &[Table], requested: &[String]) -> DatabaseRestorePreview {
+fn compare(
+    past_tables: &[Table],
+    current_tables: &[Table],
+    requested: &[String],
+) -> DatabaseRestorePreview {
     let names = |tables: &[Table]| tables.iter().map(|table| table.name.clone()).collect();
-    let (past, current): (BTreeSet<String>, BTreeSet<String>) = (names(past_tables), names(current_tables));
+    let (past, current): (BTreeSet<String>, BTreeSet<String>) =
+        (names(past_tables), names(current_tables));
     let restored: BTreeSet<String> = match requested {
         [] => &past | &current,
-        _ => requested.iter().map(|name| name.to_ascii_lowercase()).collect(),
+        _ => requested
+            .iter()
+            .map(|name| name.to_ascii_lowercase())
+            .collect(),
     };
     let mut affected = restored.clone();
     while let Some(child) = past_tables.iter().find(|table| {

@@ -151,7 +151,9 @@ impl IssuerKeys {
         let address = format!("{issuer}/.well-known/openid-configuration");
         let document = self.get(namespace, &address).await?;
         match (document["issuer"].as_str(), document["jwks_uri"].as_str()) {
-            (Some(claimed_issuer), Some(keys)) if claimed_issuer.trim_end_matches('/') == issuer => {
+            (Some(claimed_issuer), Some(keys))
+                if claimed_issuer.trim_end_matches('/') == issuer =>
+            {
                 Ok(keys.to_owned())
             }
             _ => Err(format!("{address} names another issuer, or no jwks_uri")),
@@ -163,7 +165,8 @@ impl IssuerKeys {
             url: address.to_owned(),
             ..Request::default()
         };
-        let request_with_timeout = tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request));
+        let request_with_timeout =
+            tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request));
         let response = request_with_timeout
             .await
             .map_err(|_| format!("{address} did not respond in time"))?;

@@ -194,7 +194,11 @@ impl Holder {
     }
 
     fn fits(&self, used: usize, holder_bytes: usize, extra_bytes: usize, demand: Demand) -> bool {
-        let Some(free) = self.shared.total.checked_sub(used.saturating_add(extra_bytes)) else {
+        let Some(free) = self
+            .shared
+            .total
+            .checked_sub(used.saturating_add(extra_bytes))
+        else {
             return false;
         };
         let limit = match demand {
@@ -212,7 +216,10 @@ impl Holder {
         let holder_bytes = self.used.load(Ordering::Relaxed);
         let shared = &*self.shared;
         let try_take = || {
-            let add = |used| self.fits(used, holder_bytes, extra_bytes, demand).then(|| used + extra_bytes);
+            let add = |used| {
+                self.fits(used, holder_bytes, extra_bytes, demand)
+                    .then(|| used + extra_bytes)
+            };
             let used = &shared.used;
             used.fetch_update(Ordering::SeqCst, Ordering::Relaxed, add)
                 .is_ok()
@@ -404,7 +411,10 @@ mod tests {
         assert_eq!(held.len(), 6, "three quarters");
         let second_held: Vec<_> = std::iter::from_fn(|| second.reserve(10)).collect();
         assert_eq!(second_held.len(), 15, "three quarters of the rest");
-        assert!(third.reserve(30).is_some(), "a third holder still gets memory");
+        assert!(
+            third.reserve(30).is_some(),
+            "a third holder still gets memory"
+        );
         drop((held, second_held));
         assert_eq!(used(&budget), 0);
         // An oversized request is capped.
@@ -433,9 +443,15 @@ mod tests {
         let first = (greedy.reserve(500).unwrap(), greedy.reserve(100).unwrap());
         let mut large_waiter = Box::pin(greedy.wait_for(500));
         let mut small_waiter = Box::pin(greedy.wait_for(10));
-        assert!(futures::poll!(&mut large_waiter).is_pending() && futures::poll!(&mut small_waiter).is_pending());
+        assert!(
+            futures::poll!(&mut large_waiter).is_pending()
+                && futures::poll!(&mut small_waiter).is_pending()
+        );
         assert!(greedy.is_blocked_by_own_usage(500) && !modest.is_blocked_by_own_usage(500));
-        assert!(modest.reserve(100).is_some(), "another holder is not blocked");
+        assert!(
+            modest.reserve(100).is_some(),
+            "another holder is not blocked"
+        );
         drop(first);
         let second = large_waiter.await;
         assert!(futures::poll!(&mut small_waiter).is_ready());

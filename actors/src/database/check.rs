@@ -117,7 +117,8 @@ pub(super) fn steps(ops: &[SqlOp]) -> u64 {
     let mut non_pragmas = ops
         .iter()
         .filter(|op| !first_word(&op.sql).eq_ignore_ascii_case("pragma"));
-    let only_builds_index = non_pragmas.next().is_some_and(|op| builds_index(&op.sql)) && non_pragmas.next().is_none();
+    let only_builds_index =
+        non_pragmas.next().is_some_and(|op| builds_index(&op.sql)) && non_pragmas.next().is_none();
     match only_builds_index {
         true => SQL_INDEX_STEPS_MAX,
         false => SQL_STEPS_MAX,

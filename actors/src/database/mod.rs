@@ -289,10 +289,18 @@ impl Sql {
         self.copy(caller, true).await
     }
 
-    async fn copy(&self, caller: SqlCaller<'_>, with_platform_tables: bool) -> Result<Export, SqlError> {
+    async fn copy(
+        &self,
+        caller: SqlCaller<'_>,
+        with_platform_tables: bool,
+    ) -> Result<Export, SqlError> {
         let deadline = Instant::now() + EXPORT_TIMEOUT;
         let database = self.database(caller.namespace, deadline).await?;
-        let export = self.0.databases.export(&database, with_platform_tables, deadline).await;
+        let export = self
+            .0
+            .databases
+            .export(&database, with_platform_tables, deadline)
+            .await;
         tracing::debug!(
             request_id = %caller.request_id, namespace = %caller.namespace, ok = export.is_ok(),
             "an SQL export"

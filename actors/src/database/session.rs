@@ -39,7 +39,10 @@ struct Call {
 impl Call {
     fn new(caller: SqlCaller<'_>) -> Self {
         Self {
-            values: caller.session.map(|session| *session.0.lock()).unwrap_or_default(),
+            values: caller
+                .session
+                .map(|session| *session.0.lock())
+                .unwrap_or_default(),
             has_inserted: false,
             has_changed: false,
         }

@@ -30,7 +30,11 @@ enum Access {
 impl Access {
     fn from_query(query: &SqlQuery) -> Self {
         let word = first_word(&query.sql);
-        let is_one_of = |words: &[&str]| words.iter().any(|keyword| keyword.eq_ignore_ascii_case(word));
+        let is_one_of = |words: &[&str]| {
+            words
+                .iter()
+                .any(|keyword| keyword.eq_ignore_ascii_case(word))
+        };
         if is_one_of(&["select", "values", "explain"]) {
             Self::Read
         } else if is_one_of(&["with", "pragma"]) {
@@ -96,7 +100,10 @@ impl Sql {
 }
 
 fn needs_write(response: &QueryResponse) -> bool {
-    let mut errors = response.results.iter().filter_map(|result| result.as_ref().err());
+    let mut errors = response
+        .results
+        .iter()
+        .filter_map(|result| result.as_ref().err());
     errors.any(|error| error.hint == Some(SqlHint::Execute))
 }
 

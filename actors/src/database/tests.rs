@@ -38,7 +38,9 @@ impl Databases for Fake {
     fn confirm(&self, _: Instant) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
             self.requests.lock().confirmations += 1;
-            self.has_leader.then_some(()).ok_or_else(|| "no leader".into())
+            self.has_leader
+                .then_some(())
+                .ok_or_else(|| "no leader".into())
         })
     }
 
@@ -47,7 +49,10 @@ impl Databases for Fake {
         transaction: SqlTransaction,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Written, DataError>> {
-        self.requests.lock().transactions.push((transaction, deadline));
+        self.requests
+            .lock()
+            .transactions
+            .push((transaction, deadline));
         Box::pin(async {
             match self.responds {
                 true => Ok(Written {

@@ -46,7 +46,11 @@ struct Job {
 pub(super) async fn run(deployer: Weak<Deployer>) {
     let Some((mut changes, is_single_node, warm)) = deployer.upgrade().map(|deployer| {
         let is_single_node = deployer.cluster.mesh().is_none();
-        (deployer.meta.changes(), is_single_node, deployer.warm.clone())
+        (
+            deployer.meta.changes(),
+            is_single_node,
+            deployer.warm.clone(),
+        )
     }) else {
         return;
     };
@@ -63,10 +67,14 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
                 return;
             };
             let scan_started_at = Instant::now();
-            plan.set_jobs(needed_modules(&deployer.meta, is_single_node), scan_started_at);
+            plan.set_jobs(
+                needed_modules(&deployer.meta, is_single_node),
+                scan_started_at,
+            );
             drop(deployer);
             should_scan = false;
-            tokio::time::sleep(CHANGES_DELAY.max(scan_started_at.elapsed() * SCAN_PAUSE_FACTOR)).await;
+            tokio::time::sleep(CHANGES_DELAY.max(scan_started_at.elapsed() * SCAN_PAUSE_FACTOR))
+                .await;
         }
         while running.len() < CONCURRENCY
             && let Some(job) = plan.next(Instant::now())
@@ -167,7 +175,9 @@ fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     } else {
         meta.referenced_blobs()
     };
-    let store_only = store_only.into_iter().filter(|cid| !warm_cids.contains(cid));
+    let store_only = store_only
+        .into_iter()
+        .filter(|cid| !warm_cids.contains(cid));
     let store_only = store_only.map(|cid| Job {
         cid,
         warm: Vec::new(),
@@ -349,7 +359,10 @@ mod tests {
             cid: versions[functions[0]].wasm_cid,
             warm: functions.iter().map(|at| versions[*at].clone()).collect(),
         };
-        assert_eq!(modules_to_warm(versions.clone(), 9), [job(&[2, 3]), job(&[1])]);
+        assert_eq!(
+            modules_to_warm(versions.clone(), 9),
+            [job(&[2, 3]), job(&[1])]
+        );
         assert_eq!(modules_to_warm(versions.clone(), 1), [job(&[2, 3])]);
     }
 

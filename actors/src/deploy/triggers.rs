@@ -36,7 +36,8 @@ impl Deployer {
             None => sources.extend(existing_of_kind(false)),
         }
         // Existing triggers are not validated again, because the rules may have become stricter.
-        let is_new = |source: &&TriggerSource| !existing.iter().any(|t| t.record.source == **source);
+        let is_new =
+            |source: &&TriggerSource| !existing.iter().any(|t| t.record.source == **source);
         sources.iter().filter(is_new).try_for_each(check_trigger)?;
         Ok(Some(sources.into_iter().map(new_trigger).collect()))
     }
@@ -149,7 +150,11 @@ mod tests {
             ..Origin::default()
         };
         let existing = vec![topic("new"), topic("both"), topic("by-hand")];
-        let changes = trigger_changes(existing, &origin_with(&["new", "both"]), &origin_with(&["old", "both"]));
+        let changes = trigger_changes(
+            existing,
+            &origin_with(&["new", "both"]),
+            &origin_with(&["old", "both"]),
+        );
         let expected = TriggerChanges {
             restored: vec![topic("old")],
             removed: vec![topic("new")],

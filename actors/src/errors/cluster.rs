@@ -111,12 +111,7 @@ mod tests {
         assert_eq!(status(data(DataError::Unavailable(group))), 503);
         let unknown = data(DataError::Unknown(group));
         assert!(unknown.message.contains("not known") && unknown.retryable);
-        let limit = |cause| {
-            status(data(DataError::Limit {
-                cause,
-                limit: 1,
-            }))
-        };
+        let limit = |cause| status(data(DataError::Limit { cause, limit: 1 }));
         assert_eq!(
             (limit(LimitCause::ValueSize), limit(LimitCause::KeySize)),
             (413, 400)

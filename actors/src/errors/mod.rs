@@ -187,7 +187,10 @@ mod tests {
             timeout.message,
             "execution error for function 'hello' (request r-1): function execution timeout (limit 2 s)"
         );
-        assert_eq!((timeout.code, timeout.code.status()), (ErrorCode::Timeout, 504));
+        assert_eq!(
+            (timeout.code, timeout.code.status()),
+            (ErrorCode::Timeout, 504)
+        );
         let memory = mapped(GuestError::Memory {
             limit_mb: 64,
             detail: String::new(),

@@ -232,7 +232,10 @@ impl Topics {
         let mut functions: Vec<Receiver> = Vec::new();
         for trigger in self.meta.triggers_on(namespace, topic) {
             let function = &trigger.record.function;
-            if functions.iter().any(|receiver| receiver.function == *function) {
+            if functions
+                .iter()
+                .any(|receiver| receiver.function == *function)
+            {
                 continue;
             }
             let is_paused = self.queue.is_paused(namespace, function);

@@ -203,7 +203,10 @@ fn keep(
             "the body would have {total_bytes} bytes, the limit is {OUTPUT_MAX_BYTES}"
         ));
     }
-    guest.account.keep(total_bytes).map_err(|stop| stop.to_string())?;
+    guest
+        .account
+        .keep(total_bytes)
+        .map_err(|stop| stop.to_string())?;
     let data = memory.get(data).map_err(|_| NOT_IN_MEMORY)?;
     response.body.extend_from_slice(data);
     Ok(())

@@ -66,7 +66,8 @@ impl NamespaceFlag {
             namespace: entry.name.clone(),
             created_at: entry.created_at,
         });
-        let is_in_groups = |id: &DatabaseId| meta.group_of(id).is_some_and(|it| groups.contains(&it));
+        let is_in_groups =
+            |id: &DatabaseId| meta.group_of(id).is_some_and(|it| groups.contains(&it));
         databases.filter(is_in_groups).collect()
     }
 }

@@ -180,7 +180,8 @@ impl Egress {
         resolved: Vec<IpAddr>,
     ) -> Result<Vec<IpAddr>, BlockedAddress> {
         let normalized = normalize_name(name);
-        let matches_name = |rule: &AllowRule| matches!(rule, AllowRule::Host(host) if *host == normalized);
+        let matches_name =
+            |rule: &AllowRule| matches!(rule, AllowRule::Host(host) if *host == normalized);
         if self.allowlist.iter().any(matches_name) {
             return Ok(resolved);
         }
@@ -370,7 +371,11 @@ mod tests {
             } else {
                 &[resolved][..]
             };
-            assert_eq!(check_host(&egress, host, resolved).is_ok(), is_allowed, "{host}");
+            assert_eq!(
+                check_host(&egress, host, resolved).is_ok(),
+                is_allowed,
+                "{host}"
+            );
         }
         let development = Egress::new(AllowRule::loopback().into());
         for host in ["localhost", "127.0.0.1", "[::1]", "app.localhost"] {

@@ -204,7 +204,11 @@ fn response_json(response: &Response) -> Vec<u8> {
 fn canonical(name: &str) -> String {
     let mut starts_word = true;
     let letter = |c: char| {
-        let letter = if starts_word { c.to_ascii_uppercase() } else { c };
+        let letter = if starts_word {
+            c.to_ascii_uppercase()
+        } else {
+            c
+        };
         starts_word = c == '-';
         letter
     };

@@ -126,7 +126,9 @@ impl Pending {
             .begin(&self.namespace, self.request, mode, deadline)
             .await;
         running.record(&open_response);
-        let status = open_response.as_ref().map(|open_response| open_response.response.status().as_u16());
+        let status = open_response
+            .as_ref()
+            .map(|open_response| open_response.response.status().as_u16());
         self.span
             .end_fetch(status.map_err(|failure| failure.problem.error_type()));
         Ok((open_response?, running))
@@ -167,7 +169,8 @@ async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Res
     }
     loop {
         let chunk = open_response.response.chunk().await;
-        let chunk = chunk.map_err(|error| Failure::from_reqwest(status, &open_response.host, &error));
+        let chunk =
+            chunk.map_err(|error| Failure::from_reqwest(status, &open_response.host, &error));
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}

@@ -141,6 +141,8 @@ impl Eraser {
     ) -> Result<T, String> {
         let cluster = self.admin.cluster.clone();
         let result = spawn_blocking(move || work(&cluster)).await;
-        result.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
+        result
+            .map_err(|e| e.to_string())?
+            .map_err(|e| e.to_string())
     }
 }

@@ -166,7 +166,12 @@ impl Push {
     async fn forget(&self, caller: SqlCaller<'_>, devices: impl Iterator<Item = Device>) {
         let ops: Vec<_> = devices
             .filter(|device| !device.id.is_empty())
-            .map(|device| platform_op(DELETE_UNREGISTERED, vec![text(&device.id), text(&device.token)]))
+            .map(|device| {
+                platform_op(
+                    DELETE_UNREGISTERED,
+                    vec![text(&device.id), text(&device.token)],
+                )
+            })
             .collect();
         if ops.is_empty() {
             return;
@@ -195,7 +200,8 @@ impl Push {
             && !url.is_empty()
         {
             let checked = self.outbound.check_base(url);
-            let rejected = |reason| ApiError::validation(format!("ntfy_base_url rejected: {reason}"));
+            let rejected =
+                |reason| ApiError::validation(format!("ntfy_base_url rejected: {reason}"));
             checked.map_err(rejected)?;
         }
         // Catch up first, so that stale settings do not overwrite a change made through another node.

@@ -63,7 +63,10 @@ impl Sender {
         let deliveries = devices
             .into_iter()
             .map(|device| self.deliver(namespace, services, device, notification));
-        stream::iter(deliveries).buffered(CONCURRENCY).collect().await
+        stream::iter(deliveries)
+            .buffered(CONCURRENCY)
+            .collect()
+            .await
     }
 
     async fn deliver(

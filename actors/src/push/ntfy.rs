@@ -65,7 +65,9 @@ pub(super) fn request(
 
 pub(super) fn parse_response(response: &Response) -> Attempt {
     let content_type = response.headers.get(CONTENT_TYPE);
-    if content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html")) && response.status < 300 {
+    if content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html"))
+        && response.status < 300
+    {
         // This happens when `http:` is redirected to `https:`, because the redirect turns the POST into a GET.
         return Attempt::Rejected(DeliveryError {
             status: response.status,

@@ -225,7 +225,9 @@ async fn with_memory(
         match in_child(command, &[functions, wasm], COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
             // Tried again with more memory, unless this was the most that the node has.
-            Err(ModuleError::NoMemory) if wanted_bytes < MEMORY_LIMIT && reserved.bytes() >= wanted_bytes => {
+            Err(ModuleError::NoMemory)
+                if wanted_bytes < MEMORY_LIMIT && reserved.bytes() >= wanted_bytes =>
+            {
                 wanted_bytes = MEMORY_LIMIT;
             }
             Err(ModuleError::NoMemory) => return Err(too_costly(reserved.bytes())),
@@ -244,7 +246,10 @@ async fn in_child(
         .env_clear()
         // Disable eager commit: mimalloc would map 1 GiB up front, which counts against the memory limit.
         .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
-        .env(THREADS_VARIABLE, CpuShares::for_this_machine().threads.to_string())
+        .env(
+            THREADS_VARIABLE,
+            CpuShares::for_this_machine().threads.to_string(),
+        )
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -87,8 +87,11 @@ impl Log {
     /// The last panic message, from its first line, since a long stack trace may follow. That line's level is raised to
     /// error, because a reactor's stdout is logged at the info level.
     pub(crate) fn panic_message(&mut self) -> Option<String> {
-        let is_fatal =
-            |line: &LogLine| FATAL_PREFIXES.iter().any(|prefix| line.message.starts_with(prefix));
+        let is_fatal = |line: &LogLine| {
+            FATAL_PREFIXES
+                .iter()
+                .any(|prefix| line.message.starts_with(prefix))
+        };
         let first = self.lines.iter().rposition(is_fatal)?;
         self.lines[first].level = LogLevel::Error;
         let mut text = String::new();

@@ -170,7 +170,9 @@ async fn initialize(
 ) -> Result<(), Failure> {
     let call_deadline = store.data().deadline;
     let init_deadline = Deadline {
-        at: call_deadline.at.min(store.data().started + INITIALIZE_TIMEOUT),
+        at: call_deadline
+            .at
+            .min(store.data().started + INITIALIZE_TIMEOUT),
         after: call_deadline.after.min(INITIALIZE_TIMEOUT),
     };
     store.data_mut().in_call = false;

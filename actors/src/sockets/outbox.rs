@@ -103,7 +103,10 @@ mod tests {
         drop(first);
         blocked_send.await;
         outbox.close(1000, "done");
-        assert!(matches!(receiver.recv().await, Some(Outgoing::Frame { .. })));
+        assert!(matches!(
+            receiver.recv().await,
+            Some(Outgoing::Frame { .. })
+        ));
         assert!(matches!(
             receiver.recv().await,
             Some(Outgoing::Frame { frame, binary: true }) if frame == "more"

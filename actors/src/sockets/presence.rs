@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    Client, ClientConnection, Clients, Inner, LIVE_STATE_TIMEOUT, RENEWAL_INTERVAL, RENEWAL_CONCURRENCY,
+    Client, ClientConnection, Clients, Inner, LIVE_STATE_TIMEOUT, RENEWAL_CONCURRENCY,
+    RENEWAL_INTERVAL,
 };
 use crate::errors;
 
@@ -99,16 +100,18 @@ pub(super) async fn renew(clients: Weak<Inner>) {
         let Some(clients) = clients.upgrade() else {
             return;
         };
-        let local_clients: Vec<Arc<Client>> = clients.local_clients.lock().values().cloned().collect();
-        let renewals = stream::iter(local_clients).for_each_concurrent(RENEWAL_CONCURRENCY, async |client| {
-            // Locked, so that a client that has just left is not announced again.
-            let owned = client.owned.lock().await;
-            if let Some(change) = owned.presence.clone() {
-                let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
-                // An error is ignored, since the next renewal follows soon.
-                let _ = clients.cluster.live().change(change, deadline).await;
-            }
-        });
+        let local_clients: Vec<Arc<Client>> =
+            clients.local_clients.lock().values().cloned().collect();
+        let renewals =
+            stream::iter(local_clients).for_each_concurrent(RENEWAL_CONCURRENCY, async |client| {
+                // Locked, so that a client that has just left is not announced again.
+                let owned = client.owned.lock().await;
+                if let Some(change) = owned.presence.clone() {
+                    let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
+                    // An error is ignored, since the next renewal follows soon.
+                    let _ = clients.cluster.live().change(change, deadline).await;
+                }
+            });
         renewals.await;
     }
 }

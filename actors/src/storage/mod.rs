@@ -358,8 +358,14 @@ impl Inner {
         id: FileId,
     ) -> Result<Vec<NodeId>, StorageError> {
         let (this_node, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
-        let copy =
-            async |node| node == this_node || self.files.copy_to(node, database, id, this_node).await.is_ok();
+        let copy = async |node| {
+            node == this_node
+                || self
+                    .files
+                    .copy_to(node, database, id, this_node)
+                    .await
+                    .is_ok()
+        };
         let members = self.reachable();
         let is_draining = |node| members.get(&node) != Some(&NodeState::Active);
         let healthy = members
@@ -383,7 +389,8 @@ impl Inner {
                 return Ok(holders);
             }
             candidates.retain(|node| !tried.contains(node));
-            let next = placement::by_preference(id, candidates, &holders, &locations, is_draining).next();
+            let next =
+                placement::by_preference(id, candidates, &holders, &locations, is_draining).next();
             let next = next.ok_or(StorageError::NoCopy)?;
             tried.push(next);
             holders.extend(copy(next).await.then_some(next));

@@ -18,7 +18,9 @@ pub(super) fn by_preference<'a>(
     is_avoided: impl Fn(NodeId) -> bool + 'a,
 ) -> impl Iterator<Item = NodeId> + 'a {
     let name = id.to_string();
-    let remaining = candidates.into_iter().filter(|node| !current_holders.contains(node));
+    let remaining = candidates
+        .into_iter()
+        .filter(|node| !current_holders.contains(node));
     let mut remaining = Vec::from_iter(remaining);
     remaining.sort_by_cached_key(|node| xxh3_64(format!("{name}{node}").as_bytes()));
     let mut chosen = current_holders.to_vec();

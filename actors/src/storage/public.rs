@@ -74,7 +74,9 @@ impl Storage {
         let encoded_type = content_type.replace('+', "%2B");
         let expiry_param = until.map_or(String::new(), |until| format!("&until={until}"));
         Ok(FileUrl {
-            path: format!("/v1/files/{namespace}/{cid}?type={encoded_type}{expiry_param}&signature={signature}"),
+            path: format!(
+                "/v1/files/{namespace}/{cid}?type={encoded_type}{expiry_param}&signature={signature}"
+            ),
             content_type,
             expires_at: until.map(|until| Timestamp(until * 1_000_000)),
         })

@@ -82,7 +82,11 @@ impl Inner {
                 .await
                 .then_some(())?;
         }
-        let args = [row.cid.clone(), row.holders.clone(), format_holders(targets)];
+        let args = [
+            row.cid.clone(),
+            row.holders.clone(),
+            format_holders(targets),
+        ];
         Some(platform_op(MOVE, args.map(SqlValue::Text).to_vec()))
     }
 }

@@ -151,7 +151,8 @@ impl Inner {
     /// Continues the unfinished rebalancing passes for a limited time, because repairs are more urgent.
     async fn continue_passes(&self, passes: &mut HashMap<DatabaseId, Pass>) {
         let deadline = Instant::now() + DATABASE_COPY_TIMEOUT;
-        let mut unfinished = Vec::from_iter(passes.iter_mut().filter(|(_, pass)| pass.after.is_some()));
+        let mut unfinished =
+            Vec::from_iter(passes.iter_mut().filter(|(_, pass)| pass.after.is_some()));
         let gauge = &self.metrics.rebalancing;
         gauge.set(i64::try_from(unfinished.len()).unwrap_or(i64::MAX));
         while let Some((database, pass)) = unfinished.pop().filter(|_| Instant::now() < deadline) {
@@ -259,13 +260,20 @@ impl Inner {
             // Copies are recorded soon after they are made, because unrecorded ones are deleted after a while.
             let mut batches = pin!(copies.ready_chunks(COPY_CONCURRENCY));
             while let Some(batch) = batches.next().await {
-                copied += if job.needs_copy { batch.len() as u64 } else { 0 };
+                copied += if job.needs_copy {
+                    batch.len() as u64
+                } else {
+                    0
+                };
                 let moved = batch.into_iter().map(|(id, new_holders)| {
-                    let args = [id.to_string(), holders.to_owned(), format_holders(new_holders)];
+                    let args = [
+                        id.to_string(),
+                        holders.to_owned(),
+                        format_holders(new_holders),
+                    ];
                     platform_op(MOVE, args.map(SqlValue::Text).to_vec())
                 });
-                self.record_holders(job.database, moved.collect())
-                    .await?;
+                self.record_holders(job.database, moved.collect()).await?;
             }
         }
         if job.needs_copy {
@@ -362,7 +370,8 @@ impl Inner {
             let request_id = RequestId::random();
             let caller = SqlCaller::new(&database.namespace, &request_id);
             let this_node = SqlValue::Text(self.cluster.node_id().to_string());
-            let held_files: Result<Vec<Row>, _> = self.rows(caller, HELD_BY_NODE, vec![this_node]).await;
+            let held_files: Result<Vec<Row>, _> =
+                self.rows(caller, HELD_BY_NODE, vec![this_node]).await;
             match held_files.map_err(|error| error.to_string())?.is_empty() {
                 true => {}
                 false => return Err(format!("files of {} are being copied", database.namespace)),

@@ -187,7 +187,13 @@ impl Admission {
 }
 
 /// The message that a proof signs. Every part has a fixed length or a length prefix.
-fn transcript(role: Role, own_id: &PeerId, other: &PeerId, own_nonce: &[u8], other_nonce: &[u8]) -> Vec<u8> {
+fn transcript(
+    role: Role,
+    own_id: &PeerId,
+    other: &PeerId,
+    own_nonce: &[u8],
+    other_nonce: &[u8],
+) -> Vec<u8> {
     let mut out = DOMAIN.to_vec();
     out.push(role.byte());
     for peer in [own_id, other] {

@@ -98,7 +98,12 @@ impl Mesh {
             gossip,
             metrics,
         ));
-        let mut driver = Driver::new(swarm, Arc::clone(&shared), command_receiver, gossip_channels);
+        let mut driver = Driver::new(
+            swarm,
+            Arc::clone(&shared),
+            command_receiver,
+            gossip_channels,
+        );
         driver.listen(&listen).await?;
         tokio::spawn(driver.run());
         tokio::spawn(link_health::monitor(Arc::clone(&shared)));

@@ -158,7 +158,8 @@ fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> 
         let second_hop = links.get(&to)?;
         // Ignore reports from before the direct link failed, because the target itself may have died since.
         let is_current = *sent_at > direct.healthy_at;
-        let is_usable = is_current && first_hop.is_up && second_hop.is_up && second_hop.accepts_relays;
+        let is_usable =
+            is_current && first_hop.is_up && second_hop.is_up && second_hop.accepts_relays;
         let degraded_hops = u8::from(first_hop.is_degraded) + u8::from(second_hop.is_degraded);
         // Break ties by XOR of the IDs, which spreads node pairs over the relays.
         is_usable.then_some((degraded_hops, relay.0 ^ me.0 ^ to.0, *relay))
@@ -235,7 +236,8 @@ impl LinkHealth {
 
     fn has_lagged_within(&self, time: Duration) -> bool {
         let (last_tick, last_late_tick) = *self.ticks.lock();
-        last_tick.elapsed() >= TICK + LAG_MIN || last_late_tick.is_some_and(|at| at.elapsed() <= time)
+        last_tick.elapsed() >= TICK + LAG_MIN
+            || last_late_tick.is_some_and(|at| at.elapsed() <= time)
     }
 
     /// Counts an outage if a link ended while its probe was overdue. A peer's restart closes the link promptly, and is

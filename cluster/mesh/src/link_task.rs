@@ -170,7 +170,11 @@ fn spawn_client(
     });
     let (reader_link, mesh) = (Arc::clone(link), Arc::clone(shared));
     tasks.spawn(async move {
-        if let Err(error) = reader_link.client(lane).read(reader, || reader_link.record_read()).await {
+        if let Err(error) = reader_link
+            .client(lane)
+            .read(reader, || reader_link.record_read())
+            .await
+        {
             close_on_read_error(&reader_link, lane, &error, &mesh);
         }
     });
@@ -196,16 +200,17 @@ fn spawn_server(
     let (reader_link, mesh) = (Arc::clone(link), Arc::clone(shared));
     tasks.spawn(async move {
         let dispatch = |service, incoming| match service {
-            Service::Hello => {
-                (lane == Lane::Heartbeat).then(|| handle_control_message(&reader_link, &mesh, &incoming))
-            }
+            Service::Hello => (lane == Lane::Heartbeat)
+                .then(|| handle_control_message(&reader_link, &mesh, &incoming)),
             _ if !reader_link.has_peer_hello() => None,
             Service::Links => Some(mesh.health.respond(&incoming.body)),
             Service::Relay => relay::serve(&mesh, lane, incoming),
             _ => mesh.dispatch(service, incoming),
         };
         let on_read = || reader_link.record_read();
-        let read = reader_link.server(lane).read(reader_link.node, reader, dispatch, on_read);
+        let read = reader_link
+            .server(lane)
+            .read(reader_link.node, reader, dispatch, on_read);
         if let Err(error) = read.await {
             close_on_read_error(&reader_link, lane, &error, &mesh);
         }
@@ -273,7 +278,9 @@ fn handle_control_message(
             if has_other_link {
                 link.retire();
             }
-            Ok(Bytes::from(vec![u8::from(has_other_link && link.is_idle())]))
+            Ok(Bytes::from(vec![u8::from(
+                has_other_link && link.is_idle(),
+            )]))
         }
         Ok(ControlMessage::Hello(hello)) => handle_hello(link, shared, hello),
         Err(error) => {

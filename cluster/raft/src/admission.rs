@@ -54,7 +54,9 @@ impl Group {
         };
         match driver.disk_machine.admit(command, self.term()) {
             Admission::Now(permit) => Ok(permit),
-            Admission::Busy(retry_after) => Err(NotAdmitted::Fault(ProposeFault::Busy(retry_after))),
+            Admission::Busy(retry_after) => {
+                Err(NotAdmitted::Fault(ProposeFault::Busy(retry_after)))
+            }
             Admission::Later {
                 permit,
                 retry_after,
@@ -124,7 +126,10 @@ mod tests {
         let (response, write) = oneshot::channel::<u8>();
         let in_flight = InFlight::new(write, permit(&sender));
         drop(sender);
-        assert!(in_flight.response(Duration::ZERO).await.is_none(), "the wait times out");
+        assert!(
+            in_flight.response(Duration::ZERO).await.is_none(),
+            "the wait times out"
+        );
         let is_released = |receiver: &std::sync::mpsc::Receiver<()>| {
             receiver.try_recv() == Err(std::sync::mpsc::TryRecvError::Disconnected)
         };

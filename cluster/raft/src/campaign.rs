@@ -63,7 +63,11 @@ impl Group {
     }
 
     /// Waits until this node is the leader, and has applied its whole log and an entry of its own term.
-    async fn wait_until_ready(&self, last_index: Option<u64>, ready_timeout: Duration) -> Result<(), OpenFault> {
+    async fn wait_until_ready(
+        &self,
+        last_index: Option<u64>,
+        ready_timeout: Duration,
+    ) -> Result<(), OpenFault> {
         let wait = self.inner.raft.wait(Some(ready_timeout));
         let wait_until_ready = wait.metrics(
             |m| {
@@ -91,7 +95,9 @@ impl Group {
                 }
                 Err(fatal) => Err(stopped(self.stopped(&fatal.to_string()).to_string())),
             },
-            Err(openraft::metrics::WaitError::Timeout(..)) => Err(OpenFault::NotReady(ready_timeout)),
+            Err(openraft::metrics::WaitError::Timeout(..)) => {
+                Err(OpenFault::NotReady(ready_timeout))
+            }
             Err(other) => Err(stopped(self.stopped(&other.to_string()).to_string())),
         }
     }

@@ -49,7 +49,11 @@ impl Group {
                 return Some(Duration::ZERO);
             }
             let ack_age = status.last_quorum_acked.as_ref()?.elapsed();
-            return Some(if ack_age < LEASE { Duration::ZERO } else { ack_age });
+            return Some(if ack_age < LEASE {
+                Duration::ZERO
+            } else {
+                ack_age
+            });
         }
         drop(status);
         let at = *self.inner.leader_contact.at.lock();

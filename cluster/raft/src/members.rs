@@ -52,7 +52,8 @@ impl Group {
     pub(super) fn is_alone(&self) -> bool {
         let metrics = self.inner.raft.metrics();
         let status = metrics.borrow_watched();
-        status.membership_config
+        status
+            .membership_config
             .voter_ids()
             .eq([self.inner.shared.node.0])
     }

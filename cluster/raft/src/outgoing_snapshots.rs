@@ -168,7 +168,9 @@ mod tests {
                 index,
             });
             let no_pairs: [(Vec<u8>, Vec<u8>); 0] = [];
-            store.write(at, MembershipRecord::default(), &no_pairs).unwrap()
+            store
+                .write(at, MembershipRecord::default(), &no_pairs)
+                .unwrap()
         };
         let count = || {
             let names = fs::read_dir(dir.path()).unwrap().flatten();
@@ -219,7 +221,9 @@ mod tests {
             leader: 1,
             index: 9,
         });
-        let snapshot = store.write(at, MembershipRecord::default(), &no_pairs).unwrap();
+        let snapshot = store
+            .write(at, MembershipRecord::default(), &no_pairs)
+            .unwrap();
         let outgoing = OutgoingSnapshots::new(dir.path(), GroupId(4));
         let path = || {
             outgoing

@@ -101,7 +101,8 @@ impl Group {
             }
             let attempt = match self.propose_locally(&command, caller_deadline).await {
                 Attempt::NotLeader(Some(leader)) if leader != self.inner.shared.node => {
-                    self.forward_proposal(leader, &command, caller_deadline).await
+                    self.forward_proposal(leader, &command, caller_deadline)
+                        .await
                 }
                 attempt => attempt,
             };
@@ -193,9 +194,15 @@ impl Group {
     }
 
     /// Makes one attempt by forwarding the command to the leader.
-    async fn forward_proposal(&self, leader: NodeId, command: &[u8], caller_deadline: Instant) -> Attempt {
+    async fn forward_proposal(
+        &self,
+        leader: NodeId,
+        command: &[u8],
+        caller_deadline: Instant,
+    ) -> Attempt {
         let message = GroupRequest::Propose(ByteBuf::from(command));
-        let deadline = caller_deadline.min(Instant::now() + timeout_for(caller_deadline, RESPONSE_TIMEOUT));
+        let deadline =
+            caller_deadline.min(Instant::now() + timeout_for(caller_deadline, RESPONSE_TIMEOUT));
         let call = self.call_leader(leader, &message, deadline);
         tokio::pin!(call);
         let response = tokio::select! {
@@ -274,7 +281,11 @@ impl Group {
     }
 
     /// Handles a forwarded proposal. The future must not be cancelled.
-    pub(super) async fn serve_proposal(&self, command: Vec<u8>, caller_deadline: Instant) -> GroupResponse {
+    pub(super) async fn serve_proposal(
+        &self,
+        command: Vec<u8>,
+        caller_deadline: Instant,
+    ) -> GroupResponse {
         if command.len() > ENTRY_MAX_BYTES {
             return GroupResponse::TooLarge(command.len() as u64);
         }

@@ -349,7 +349,10 @@ impl Group {
             let vote = state.vote_ref();
             let is_leader = vote.committed && vote.leader_id.node_id == me.0;
             let members = state.membership_state.effective().membership();
-            if !is_leader || VoteRecord::from(vote) != voter_vote || !form_quorum(members, [me, from]) {
+            if !is_leader
+                || VoteRecord::from(vote) != voter_vote
+                || !form_quorum(members, [me, from])
+            {
                 return None;
             }
             // A new leader's commit index is current only after it has committed an entry of its own term.

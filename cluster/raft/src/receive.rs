@@ -214,7 +214,10 @@ mod tests {
         assert_eq!(incoming.offer(id).unwrap(), 0);
         assert_eq!(incoming.chunk(&chunk(id, &contents, 0, 100)).unwrap(), 100);
         // Out-of-order, duplicate and corrupt chunks do not advance the offset.
-        assert_eq!(incoming.chunk(&chunk(id, &contents, 300, 100)).unwrap(), 100);
+        assert_eq!(
+            incoming.chunk(&chunk(id, &contents, 300, 100)).unwrap(),
+            100
+        );
         assert_eq!(incoming.chunk(&chunk(id, &contents, 0, 100)).unwrap(), 100);
         let mut bad = chunk(id, &contents, 100, 100);
         bad.bytes[5] ^= 1;
@@ -223,7 +226,9 @@ mod tests {
         assert_eq!(incoming.offer(id).unwrap(), 100);
         assert!(matches!(incoming.finish(id), Err(ReceiveError::Unknown)));
         assert_eq!(
-            incoming.chunk(&chunk(id, &contents, 100, contents.len())).unwrap(),
+            incoming
+                .chunk(&chunk(id, &contents, 100, contents.len()))
+                .unwrap(),
             id.length
         );
         let received = incoming.finish(id).unwrap();

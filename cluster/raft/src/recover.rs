@@ -83,7 +83,8 @@ impl Storage {
         });
         let (db, verified_states, recreated_because) = match opened {
             Ok((db, verified_states)) => {
-                let recreated_because = is_state_missing.then(|| "its directory is missing".to_owned());
+                let recreated_because =
+                    is_state_missing.then(|| "its directory is missing".to_owned());
                 (db, verified_states, recreated_because)
             }
             Err(Unusable(why)) => {
@@ -133,7 +134,10 @@ pub(super) fn reject_lost_log(paths: &Paths) -> Result<(), StorageFault> {
         return Ok(());
     }
     let marker = log_marker_path(paths);
-    if marker.try_exists().map_err(|e| StorageFault::io(&marker, e))? {
+    if marker
+        .try_exists()
+        .map_err(|e| StorageFault::io(&marker, e))?
+    {
         return Err(StorageFault::LogMissing {
             path: paths.log.clone(),
             witness: marker,

@@ -113,7 +113,8 @@ impl Group {
             let labels = [id.to_string()];
             shared.metrics.rebuilds.with_label_values(&labels).inc();
         }
-        let start_error = |what: String| OpenFault::Storage(StorageFault::Start { group: id, what });
+        let start_error =
+            |what: String| OpenFault::Storage(StorageFault::Start { group: id, what });
         let pristine = recovered.log.is_pristine();
         if pristine && mode == StartMode::Bootstrap {
             initialize_log(recovered.log.clone(), node)

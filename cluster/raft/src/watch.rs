@@ -41,7 +41,10 @@ impl ObservedState {
             leader: status.current_leader,
             term: status.current_term,
             members: status.membership_config.log_id().map(Position::from),
-            committed_members: status.committed_membership_config.log_id().map(Position::from),
+            committed_members: status
+                .committed_membership_config
+                .log_id()
+                .map(Position::from),
             stopped: status.running_state.is_err(),
         }
     }
@@ -157,7 +160,14 @@ impl Observer {
         let PurgeLimit::Snapshot(Some(purge_limit)) = self.log.purge_limit() else {
             return;
         };
-        if purge_limit.index > self.purged && inner.raft.trigger().purge_log(purge_limit.index).await.is_ok() {
+        if purge_limit.index > self.purged
+            && inner
+                .raft
+                .trigger()
+                .purge_log(purge_limit.index)
+                .await
+                .is_ok()
+        {
             self.purged = purge_limit.index;
         }
     }
@@ -200,7 +210,8 @@ impl Observer {
         {
             tracing::error!(group = self.group, error = %fatal, "the group has stopped; the node must be restarted");
         }
-        if observed.leader.is_some() && previous.is_none_or(|b| b.leader.is_none() || b.term != observed.term)
+        if observed.leader.is_some()
+            && previous.is_none_or(|b| b.leader.is_none() || b.term != observed.term)
         {
             tracing::info!(
                 group = self.group,

@@ -140,7 +140,8 @@ impl Dump {
         conn.busy_timeout(std::time::Duration::from_secs(5))?;
         // The whole dump reads one snapshot.
         conn.execute_batch("BEGIN")?;
-        let check_result = conn.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
+        let check_result =
+            conn.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
         match check_result {
             Ok(check_result) if check_result == "ok" => {}
             Ok(damage) => return Err(DumpError::File(format!("the file is damaged: {damage}"))),

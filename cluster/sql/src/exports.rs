@@ -53,7 +53,8 @@ pub fn make_plain(path: &Path) -> io::Result<u64> {
         write_compact(path, &compact)
     };
     let result = strip().map_err(io::Error::other);
-    result.and_then(|()| std::fs::rename(&compact, path))
+    result
+        .and_then(|()| std::fs::rename(&compact, path))
         .inspect_err(|_| drop(std::fs::remove_file(&compact)))?;
     Ok(std::fs::metadata(path)?.len())
 }

@@ -45,7 +45,9 @@ pub(super) fn begin(steps: u64) {
 
 /// Charges these steps and the recorded work. Returns whether the entry is within its budget.
 pub(super) fn charge(steps: u64) -> bool {
-    let left = STEPS_LEFT.get().checked_sub(steps.saturating_add(take_steps()));
+    let left = STEPS_LEFT
+        .get()
+        .checked_sub(steps.saturating_add(take_steps()));
     STEPS_LEFT.set(left.unwrap_or(0));
     left.is_some()
 }

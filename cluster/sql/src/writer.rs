@@ -152,7 +152,11 @@ impl Writer {
         Ok(())
     }
 
-    fn run(&mut self, mut items: &[Item<'_>], results: &mut Vec<Applied>) -> Result<(), EngineFault> {
+    fn run(
+        &mut self,
+        mut items: &[Item<'_>],
+        results: &mut Vec<Applied>,
+    ) -> Result<(), EngineFault> {
         // A compaction, a restore or a scrub shares its transaction with no other entry.
         let rewrites_file = |item: &Item<'_>| {
             compacts(item.transaction) || restores(item.transaction) || scrubs(item.transaction)
@@ -198,7 +202,11 @@ impl Writer {
     }
 
     /// Applies the first entries in one transaction.
-    fn batch(&mut self, items: &[Item<'_>], results: &mut Vec<Applied>) -> Result<Batch, EngineFault> {
+    fn batch(
+        &mut self,
+        items: &[Item<'_>],
+        results: &mut Vec<Applied>,
+    ) -> Result<Batch, EngineFault> {
         let first_result = results.len();
         let mut mark = self.mark;
         self.internal("BEGIN IMMEDIATE", &[])?;
@@ -353,7 +361,10 @@ fn advance_mark(
 }
 
 fn without_rows(mut outcome: SqlOutcome) -> SqlOutcome {
-    let (SqlOutcome::Committed(results) | SqlOutcome::RolledBack { before: results, .. }) = &mut outcome;
+    let (SqlOutcome::Committed(results)
+    | SqlOutcome::RolledBack {
+        before: results, ..
+    }) = &mut outcome;
     for op in results {
         op.rows = None;
     }

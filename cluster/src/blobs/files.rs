@@ -243,8 +243,12 @@ impl Files {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let stored = OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(to_blob_error)?;
-        Ok((stored.read(offset, len).map_err(to_blob_error)?, stored.size()))
+        let stored =
+            OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(to_blob_error)?;
+        Ok((
+            stored.read(offset, len).map_err(to_blob_error)?,
+            stored.size(),
+        ))
     }
 
     /// Verifies and fsyncs the file, and updates its mtime.

@@ -89,7 +89,10 @@ async fn reopening_keeps_blobs_and_removes_temporary_files() {
     assert_eq!(reopened.get(cid).await.unwrap(), "kept");
     assert_eq!(fixture.names("tmp"), Vec::<String>::new());
     // The crashed writer's temporary name can be used again.
-    reopened.put(Bytes::from_static(b"half a blob")).await.unwrap();
+    reopened
+        .put(Bytes::from_static(b"half a blob"))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]

@@ -170,7 +170,10 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
             Some(_) => reply.encode().map_err(io::Error::other),
             None => Ok(Vec::new()),
         });
-        Ok((replies.collect::<io::Result<_>>()?, self.with_platform_writes))
+        Ok((
+            replies.collect::<io::Result<_>>()?,
+            self.with_platform_writes,
+        ))
     }
 
     fn apply(&mut self, id: &DatabaseId, waiting: &[PendingTransaction]) -> io::Result<()> {
@@ -204,7 +207,8 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                 let costs = costs(waiting, &applied, started.elapsed());
                 (self.on_applied)(id, &costs, billed(waiting, &applied, &costs));
                 for (pending, result) in waiting.iter().zip(applied) {
-                    self.replies[pending.position] = result.outcome.map_or(Reply::NotKnown, Reply::Outcome);
+                    self.replies[pending.position] =
+                        result.outcome.map_or(Reply::NotKnown, Reply::Outcome);
                 }
             }
             Err(_) => {
@@ -247,9 +251,9 @@ fn billed(
     let new_entries = waiting.iter().zip(applied);
     let new_entries = new_entries.filter(|(_, applied)| applied.outcome.is_some());
     let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
-    let billed = new_entries
-        .zip(costs)
-        .filter(|((pending, _), _)| pending.needs_reply && !pending.transaction.ops.iter().any(compacts));
+    let billed = new_entries.zip(costs).filter(|((pending, _), _)| {
+        pending.needs_reply && !pending.transaction.ops.iter().any(compacts)
+    });
     billed.map(|(_, (_, took))| *took).sum()
 }
 

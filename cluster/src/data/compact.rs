@@ -62,7 +62,8 @@ impl DataGroups {
                 let used_bytes = (pages - free.min(pages)) * PAGE_BYTES;
                 let is_worthwhile = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
                 // Three copies exist for a moment: the old file, the new file and the write-ahead log.
-                (is_worthwhile && disk::has_space_for_files(&dir, 3 * used_bytes)).then_some((free, info.id))
+                (is_worthwhile && disk::has_space_for_files(&dir, 3 * used_bytes))
+                    .then_some((free, info.id))
             });
             candidates.max_by_key(|(free, _)| *free).map(|(_, id)| id)
         };

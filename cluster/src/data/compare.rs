@@ -225,7 +225,10 @@ impl DataGroups {
         let placement = topology.groups.get(&group);
         let replicas = placement.map(|p| p.replicas.clone()).unwrap_or_default();
         let others = replicas.into_iter().filter(|n| *n != self.0.node);
-        let Ok(body) = wire::encode(&Request::Hashes { group, of: positions }) else {
+        let Ok(body) = wire::encode(&Request::Hashes {
+            group,
+            of: positions,
+        }) else {
             return Vec::new();
         };
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
@@ -332,7 +335,11 @@ mod tests {
             Diverged,
             "the leader wins a tie"
         );
-        assert_eq!(judge(&[Some(2)], None), Agrees, "a tie, and this node leads");
+        assert_eq!(
+            judge(&[Some(2)], None),
+            Agrees,
+            "a tie, and this node leads"
+        );
         assert_eq!(
             judge(&[Some(2), Some(3)], Some(3)),
             Diverged,

@@ -272,7 +272,10 @@ impl DataGroups {
             Some(replica) => {
                 let try_until = attempt_deadline(deadline, self.tries());
                 let database_copy = self.copy_here(group, &replica, database, copy_for, try_until);
-                match database_copy.await.and_then(|database_copy| self.export_local(group, database_copy)) {
+                match database_copy
+                    .await
+                    .and_then(|database_copy| self.export_local(group, database_copy))
+                {
                     Ok(export) => return Ok(export),
                     Err(error) => error,
                 }
@@ -333,7 +336,10 @@ impl DataGroups {
             });
         };
         let node = self.0.node;
-        let token = self.0.transfers.put(Source::File(database_copy.copy.into()), node);
+        let token = self
+            .0
+            .transfers
+            .put(Source::File(database_copy.copy.into()), node);
         let token = token.ok_or(DataError::Unavailable(group))?;
         Ok(self.export_transfer(group, node, token, database_copy.backup.bytes))
     }
@@ -432,7 +438,10 @@ impl DataGroups {
             return Ok(Response::NoDatabase { at });
         };
         let Backup { bytes, sum, .. } = database_copy.backup;
-        let token = self.0.transfers.put(Source::File(database_copy.copy.into()), to);
+        let token = self
+            .0
+            .transfers
+            .put(Source::File(database_copy.copy.into()), to);
         Ok(Response::Copied(Copied {
             token: token.ok_or_else(unavailable)?,
             bytes,

@@ -152,7 +152,10 @@ mod tests {
         assert!(key.starts_with(RESERVED_PREFIX));
         assert_eq!(dropped.changed(), None, "it is written once");
         let parsed = Tombstones::parse(&text);
-        assert_eq!((&parsed.by_index, &parsed.by), (&dropped.by_index, &dropped.by));
+        assert_eq!(
+            (&parsed.by_index, &parsed.by),
+            (&dropped.by_index, &dropped.by)
+        );
         assert_eq!(
             (dropped.by_index.len(), dropped.by.len()),
             (DROPPED_MAX, DROPPED_MAX)

@@ -53,7 +53,8 @@ impl DataGroups {
         let written = self.execute(transaction, deadline).await;
         if matches!(written, Ok(_) | Err(DataError::Unknown(_))) {
             let value = RequestId::random().to_string();
-            let record_scrub = self.set_register(group, SCRUBBED, &value, Expect::Anything, deadline);
+            let record_scrub =
+                self.set_register(group, SCRUBBED, &value, Expect::Anything, deadline);
             record_scrub.await.map_err(|_| DataError::Unknown(group))?;
         }
         written.map(|written| written.outcome)

@@ -197,7 +197,10 @@ mod tests {
         drop(permits.pop());
         assert!(limiter.acquire(&greedy, soon()).await.is_ok());
         drop((permits, other_permit));
-        assert!(limiter.shares.lock().is_empty(), "idle namespaces are removed");
+        assert!(
+            limiter.shares.lock().is_empty(),
+            "idle namespaces are removed"
+        );
         assert_eq!(limiter.waiting.load(Ordering::Relaxed), 0);
     }
 
@@ -212,7 +215,8 @@ mod tests {
             }
             for _ in 0..READS.waiting / 2 {
                 let (limiter, namespace) = (Arc::clone(&limiter), namespace.clone());
-                let mut acquire = Box::pin(async move { limiter.acquire(&namespace, far_deadline).await });
+                let mut acquire =
+                    Box::pin(async move { limiter.acquire(&namespace, far_deadline).await });
                 assert!(futures::poll!(&mut acquire).is_pending());
                 waiting.push(acquire);
             }

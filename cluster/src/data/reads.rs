@@ -220,8 +220,14 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
         let started = Instant::now();
-        self.wait_until_fresh(group, replica, read_request.database, read_request.read, deadline)
-            .await?;
+        self.wait_until_fresh(
+            group,
+            replica,
+            read_request.database,
+            read_request.read,
+            deadline,
+        )
+        .await?;
         let results = match self.query_inline(replica, read_request, deadline) {
             Some(results) => results,
             None => Box::pin(self.query_on_thread(group, replica, read_request, deadline)).await?,
@@ -261,7 +267,11 @@ impl DataGroups {
         read_request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
-        let (database, queries, own) = (read_request.database, read_request.queries, read_request.own);
+        let (database, queries, own) = (
+            read_request.database,
+            read_request.queries,
+            read_request.own,
+        );
         let unavailable = |_| DataError::Unavailable(group);
         let permit = self.0.limiter.acquire(&database.namespace, deadline).await;
         let permit = permit.map_err(unavailable)?;

@@ -141,7 +141,8 @@ impl DataGroups {
         let machine = replica.machine;
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map_or(0, |p| p.replicas.len());
-        if replicas <= 1 || (trust_local && self.others_agree_with_saved(&machine, group, id).await) {
+        if replicas <= 1 || (trust_local && self.others_agree_with_saved(&machine, group, id).await)
+        {
             match locally(Arc::clone(&machine), id.clone()).await {
                 Ok(()) => return Ok("local"),
                 Err(why) if replicas <= 1 => return Err(why),

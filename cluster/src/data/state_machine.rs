@@ -290,7 +290,13 @@ impl DiskMachine for DataStateMachine {
                 listener(id, billed);
             }
         };
-        let batch = Batch::new(&databases, &self.dropped, &self.locks, try_repair, &on_applied);
+        let batch = Batch::new(
+            &databases,
+            &self.dropped,
+            &self.locks,
+            try_repair,
+            &on_applied,
+        );
         let (replies, with_platform_writes) = batch.run(&entries)?;
         if let Some(listener) = self.own_writes.get() {
             with_platform_writes.iter().for_each(listener);

@@ -101,7 +101,9 @@ impl Transfers {
     /// Finds the transfer that a node fetches from.
     pub(super) fn get(&self, token: u128, requester: NodeId) -> Option<Arc<Source>> {
         let mut waiting = self.waiting.lock();
-        let transfer = waiting.get_mut(&token).filter(|p| p.recipient == requester)?;
+        let transfer = waiting
+            .get_mut(&token)
+            .filter(|p| p.recipient == requester)?;
         transfer.last_used = Instant::now();
         Some(Arc::clone(&transfer.source))
     }
@@ -109,7 +111,10 @@ impl Transfers {
     /// Deletes a transfer that is not needed any more.
     pub(super) fn release(&self, token: u128, requester: NodeId) {
         let mut waiting = self.waiting.lock();
-        if waiting.get(&token).is_some_and(|p| p.recipient == requester) {
+        if waiting
+            .get(&token)
+            .is_some_and(|p| p.recipient == requester)
+        {
             waiting.remove(&token);
         }
         self.count(waiting.len());

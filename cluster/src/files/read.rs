@@ -105,7 +105,8 @@ impl OpenFile {
                 continue;
             };
             let (to_verify, state) = (bytes.clone(), Arc::clone(&self.0));
-            let is_intact = tokio::task::spawn_blocking(move || state.index.matches(chunk, &to_verify));
+            let is_intact =
+                tokio::task::spawn_blocking(move || state.index.matches(chunk, &to_verify));
             if is_intact.await.unwrap_or(false) {
                 return Ok(bytes);
             }
@@ -127,7 +128,8 @@ impl OpenFile {
         let chunks = from / size..until.div_ceil(size);
         chunks.filter(move |_| from < until).map(move |chunk| {
             let begin = chunk * size;
-            let offset_in_chunk = |at: u64| usize::try_from(at.saturating_sub(begin).min(size)).unwrap_or(0);
+            let offset_in_chunk =
+                |at: u64| usize::try_from(at.saturating_sub(begin).min(size)).unwrap_or(0);
             (chunk, offset_in_chunk(from), offset_in_chunk(until))
         })
     }

@@ -45,7 +45,9 @@ impl Index {
         let remaining = self
             .bytes
             .saturating_sub(chunk.saturating_mul(CHUNK_BYTES as u64));
-        usize::try_from(remaining).unwrap_or(usize::MAX).min(CHUNK_BYTES)
+        usize::try_from(remaining)
+            .unwrap_or(usize::MAX)
+            .min(CHUNK_BYTES)
     }
 
     /// Whether the bytes have the chunk's length and digest.

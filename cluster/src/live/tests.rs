@@ -392,7 +392,8 @@ async fn simulate(seed: u64) {
     }
     // The cluster may have had a leader only briefly. Without faults, it must make progress.
     let until = Instant::now() + HEAL_TIMEOUT;
-    let lacks_progress = |counter: &Counter| counter.certain.load(Ordering::SeqCst) <= MIN_ACKNOWLEDGED;
+    let lacks_progress =
+        |counter: &Counter| counter.certain.load(Ordering::SeqCst) <= MIN_ACKNOWLEDGED;
     while counters.iter().any(lacks_progress) && Instant::now() < until {
         sleep(Duration::from_millis(20)).await;
     }

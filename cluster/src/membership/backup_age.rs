@@ -43,7 +43,9 @@ impl Collector for BackupAge {
         {
             let (group, key) = LAST_BACKUP;
             let register = core.data.known_register(group, key);
-            let began = register.and_then(|micros| micros.parse().ok()).map(Timestamp);
+            let began = register
+                .and_then(|micros| micros.parse().ok())
+                .map(Timestamp);
             let age = began.map(|began| Timestamp::now().secs().saturating_sub(began.secs()));
             let age = age.and_then(|age| i64::try_from(age).ok());
             self.seconds

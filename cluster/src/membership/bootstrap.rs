@@ -251,7 +251,10 @@ mod tests {
             fresh.agree(one, 5, &all, after_delay).is_err(),
             "different expected size"
         );
-        assert!(fresh.agree(two, 3, &all, after_delay).is_err(), "not the smallest");
+        assert!(
+            fresh.agree(two, 3, &all, after_delay).is_err(),
+            "not the smallest"
+        );
         fresh.agree(two, 3, &[two, three], after_delay).unwrap();
         fresh.agree(two, 3, &[two, three], after_delay).unwrap();
         let within_lease = after_delay + LEASE - Duration::from_millis(1);
@@ -260,7 +263,11 @@ mod tests {
             "supports another candidate"
         );
         fresh.agree(one, 3, &all, after_delay + LEASE).unwrap();
-        assert!(fresh.agree(two, 3, &[two, three], after_delay + LEASE).is_err());
+        assert!(
+            fresh
+                .agree(two, 3, &[two, three], after_delay + LEASE)
+                .is_err()
+        );
         let mut single = Fresh::new(one, 1, start);
         assert!(single.agree(one, 1, &[one], after_delay).is_err());
     }

@@ -58,7 +58,11 @@ pub(super) async fn run(core: Arc<Core>) {
 }
 
 /// Checks the cluster once. Returns whether a step was taken.
-async fn reconcile(core: &Core, since: Instant, leader_moved_at: &mut BTreeMap<GroupId, Instant>) -> bool {
+async fn reconcile(
+    core: &Core,
+    since: Instant,
+    leader_moved_at: &mut BTreeMap<GroupId, Instant>,
+) -> bool {
     let topology = core.meta.topology();
     if topology.cluster.is_none() {
         return false;

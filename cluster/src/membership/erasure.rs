@@ -68,7 +68,12 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
         tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
         let work = eraser.find_work();
         let due_before = ago(deadline / 2);
-        let is_due = |id: &GroupId| eraser.pending.get(id).is_some_and(|since| *since <= due_before);
+        let is_due = |id: &GroupId| {
+            eraser
+                .pending
+                .get(id)
+                .is_some_and(|since| *since <= due_before)
+        };
         if Instant::now() >= retry_at && work.iter().any(|(id, _)| is_due(id)) {
             if let Err(error) = eraser.pass(work).await {
                 tracing::warn!(%error, "cannot erase deleted data yet; will retry");

@@ -59,14 +59,16 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         core.metrics.topology(&topology, core.options.worker);
         keep(&core, &mesh, &topology, &mut link_addresses);
         let linked = core.linked(&topology);
-        let all_linked = !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
+        let all_linked =
+            !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
         let linked = linked.len();
         idle.send_if_modified(|idle| std::mem::replace(idle, all_linked) != all_linked);
         let (check_interval, probe_interval) = match core.awaits_start_confirmation(&topology) {
             true => (UNCONFIRMED_PROBE_INTERVAL, UNCONFIRMED_PROBE_INTERVAL),
             false => (CHECK_INTERVAL, PROBE_INTERVAL),
         };
-        let due = last_probe.is_none_or(|(at, count)| at.elapsed() >= probe_interval || count < linked);
+        let due =
+            last_probe.is_none_or(|(at, count)| at.elapsed() >= probe_interval || count < linked);
         if due {
             last_probe = Some((Instant::now(), linked));
             tokio::join!(
@@ -99,7 +101,12 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
     }
 }
 
-fn keep(core: &Core, mesh: &Mesh, topology: &Topology, link_addresses: &mut BTreeMap<NodeId, Vec<String>>) {
+fn keep(
+    core: &Core,
+    mesh: &Mesh,
+    topology: &Topology,
+    link_addresses: &mut BTreeMap<NodeId, Vec<String>>,
+) {
     for member in topology.all_nodes().filter(|m| m.id != core.node) {
         let addresses = core.addresses_of(member);
         if link_addresses.get(&member.id) != Some(&addresses) {
@@ -203,7 +210,8 @@ async fn update_own_record(core: &Core, topology: &Topology) -> Result<(), Strin
     match core.propose(command(member.clone())).await {
         Ok(_) => Ok(()),
         Err(ProposeError::Rejected(MetaRejection::Exists { name, .. })) => {
-            let name_conflict = format!("another member is called {name:?}; this node keeps its old name");
+            let name_conflict =
+                format!("another member is called {name:?}; this node keeps its old name");
             member.name.clone_from(&recorded.name);
             if member != *recorded {
                 // The other fields still need updating.

@@ -76,7 +76,10 @@ async fn start_core(
     links: &LinkOptions,
     idle: &Arc<watch::Sender<bool>>,
 ) -> Result<Arc<Core>, ClusterError> {
-    let pristine = starting.groups.is_pristine(GroupId::META).map_err(storage)?;
+    let pristine = starting
+        .groups
+        .is_pristine(GroupId::META)
+        .map_err(storage)?;
     let choice = match pristine {
         // A worker never founds a cluster. It retries until a cluster admits it.
         _ if starting.is_worker() => None,
@@ -124,7 +127,9 @@ async fn become_member(
             reject_foreign_seeds(&seed_search, cluster)?;
             cluster
         }
-        None if choice == Some(BootstrapChoice::Found) || is_only_voter => found_cluster(core).await?,
+        None if choice == Some(BootstrapChoice::Found) || is_only_voter => {
+            found_cluster(core).await?
+        }
         None if core.options.worker => {
             server.set(State::OnlyJoins);
             join::request(core, mesh, pristine).await?
@@ -161,7 +166,10 @@ async fn become_member(
     .await
 }
 
-fn reject_foreign_seeds(seed_search: &SeedSearch, cluster_id: ClusterId) -> Result<(), ClusterError> {
+fn reject_foreign_seeds(
+    seed_search: &SeedSearch,
+    cluster_id: ClusterId,
+) -> Result<(), ClusterError> {
     match seed_search.foreign(cluster_id) {
         None => Ok(()),
         Some((name, other)) => Err(ClusterError::Rejected(format!(

@@ -92,7 +92,12 @@ pub(super) fn reason_to_stay(
     node: NodeId,
 ) -> Option<String> {
     let is_staying = |m: &&Member| m.id != node && m.state != NodeState::Leaving;
-    let staying: BTreeSet<NodeId> = topology.nodes.values().filter(is_staying).map(|m| m.id).collect();
+    let staying: BTreeSet<NodeId> = topology
+        .nodes
+        .values()
+        .filter(is_staying)
+        .map(|m| m.id)
+        .collect();
     if staying.is_empty() {
         return Some("it is the last node".into());
     }

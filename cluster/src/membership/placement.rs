@@ -119,7 +119,8 @@ impl ClusterView<'_> {
         let closed = topology.open_groups() + 1..=topology.data_groups;
         let last_ready = closed.take_while(is_replicated).last();
         let open = last_ready.unwrap_or(0);
-        (total > topology.data_groups || last_ready.is_some()).then_some(Action::Grow { total, open })
+        (total > topology.data_groups || last_ready.is_some())
+            .then_some(Action::Grow { total, open })
     }
 
     /// Plans the removal of a leaving member that no group needs any more.
@@ -353,7 +354,8 @@ impl ClusterView<'_> {
                 continue;
             }
             // Skip a draining or unstable leader, because it transfers its leadership itself.
-            let Some((from, from_count)) = view.leader.and_then(|n| Some((n, *leader_counts.get(&n)?)))
+            let Some((from, from_count)) =
+                view.leader.and_then(|n| Some((n, *leader_counts.get(&n)?)))
             else {
                 continue;
             };

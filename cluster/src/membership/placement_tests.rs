@@ -187,7 +187,8 @@ impl World {
         if before.formed {
             let view = &self.groups[&group];
             assert!(view.leader.is_some(), "{group} has no leader");
-            let is_up_to_date = |n: &NodeId| self.linked.contains(n) && view.matched.contains_key(n);
+            let is_up_to_date =
+                |n: &NodeId| self.linked.contains(n) && view.matched.contains_key(n);
             assert!(
                 after.replicas.iter().any(is_up_to_date),
                 "the last up-to-date replica was removed"

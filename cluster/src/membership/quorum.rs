@@ -163,7 +163,8 @@ impl MembershipPlanner<'_> {
                 .iter()
                 .filter(may_vote)
                 .min_by_key(|n| crowding_of(n))?;
-            (crowding_of(new) < crowding_of(old)).then(|| others.iter().chain([new]).copied().collect())
+            (crowding_of(new) < crowding_of(old))
+                .then(|| others.iter().chain([new]).copied().collect())
         })
     }
 

@@ -165,7 +165,11 @@ mod tests {
         );
         let seed: Seed = "dns:localhost:7".parse().unwrap();
         let addresses = seed.resolve().await.unwrap();
-        assert!(addresses.iter().all(|a| a.ip().is_loopback() && a.port() == 7));
+        assert!(
+            addresses
+                .iter()
+                .all(|a| a.ip().is_loopback() && a.port() == 7)
+        );
         let seed: Seed = "/dns4/localhost/tcp/7".parse().unwrap();
         assert!(seed.resolve().await.unwrap().iter().all(|a| a.is_ipv4()));
         let seed: Seed = "dns:no-such-host.invalid:7".parse().unwrap();

@@ -28,7 +28,9 @@ fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
 /// The same views in their wire format.
 pub(super) fn own_views(core: &Core) -> Vec<(GroupId, View)> {
     let local_views = local_views(core).into_iter();
-    local_views.map(|(group, view)| (group, view.into())).collect()
+    local_views
+        .map(|(group, view)| (group, view.into()))
+        .collect()
 }
 
 /// Collects each member's view of each group, and the members that did not respond.

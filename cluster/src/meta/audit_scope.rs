@@ -104,8 +104,8 @@ impl MetaStore {
         };
         let created_at_before = self.read(|catalog| catalog.namespace_created_at(&record));
         let response = self.propose_at(request_id, now, command).await?;
-        let created_at =
-            created_at_before.or_else(|| self.read(|catalog| catalog.namespace_created_at(&record)));
+        let created_at = created_at_before
+            .or_else(|| self.read(|catalog| catalog.namespace_created_at(&record)));
         record.namespace_created_at = created_at.unwrap_or_default();
         if let Some(scope) = scope {
             let records = record.for_response(&response);
@@ -131,7 +131,8 @@ impl MetaStore {
                 return Ok(waiting.len() < OUTBOX_MAX);
             }
             let in_namespace = waiting.values().filter(|r| r.namespace == record.namespace);
-            match waiting.len() < OUTBOX_FOR_TENANTS && in_namespace.count() < OUTBOX_PER_NAMESPACE {
+            match waiting.len() < OUTBOX_FOR_TENANTS && in_namespace.count() < OUTBOX_PER_NAMESPACE
+            {
                 true => Ok(true),
                 false => Err(ProposeError::AuditBacklog),
             }

@@ -75,7 +75,9 @@ impl Applier<'_> {
                 Ok(MetaResponse::Version(version)) => versions.push(*version),
                 Ok(_) => {}
                 Err(error) => {
-                    self.catalog.namespaces.insert(namespace.clone(), old_contents);
+                    self.catalog
+                        .namespaces
+                        .insert(namespace.clone(), old_contents);
                     self.changes.truncate(old_changes_len);
                     return Err(error);
                 }

@@ -214,7 +214,11 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         b'c' => {
             let (namespace, name) =
                 split(rest, |text| FunctionName::parse(text).ok()).ok_or_else(unknown_key)?;
-            Ok(Item::Name(namespace, name, value(bytes).map_err(bad_value)?))
+            Ok(Item::Name(
+                namespace,
+                name,
+                value(bytes).map_err(bad_value)?,
+            ))
         }
         b'f' => {
             let item: FunctionVersion = value(bytes).map_err(bad_value)?;
@@ -233,7 +237,11 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         b's' => {
             let (namespace, name) =
                 split(rest, |text| SecretName::parse(text).ok()).ok_or_else(unknown_key)?;
-            Ok(Item::Secret(namespace, name, value(bytes).map_err(bad_value)?))
+            Ok(Item::Secret(
+                namespace,
+                name,
+                value(bytes).map_err(bad_value)?,
+            ))
         }
         b'o' => {
             let (name, number) = rest.split_last_chunk::<8>().ok_or_else(unknown_key)?;
@@ -254,7 +262,11 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         b'x' => {
             let (namespace, name) =
                 split(rest, |text| SecretName::parse(text).ok()).ok_or_else(unknown_key)?;
-            Ok(Item::Setting(namespace, name, value(bytes).map_err(bad_value)?))
+            Ok(Item::Setting(
+                namespace,
+                name,
+                value(bytes).map_err(bad_value)?,
+            ))
         }
         b't' if rest.is_empty() => value(bytes).map(Item::Topology).map_err(bad_value),
         b'm' => {
@@ -278,7 +290,10 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         }
         b'a' => {
             let position = u64::from_be_bytes(rest.try_into().map_err(|_| unknown_key())?);
-            Ok(Item::AuditRecord(position, value(bytes).map_err(bad_value)?))
+            Ok(Item::AuditRecord(
+                position,
+                value(bytes).map_err(bad_value)?,
+            ))
         }
         b'd' if rest.is_empty() => value(bytes).map(Item::AuditDrained).map_err(bad_value),
         _ => Err(unknown_key()),

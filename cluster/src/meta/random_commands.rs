@@ -77,8 +77,14 @@ fn functions() -> impl Strategy<Value = FunctionName> {
 fn deploys_with(namespace: Namespace) -> impl Strategy<Value = MetaCommand> {
     let triggers = prop::option::of(prop::collection::vec(source(), 0..3));
     let rollback_to = prop::option::weighted(0.3, 1u64..6);
-    (functions(), any::<u8>(), any::<bool>(), rollback_to, triggers).prop_map(
-        move |(name, n, raw, rollback_to, triggers)| {
+    (
+        functions(),
+        any::<u8>(),
+        any::<bool>(),
+        rollback_to,
+        triggers,
+    )
+        .prop_map(move |(name, n, raw, rollback_to, triggers)| {
             let new_trigger = |(at, source)| NewTrigger {
                 id: format!("{namespace}-{name}-{n}-{at}"),
                 source,
@@ -100,8 +106,7 @@ fn deploys_with(namespace: Namespace) -> impl Strategy<Value = MetaCommand> {
                 triggers: triggers
                     .map(|sources| sources.into_iter().enumerate().map(new_trigger).collect()),
             }
-        },
-    )
+        })
 }
 
 fn together() -> impl Strategy<Value = MetaCommand> {

@@ -325,8 +325,10 @@ impl Draft {
             // The founder may change only if it is leaving or removed. Otherwise it could return and initialize the
             // group's log a second time.
             let old = topology.nodes.get(&current.founder);
-            let is_founder_fixed = current.formed || old.is_some_and(|m| m.state != NodeState::Leaving);
-            if (current.formed && !placement.formed) || (is_founder_fixed && founder != current.founder)
+            let is_founder_fixed =
+                current.formed || old.is_some_and(|m| m.state != NodeState::Leaving);
+            if (current.formed && !placement.formed)
+                || (is_founder_fixed && founder != current.founder)
             {
                 return Err(conflict("founder"));
             }

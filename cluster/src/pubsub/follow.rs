@@ -378,7 +378,10 @@ impl Follower {
             let publisher = self.publishers.entry(*node).or_default();
             let has_position =
                 |bucket| !publisher.may_have_restarted && publisher.buckets.contains_key(bucket);
-            let unknown = self.buckets.iter().filter(|(bucket, _)| !has_position(bucket));
+            let unknown = self
+                .buckets
+                .iter()
+                .filter(|(bucket, _)| !has_position(bucket));
             let wanted: Vec<(u32, u64)> = unknown
                 .map(|(bucket, followed)| (*bucket, followed.since.elapsed().as_millis() as u64))
                 .collect();
@@ -419,7 +422,12 @@ impl Follower {
             if !followed.waiting.is_empty() || !self.network.subscribers.unfollow_if_empty(*bucket)
             {
                 followed.idle_since = None;
-            } else if followed.idle_since.get_or_insert_with(Instant::now).elapsed() >= UNFOLLOW_DELAY {
+            } else if followed
+                .idle_since
+                .get_or_insert_with(Instant::now)
+                .elapsed()
+                >= UNFOLLOW_DELAY
+            {
                 idle_buckets.push(*bucket);
             }
         }

@@ -134,7 +134,10 @@ impl Subscribers {
             Some(Arc::new(Delivery::new(message, at, budget)))
         });
         let deliveries: Vec<_> = deliveries.collect();
-        let delivered: usize = mailboxes.iter().map(|mailbox| mailbox.put(&deliveries)).sum();
+        let delivered: usize = mailboxes
+            .iter()
+            .map(|mailbox| mailbox.put(&deliveries))
+            .sum();
         let dropped = mailboxes.len() * deliveries.len() - delivered;
         self.metrics.delivered.inc_by(delivered as u64);
         self.metrics.slow.inc_by(dropped as u64);

@@ -48,7 +48,10 @@ pub async fn force_new_cluster(
         {
             available_groups.insert(group);
             // A tie goes to the first directory, which is the node's own.
-            groups_by_source.entry(&source.path).or_default().push(group);
+            groups_by_source
+                .entry(&source.path)
+                .or_default()
+                .push(group);
         }
     }
     let metrics_error = |e: prometheus::Error| RecoveryError::Storage(e.to_string());
@@ -76,7 +79,8 @@ pub async fn force_new_cluster(
         }
     }
     let machine = Arc::<MetaMachine>::default();
-    let rewrite = move |pairs| meta::recovered::single_node_metadata(pairs, node, cluster, &available_groups);
+    let rewrite =
+        move |pairs| meta::recovered::single_node_metadata(pairs, node, cluster, &available_groups);
     recovery
         .reset_pairs_group(GroupId::META, machine, rewrite)
         .await?;
@@ -100,8 +104,11 @@ async fn reset_groups(
     for &group in groups {
         let machine = data::recovered::state_machine(group, paths.files_of(group))
             .map_err(|e| RecoveryError::Storage(e.to_string()))?;
-        let last_command = data::recovered::pause_orphan_cleanup(target).map_err(RecoveryError::Storage)?;
-        recovery.reset_disk_group(group, machine, last_command).await?;
+        let last_command =
+            data::recovered::pause_orphan_cleanup(target).map_err(RecoveryError::Storage)?;
+        recovery
+            .reset_disk_group(group, machine, last_command)
+            .await?;
     }
     Ok(recovery)
 }

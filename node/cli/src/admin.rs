@@ -171,7 +171,9 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 .key(&url, Some(name.as_str()))
                 .is_some()
             {
-                Credentials::update(&app.home, |credentials| Ok(credentials.forget(&url, Some(name.as_str()))))?;
+                Credentials::update(&app.home, |credentials| {
+                    Ok(credentials.forget(&url, Some(name.as_str())))
+                })?;
             }
             print_confirmation(app, &response, format!("Namespace {name:?} deleted."))
         }

@@ -198,7 +198,8 @@ impl Client {
         name: &std::path::Path,
         timeout: Duration,
     ) -> Result<u64, CliError> {
-        self.download_with_query(path, &[], writer, name, timeout).await
+        self.download_with_query(path, &[], writer, name, timeout)
+            .await
     }
 
     /// Like [`Self::download`], with query parameters.
@@ -227,7 +228,8 @@ impl Client {
             .map_err(|e| self.truncated_response(&e))?
         {
             bytes += chunk.len() as u64;
-            writer.write_all(&chunk)
+            writer
+                .write_all(&chunk)
                 .map_err(CliError::file("cannot write", name))?;
         }
         match content_length {

@@ -15,7 +15,9 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
             url,
             description,
         } => {
-            let is_new = Environments::update(&app.home, |environments| environments.add(&name, &url, &description))?;
+            let is_new = Environments::update(&app.home, |environments| {
+                environments.add(&name, &url, &description)
+            })?;
             let environments = Environments::load(&app.home)?;
             if app.out.json() {
                 return match environments.find(&name) {

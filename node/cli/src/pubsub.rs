@@ -56,12 +56,18 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
         }
         PubsubCommand::Allow { pattern, publish } => {
             let open = OpenTopic { pattern, publish };
-            let response = app.client()?.json(Method::PUT, &ALLOWED_PATH, &open).await?;
+            let response = app
+                .client()?
+                .json(Method::PUT, &ALLOWED_PATH, &open)
+                .await?;
             show_allowed(app, &response)
         }
         PubsubCommand::Deny { pattern } => {
             let query = [("pattern", pattern.as_str())];
-            let response = app.client()?.delete_with_query(&ALLOWED_PATH, &query).await?;
+            let response = app
+                .client()?
+                .delete_with_query(&ALLOWED_PATH, &query)
+                .await?;
             show_allowed(app, &response)
         }
         PubsubCommand::Allowed => {

@@ -85,7 +85,9 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
                 "use either --defaults or a namespace".into(),
             ));
         }
-        (None, false) if limits.is_empty() => return app.client()?.get(&TENANT_LIMITS_PATH, &[]).await,
+        (None, false) if limits.is_empty() => {
+            return app.client()?.get(&TENANT_LIMITS_PATH, &[]).await;
+        }
         (None, false) => {
             let text = "name the namespace whose limits to change, or pass --defaults";
             return Err(CliError::Usage(text.into()));

@@ -86,7 +86,11 @@ impl Table {
         for ((cell, width), is_right_aligned) in cells.iter().zip(widths).zip(&self.align_right) {
             let cell = truncate(cell, *width);
             let pad = width.saturating_sub(cell.width());
-            let (before, after) = if *is_right_aligned { (pad, 0) } else { (0, pad) };
+            let (before, after) = if *is_right_aligned {
+                (pad, 0)
+            } else {
+                (0, pad)
+            };
             line.extend(std::iter::repeat_n(' ', before));
             line.push_str(&cell);
             line.extend(std::iter::repeat_n(' ', after + GAP));

@@ -246,7 +246,10 @@ mod tests {
             let target = Target::resolve(&home, &vars, global).unwrap();
             target.credential().map(|t| t.to_string())
         };
-        assert_eq!(credential_for(&GlobalArgs::default()).as_deref(), Some("localkey"));
+        assert_eq!(
+            credential_for(&GlobalArgs::default()).as_deref(),
+            Some("localkey")
+        );
         let prod = GlobalArgs {
             environment: Some("prod".into()),
             ..GlobalArgs::default()

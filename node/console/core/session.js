@@ -22,7 +22,9 @@ export const scopes = () => stored.key?.identity.scopes ?? [];
  * @param {Permission[]} permissions
  */
 export const can = (...permissions) =>
-  permissions.some((need) => (need === "operator" ? stored.admin : scopes().includes(need) || scopes().includes("admin")));
+  permissions.some((need) =>
+    need === "operator" ? stored.admin : scopes().includes(need) || scopes().includes("admin"),
+  );
 
 /** Checks an API key or the admin token with the node, and keeps it. @param {string} secret */
 export async function signIn(secret) {

@@ -64,7 +64,11 @@ impl SourceFiles {
     fn file(&self, path: &Path) -> Option<File> {
         let stat = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
         let mtime_and_size = (stat.modified().ok(), stat.len());
-        if let Some(previous) = self.0.get(path).filter(|previous| previous.mtime_and_size == mtime_and_size) {
+        if let Some(previous) = self
+            .0
+            .get(path)
+            .filter(|previous| previous.mtime_and_size == mtime_and_size)
+        {
             return Some(*previous);
         }
         let bytes = (stat.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
@@ -73,7 +77,10 @@ impl SourceFiles {
             hasher.write(&bytes);
             hasher.finish()
         });
-        Some(File { mtime_and_size, content_hash })
+        Some(File {
+            mtime_and_size,
+            content_hash,
+        })
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -86,7 +93,8 @@ impl SourceFiles {
         before: &'a Self,
     ) -> impl Iterator<Item = &'a PathBuf> {
         let is_same = |a: &File, b: &File| {
-            a.mtime_and_size == b.mtime_and_size || (a.content_hash.is_some() && a.content_hash == b.content_hash)
+            a.mtime_and_size == b.mtime_and_size
+                || (a.content_hash.is_some() && a.content_hash == b.content_hash)
         };
         let differs = move |(path, file): &(&PathBuf, &File)| {
             before.0.get(*path).is_none_or(|old| !is_same(old, file))

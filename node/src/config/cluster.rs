@@ -152,5 +152,8 @@ fn is_address(text: &str, is_advertised: bool) -> bool {
         "dns" | "dns4" | "dns6" => is_advertised && !host.is_empty(),
         _ => false,
     };
-    is_valid_host && port.parse().is_ok_and(|port: u16| !is_advertised || port != 0)
+    is_valid_host
+        && port
+            .parse()
+            .is_ok_and(|port: u16| !is_advertised || port != 0)
 }

@@ -29,7 +29,9 @@ pub(super) fn cpu_cores() -> f64 {
     // `available_parallelism` respects the quota but rounds it to whole cores, so the exact quota is read too.
     let whole_cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
     let quota = cpu_quota(&cgroups, &read);
-    quota.filter(|quota| *quota < whole_cores + 1.0).unwrap_or(whole_cores)
+    quota
+        .filter(|quota| *quota < whole_cores + 1.0)
+        .unwrap_or(whole_cores)
 }
 
 fn memory_limit(cgroups: &str, read: Read<'_>) -> Option<u64> {

@@ -47,7 +47,8 @@ pub fn read_secret_file(file: &Path) -> Result<Secret, String> {
     let reader = std::fs::File::open(file).map_err(|e| e.to_string())?;
     // Allocated at full size, because reallocating would leave copies of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_MAX_BYTES as usize + 1));
-    reader.take(FILE_MAX_BYTES + 1)
+    reader
+        .take(FILE_MAX_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|e| e.to_string())?;
     if bytes.len() as u64 > FILE_MAX_BYTES {

@@ -383,7 +383,10 @@ mod tests {
                 .unwrap();
             assert_eq!(bytes.len(), 30 * KIB);
             let reserved_bytes = share.unwrap().bytes();
-            assert!((30 * KIB..=40 * KIB).contains(&reserved_bytes), "{reserved_bytes}");
+            assert!(
+                (30 * KIB..=40 * KIB).contains(&reserved_bytes),
+                "{reserved_bytes}"
+            );
         }
         let (_, share) = read(None, &[KIB; 3], 40 * KIB).await.unwrap();
         assert!(share.is_none(), "small bodies are not counted");

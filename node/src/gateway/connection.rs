@@ -103,7 +103,9 @@ impl ActiveRequest {
 fn ends_with_close_frame(bytes: &[u8], masked: bool) -> bool {
     let (mask_bit, mask_len) = if masked { (0x80, 4) } else { (0, 0) };
     (0..=125).any(|payload_len| {
-        let start = bytes.len().checked_sub(2 + mask_len + usize::from(payload_len));
+        let start = bytes
+            .len()
+            .checked_sub(2 + mask_len + usize::from(payload_len));
         start.is_some_and(|start| bytes[start..].starts_with(&[0x88, mask_bit | payload_len]))
     })
 }

@@ -25,7 +25,8 @@ pub(super) fn isolate(headers: &mut HeaderMap, is_own_domain: impl Fn(&str) -> b
     rewrite(headers, CLEAR_SITE_DATA, |directives| {
         let directives = directives.replace("\"*\"", "\"cache\", \"storage\"");
         let directives = directives.split(',').map(str::trim);
-        let remaining = directives.filter(|directive| !directive.to_ascii_lowercase().contains("cookies"));
+        let remaining =
+            directives.filter(|directive| !directive.to_ascii_lowercase().contains("cookies"));
         remaining.collect::<Vec<_>>().join(", ")
     });
 }

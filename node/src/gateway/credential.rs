@@ -238,7 +238,10 @@ mod tests {
                 "{value}"
             );
         }
-        assert_eq!(find_credentials(&[("x-api-key", " ak_1:ns ")]), one("ak_1:ns"));
+        assert_eq!(
+            find_credentials(&[("x-api-key", " ak_1:ns ")]),
+            one("ak_1:ns")
+        );
         assert_eq!(find_credentials(&[]), Ok((None, None)));
     }
 
@@ -255,10 +258,17 @@ mod tests {
     #[test]
     fn empty_or_malformed_credential_is_401() {
         for value in ["", "Bearer", "Bearer ", "apikey", "Basic abc", "Bearer a b"] {
-            assert_eq!(find_credentials(&[("authorization", value)]), Err(401), "{value:?}");
+            assert_eq!(
+                find_credentials(&[("authorization", value)]),
+                Err(401),
+                "{value:?}"
+            );
         }
         assert_eq!(find_credentials(&[("x-api-key", "")]), Err(401));
-        assert_eq!(find_credentials(&[("x-api-key", "a"), ("x-api-key", "b")]), Err(401));
+        assert_eq!(
+            find_credentials(&[("x-api-key", "a"), ("x-api-key", "b")]),
+            Err(401)
+        );
     }
 
     #[test]

@@ -49,8 +49,8 @@ impl Download<'_> {
             return self.tagged(HttpResponse::new(StatusCode::NOT_MODIFIED));
         }
         // If `If-Range` names another version, the client gets the whole file.
-        let range =
-            header_text(RANGE).filter(|_| header_text(IF_RANGE).is_none_or(|if_range| if_range.trim() == tag));
+        let range = header_text(RANGE)
+            .filter(|_| header_text(IF_RANGE).is_none_or(|if_range| if_range.trim() == tag));
         let Ok(part) = range.map_or(Ok(None), |range| parse_range(range, bytes)) else {
             return range_not_satisfiable(call, bytes);
         };

@@ -95,7 +95,8 @@ impl FunctionRef {
         let version = match version {
             None => None,
             Some(digits) => {
-                let is_canonical = digits.bytes().all(|b| b.is_ascii_digit()) && !digits.starts_with('0');
+                let is_canonical =
+                    digits.bytes().all(|b| b.is_ascii_digit()) && !digits.starts_with('0');
                 let number = digits.parse().ok().filter(|_| is_canonical);
                 Some(number.ok_or_else(|| {
                     let excerpt: String = digits.chars().take(40).collect();

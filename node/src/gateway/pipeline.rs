@@ -370,7 +370,9 @@ impl<B: Backend> Pipeline<B> {
 pub(crate) fn host(request: &HttpRequest) -> &str {
     let header = request.headers().get(HOST);
     let from_header = header.and_then(|value| value.to_str().ok());
-    from_header.or_else(|| request.uri().host()).unwrap_or_default()
+    from_header
+        .or_else(|| request.uri().host())
+        .unwrap_or_default()
 }
 
 /// Generates a request id, in the trace of the client's `traceparent` or else in a new trace.

@@ -136,7 +136,9 @@ pub(crate) struct OwnHeaders(pub(crate) Vec<HeaderName>);
 pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: &str) {
     let own_cors = response.extensions().contains::<OwnCors>();
     let site_headers = response.extensions_mut().remove::<OwnHeaders>();
-    let site_headers = site_headers.map(|site_headers| site_headers.0).unwrap_or_default();
+    let site_headers = site_headers
+        .map(|site_headers| site_headers.0)
+        .unwrap_or_default();
     let headers = response.headers_mut();
     if let Ok(value) = HeaderValue::from_str(request_id.as_str()) {
         headers.insert(X_REQUEST_ID, value);

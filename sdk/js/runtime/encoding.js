@@ -126,9 +126,15 @@ export class TextEncoderStream extends StreamPair {
     const transform = (chunk, controller) => {
       const text = `${highSurrogate}${chunk}`;
       highSurrogate = text.charCodeAt(text.length - 1) >> 10 === 0x36 ? text.slice(-1) : "";
-      if (text.length > highSurrogate.length) controller.enqueue(encode(text.slice(0, text.length - highSurrogate.length)));
+      if (text.length > highSurrogate.length)
+        controller.enqueue(encode(text.slice(0, text.length - highSurrogate.length)));
     };
-    super(new TransformStream({ transform, flush: (controller) => highSurrogate && controller.enqueue(encode(highSurrogate)) }));
+    super(
+      new TransformStream({
+        transform,
+        flush: (controller) => highSurrogate && controller.enqueue(encode(highSurrogate)),
+      }),
+    );
   }
 
   get encoding() {

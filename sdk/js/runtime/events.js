@@ -201,7 +201,9 @@ export class EventTarget {
   }
 
   #find(type, callback, captures) {
-    return this.#listeners.find((item) => item.type === type && item.callback === callback && item.captures === captures);
+    return this.#listeners.find(
+      (item) => item.type === type && item.callback === callback && item.captures === captures,
+    );
   }
 
   #remove(listener) {

@@ -60,7 +60,10 @@ impl Chaos {
         let small_disk = self.can_fill_disks.then_some((self.nodes - 1, DISK_MIB));
         Options {
             net: self.net,
-            allowed: ALLOWED_ERRORS.iter().map(|text| (*text).to_owned()).collect(),
+            allowed: ALLOWED_ERRORS
+                .iter()
+                .map(|text| (*text).to_owned())
+                .collect(),
             small_disks: small_disk.into_iter().collect(),
             ..Options::default()
         }

@@ -255,12 +255,27 @@ impl Links {
                 run_or_panic(
                     "ip",
                     &[
-                        "link", "add", &host_interface, "type", "veth", "peer", "name", node_interface, "netns",
+                        "link",
+                        "add",
+                        &host_interface,
+                        "type",
+                        "veth",
+                        "peer",
+                        "name",
+                        node_interface,
+                        "netns",
                         &pid,
                     ],
                 );
-                run_or_panic("ip", &["link", "set", &host_interface, "master", bridge, "up"]);
-                run_in_namespace(&pid, "ip", &["address", "add", &address, "dev", node_interface]);
+                run_or_panic(
+                    "ip",
+                    &["link", "set", &host_interface, "master", bridge, "up"],
+                );
+                run_in_namespace(
+                    &pid,
+                    "ip",
+                    &["address", "add", &address, "dev", node_interface],
+                );
                 run_in_namespace(&pid, "ip", &["link", "set", node_interface, "up"]);
             }
             holder

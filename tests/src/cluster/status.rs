@@ -119,8 +119,10 @@ impl Cluster {
     pub async fn converged(&self, expected: Convergence) {
         for i in self.running() {
             let target_indexes = Mutex::new(BTreeMap::new());
-            self.wait_until(i, |status| convergence_problem(status, expected, &mut target_indexes.lock()))
-                .await;
+            self.wait_until(i, |status| {
+                convergence_problem(status, expected, &mut target_indexes.lock())
+            })
+            .await;
         }
         self.await_same_leaders().await;
     }

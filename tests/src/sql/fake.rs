@@ -286,7 +286,10 @@ async fn bank(flaw: Flaw) -> Result<(), tokio::task::JoinError> {
 #[tokio::test(flavor = "multi_thread")]
 async fn bank_workload_detects_torn_transactions() {
     bank(Flaw::None).await.unwrap();
-    assert!(bank(Flaw::Torn).await.is_err(), "a torn transfer must be detected");
+    assert!(
+        bank(Flaw::Torn).await.is_err(),
+        "a torn transfer must be detected"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

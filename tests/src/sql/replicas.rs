@@ -121,7 +121,8 @@ impl Cluster {
             }
             let equal = replicas.len() == count
                 && replicas.iter().all(|d| {
-                    d.fenced.is_none() && (d.applied, &d.hash) == (replicas[0].applied, &replicas[0].hash)
+                    d.fenced.is_none()
+                        && (d.applied, &d.hash) == (replicas[0].applied, &replicas[0].hash)
                 });
             if equal {
                 return replicas;

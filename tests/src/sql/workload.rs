@@ -242,7 +242,10 @@ impl Workload {
             2 => Statement {
                 kind: "transaction that rolls back",
                 expect: Expect::Fails,
-                ops: vec![rolled_back_insert, Op::exec("INSERT INTO nowhere VALUES (1)", vec![])],
+                ops: vec![
+                    rolled_back_insert,
+                    Op::exec("INSERT INTO nowhere VALUES (1)", vec![]),
+                ],
             },
             3 => Statement {
                 kind: "transaction with or rollback",

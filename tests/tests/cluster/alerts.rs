@@ -51,7 +51,10 @@ fn each_paging_alert_fires() {
         let prometheus = Prometheus::start(&[0, 1, 2].map(|i| cluster.node(i))).await;
         let mut fired = BTreeSet::new();
         let mut await_alert = async |name: &str| {
-            until(name, async || firing_paging_alerts(&prometheus).await.contains(name)).await;
+            until(name, async || {
+                firing_paging_alerts(&prometheus).await.contains(name)
+            })
+            .await;
             fired.insert(name.to_owned());
         };
         let all_are_scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 3;

@@ -52,7 +52,10 @@ async fn audit_records_survive_an_outage_of_their_database() {
     let status = cluster.status(0).await;
     let leader = cluster.leader(0, 0).await.unwrap();
     let data_group = status.groups.iter().find(|group| group.id == 1).unwrap();
-    let replicas = status.nodes.iter().filter(|n| data_group.voters.contains(&n.id));
+    let replicas = status
+        .nodes
+        .iter()
+        .filter(|n| data_group.voters.contains(&n.id));
     let replicas = replicas.map(|node| cluster.index(&node.name));
     let failed_nodes: Vec<_> = replicas.filter(|i| *i != leader).take(2).collect();
     for i in &failed_nodes {
@@ -112,7 +115,8 @@ async fn audit_records_are_buffered_until_the_last_member_is_upgraded() {
             assert_eq!(older.secrets().await, ["MIXED"]);
             let reply = shop.get("/v1/audit").await;
             reply.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
-            let is_logged = |line: &str| line.contains(NOT_STORED_MESSAGE) && line.contains("MIXED");
+            let is_logged =
+                |line: &str| line.contains(NOT_STORED_MESSAGE) && line.contains("MIXED");
             let log_has_record = async || cluster.node(0).log().lines().any(is_logged);
             until("the record is logged", log_has_record).await;
         }

@@ -402,11 +402,17 @@ async fn interrupted_backup_and_restore_can_be_rerun() {
     }
     command.kill().await.unwrap();
     let is_complete = |file: &PathBuf| file.extension().is_none();
-    let complete_chunks: Vec<PathBuf> = chunk_files(&backup).into_iter().filter(is_complete).collect();
+    let complete_chunks: Vec<PathBuf> = chunk_files(&backup)
+        .into_iter()
+        .filter(is_complete)
+        .collect();
     let modified_at = |file: &PathBuf| std::fs::metadata(file).unwrap().modified().unwrap();
     let times: Vec<_> = complete_chunks.iter().map(modified_at).collect();
     orama.ok(&["backup", dir]).await;
-    assert_eq!(complete_chunks.iter().map(modified_at).collect::<Vec<_>>(), times);
+    assert_eq!(
+        complete_chunks.iter().map(modified_at).collect::<Vec<_>>(),
+        times
+    );
     orama.ok(&["backup", "verify", dir]).await;
 
     // Without a temporary directory, the restore fails after it has created the namespace.

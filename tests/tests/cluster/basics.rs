@@ -152,7 +152,8 @@ async fn logs_and_stats_are_merged_and_name_unreachable_nodes() {
         let began = std::time::Instant::now();
         loop {
             let logs = via.logs("echo").await;
-            let has_record = |id: &String| logs.invocations.iter().any(|r| r.request_id.as_str() == id);
+            let has_record =
+                |id: &String| logs.invocations.iter().any(|r| r.request_id.as_str() == id);
             if logs.silent.is_empty() && request_ids.iter().all(has_record) {
                 let newest_first = |w: &[orama_proto::invocation::InvocationRecord]| {
                     // Ids are ordered by time of writing, across nodes.

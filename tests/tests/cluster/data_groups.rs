@@ -86,7 +86,11 @@ async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
         join_all((0..9).map(|n| tenant_with_marker(cluster.node(n % 4), format!("new-{n}")))).await,
     );
     let placement = groups(cluster.node(2)).await;
-    assert!(old_placement.iter().all(|(name, group)| placement[name] == *group));
+    assert!(
+        old_placement
+            .iter()
+            .all(|(name, group)| placement[name] == *group)
+    );
     for group in 1..=4 {
         assert!(
             (2..=3).contains(&placement.values().filter(|it| **it == group).count()),

@@ -62,7 +62,10 @@ async fn call_steadily(
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let finished_calls = futures::future::join_all(calls).await;
-    finished_calls.into_iter().map(|call| call.unwrap()).collect()
+    finished_calls
+        .into_iter()
+        .map(|call| call.unwrap())
+        .collect()
 }
 
 /// Retries a request while it returns 503, because a busy machine may cause an election.
@@ -151,7 +154,9 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
         let finished_calls = caller.await.unwrap();
         // Only CPU load may cause forwarding. Any other forwarded call would mean that the module was not ready.
         let name = cluster.name(node);
-        let forwarded = finished_calls.iter().filter(|s| s.response.header(RAN_ON) != name);
+        let forwarded = finished_calls
+            .iter()
+            .filter(|s| s.response.header(RAN_ON) != name);
         let cpu_forwards = r#"orama_forwarded_total{reason="cpu"}"#;
         let cpu_forwards = cluster.node(node).metric(cpu_forwards).await;
         assert_eq!(forwarded.count() as f64, cpu_forwards);

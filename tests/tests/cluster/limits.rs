@@ -64,7 +64,9 @@ async fn members_and_workers_share_one_limit() {
     }
 
     let limits = json!({"requests": "default", "concurrency": "1"});
-    set_limits(cluster.node(worker), LIMITS, limits).await.expect(200);
+    set_limits(cluster.node(worker), LIMITS, limits)
+        .await
+        .expect(200);
     until_used(&cluster, "concurrency", "0").await;
     let (held, ()) = tokio::join!(shops[worker].invoke("waits", ""), async {
         gate::await_guests(&shop, 1).await;

@@ -20,7 +20,9 @@ async fn rejected_connections(node: &Node) -> f64 {
 
 /// Sends bytes. Unless `hang_up` is set, asserts that the node closes the connection in time.
 async fn send(address: SocketAddr, bytes: &[u8], hang_up: bool) {
-    let mut stream = TcpStream::connect(address).await.expect("the mesh port listens");
+    let mut stream = TcpStream::connect(address)
+        .await
+        .expect("the mesh port listens");
     let _ = stream.write_all(bytes).await;
     if hang_up {
         return;

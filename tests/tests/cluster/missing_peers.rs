@@ -45,7 +45,10 @@ async fn node_without_peers_is_live_but_not_ready_and_stops_on_sigterm() {
     let client = http_client();
     let began = Instant::now();
     loop {
-        assert!(began.elapsed() < Duration::from_secs(30), "/livez never returned 200");
+        assert!(
+            began.elapsed() < Duration::from_secs(30),
+            "/livez never returned 200"
+        );
         let live = client.get(format!("http://{metrics}/livez")).send().await;
         if live.is_ok_and(|response| response.status() == 200) {
             break;
@@ -87,7 +90,10 @@ async fn node_without_peers_is_live_but_not_ready_and_stops_on_sigterm() {
         "{stderr}"
     );
     assert!(!stderr.contains(SECRET), "{stderr}");
-    assert!(output.stdout.is_empty(), "the node must not announce readiness");
+    assert!(
+        output.stdout.is_empty(),
+        "the node must not announce readiness"
+    );
 }
 
 #[tokio::test]

@@ -55,7 +55,11 @@ async fn invocation_without_a_free_slot_is_forwarded() {
     tenants[0].deploy(streams).await;
     await_idle(&cluster).await;
     let reply = tenants[0].invoke("echo", "2").await;
-    assert_eq!(ran_on(&cluster, &reply).await, 0, "an idle node must run the call itself");
+    assert_eq!(
+        ran_on(&cluster, &reply).await,
+        0,
+        "an idle node must run the call itself"
+    );
     await_idle(&cluster).await;
     let busy = tokio::spawn({
         let tenant = tenants[0].clone();
@@ -70,7 +74,10 @@ async fn invocation_without_a_free_slot_is_forwarded() {
         if reply.status != 429 {
             break reply.expect(200);
         }
-        assert!(began.elapsed() < PATIENCE, "no peer accepted the invocation");
+        assert!(
+            began.elapsed() < PATIENCE,
+            "no peer accepted the invocation"
+        );
     };
     assert_ne!(ran_on(&cluster, &forwarded).await, 0);
     // A streaming response cannot be forwarded, so this invocation waits for the slot.

@@ -45,7 +45,10 @@ async fn until_response(tenant: &Tenant, function: &str, condition: impl Fn(&Rep
         if replies.iter().any(&condition) {
             return;
         }
-        assert!(began.elapsed() < PATIENCE, "no response meets the condition: {replies:?}");
+        assert!(
+            began.elapsed() < PATIENCE,
+            "no response meets the condition: {replies:?}"
+        );
     }
 }
 
@@ -127,7 +130,8 @@ async fn a_backlog_of_events_reaches_a_new_worker() {
 async fn function_concurrency_limit_applies_to_events_cluster_wide() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let mail = with_topic_trigger(gate::function("mail", ""), "mail").metadata("concurrency", json!(3));
+    let mail =
+        with_topic_trigger(gate::function("mail", ""), "mail").metadata("concurrency", json!(3));
     assert_eq!(tenant.deploy(mail).await.options.concurrency, Some(3));
     let other = with_topic_trigger(Deploy::new("other", &guests::echo()), "other");
     tenant.deploy(other).await;
@@ -141,7 +145,10 @@ async fn function_concurrency_limit_applies_to_events_cluster_wide() {
         publish(&tenant, "other", 1).await;
         let began = Instant::now();
         while tenant.logs("other").await.invocations.len() < round {
-            assert!(began.elapsed() < PATIENCE, "the other function's event waits behind the backlog");
+            assert!(
+                began.elapsed() < PATIENCE,
+                "the other function's event waits behind the backlog"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         assert_eq!(gate::waiting(&tenant).await, 3);
@@ -157,7 +164,8 @@ async fn function_concurrency_limit_applies_to_events_cluster_wide() {
         reply.expect(200);
     }
     let zero_limit = tenant.try_deploy(work().metadata("concurrency", json!(0)));
-    zero_limit.await
+    zero_limit
+        .await
         .expect_error(ErrorCode::ValidationFailed, &["concurrency", "1 and"]);
 }
 
@@ -176,7 +184,10 @@ async fn a_burst_runs_in_order_and_is_not_shed_by_default() {
             .count()
     };
     let peak_concurrency = records.iter().map(|r| running_at(r.started_at)).max();
-    assert!(records.len() > 20 && peak_concurrency < Some(10), "{peak_concurrency:?} at once");
+    assert!(
+        records.len() > 20 && peak_concurrency < Some(10),
+        "{peak_concurrency:?} at once"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -29,7 +29,10 @@ async fn use_new_features(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
     let incr_with_ttl = json!({"dmap": "default", "key": "n", "ttl": "1m"});
     let put_if_absent = json!({"dmap": "default", "key": "k", "value": 1, "if_absent": true});
     vec![
-        ("a name that starts with a digit", tenant.try_deploy(deploy("1st")).await),
+        (
+            "a name that starts with a digit",
+            tenant.try_deploy(deploy("1st")).await,
+        ),
         ("subprotocols", tenant.try_deploy(sockets).await),
         ("a site", tenant.try_deploy(site).await),
         (
@@ -40,8 +43,14 @@ async fn use_new_features(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
             "a time zone",
             post(tenant, "/v1/functions/greet/triggers", &schedule).await,
         ),
-        ("an increment with a TTL", post(tenant, "/v1/cache/incr", &incr_with_ttl).await),
-        ("a put with if_absent", post(tenant, "/v1/cache/put", &put_if_absent).await),
+        (
+            "an increment with a TTL",
+            post(tenant, "/v1/cache/incr", &incr_with_ttl).await,
+        ),
+        (
+            "a put with if_absent",
+            post(tenant, "/v1/cache/put", &put_if_absent).await,
+        ),
     ]
 }
 
@@ -101,7 +110,10 @@ async fn worker_fails_to_join_members_without_worker_support() {
     // The older binary does not support `--worker`.
     assert!(!node.wait(Duration::from_secs(10)).await.success());
     node.reconfigure(|builder| builder.binary(orama_binary()));
-    let failure = node.try_start_again().await.expect_err("the worker must exit");
+    let failure = node
+        .try_start_again()
+        .await
+        .expect_err("the worker must exit");
     let words = "upgrade all members first";
     assert!(failure.stderr.contains(words), "{}", failure.stderr);
 }
@@ -131,11 +143,15 @@ async fn assets_domains_and_public_files_require_upgraded_members() {
         let via_upgraded = node.client_for(&shop);
         let deploy = || Deploy::new("site", &guests::constant("1"));
         for reply in [
-            via_upgraded.try_deploy(deploy().metadata("stream", json!(true)))
+            via_upgraded
+                .try_deploy(deploy().metadata("stream", json!(true)))
                 .await,
-            via_upgraded.try_deploy(deploy().metadata("own_cors", json!(true)))
+            via_upgraded
+                .try_deploy(deploy().metadata("own_cors", json!(true)))
                 .await,
-            via_upgraded.try_deploy(deploy().field("pages", &assets)).await,
+            via_upgraded
+                .try_deploy(deploy().field("pages", &assets))
+                .await,
             post(&via_upgraded, "/v1/storage/url", &file).await,
             node.admin(Method::POST, "/v1/admin/domains", Some(domain.clone()))
                 .await,

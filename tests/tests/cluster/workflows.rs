@@ -65,7 +65,10 @@ impl Client {
             let rows = database.query(sql, Vec::new()).await.ok();
             match rows.and_then(|rows| first_column(&rows).as_u64()) {
                 Some(count) if count >= min_count => return count,
-                count => assert!(began.elapsed() < PATIENCE, "{sql}: {count:?} of {min_count}"),
+                count => assert!(
+                    began.elapsed() < PATIENCE,
+                    "{sql}: {count:?} of {min_count}"
+                ),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -157,7 +160,10 @@ async fn survives_kills(runs: u64, kills: u64) {
         let sequence: Vec<_> = rows.iter().map(|row| row["n"].as_u64().unwrap()).collect();
         // An invocation may be repeated, but never after its successor.
         assert!(sequence.is_sorted(), "key {key}: {sequence:?}");
-        assert!(sequence.len() as u64 > PER_KEY * kills, "no retry: {sequence:?}");
+        assert!(
+            sequence.len() as u64 > PER_KEY * kills,
+            "no retry: {sequence:?}"
+        );
     }
 }
 

@@ -44,7 +44,10 @@ async fn cluster_survives_losing_the_zone_with_half_of_its_nodes() {
         .env("ORAMA_API_URL", cluster.node(2).url())
         .env("ORAMA_ADMIN_TOKEN", cluster.node(2).admin_token());
     let output = orama.ok(&["cluster", "status", "--wait"]).await;
-    assert!(output.contains("ZONE") && output.contains("west"), "{output}");
+    assert!(
+        output.contains("ZONE") && output.contains("west"),
+        "{output}"
+    );
 
     // Not the address of a killed node, whose port another test may get.
     let dead_url = format!("http://{}", free_port());
@@ -65,7 +68,9 @@ async fn cluster_survives_losing_the_zone_with_half_of_its_nodes() {
     assert_eq!(checked["checked"].as_array().map(Vec::len), Some(2));
 
     // The check names a node that does not work, and leaves nothing behind.
-    let failed = orama.run(&["cluster", "check", "--through", &dead_url]).await;
+    let failed = orama
+        .run(&["cluster", "check", "--through", &dead_url])
+        .await;
     assert!(
         failed.code != 0 && failed.stderr.contains(&dead_url),
         "{failed:?}"

@@ -143,7 +143,10 @@ async fn slow_statements_are_listed_without_values() {
     );
     assert!(!list.to_string().contains("user7"));
     let output = orama.ok(&["db", "slow"]).await;
-    assert!(output.contains("SELECT id FROM t WHERE mail = ?"), "{output}");
+    assert!(
+        output.contains("SELECT id FROM t WHERE mail = ?"),
+        "{output}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -221,7 +221,10 @@ async fn random_statements_keep_replicas_identical() {
     let after = sum(&cluster, "orama_raft_snapshot_bytes_total").await;
     println!("snapshots: {before} bytes before the wipe, {after} since the last start");
     let snapshot_count = snapshot_count + sum(&cluster, "orama_raft_snapshots_total").await;
-    assert!(snapshot_count > 0.0, "no snapshot was made: the test is too short");
+    assert!(
+        snapshot_count > 0.0,
+        "no snapshot was made: the test is too short"
+    );
 }
 
 /// A replica that catches up from a snapshot matches the others, and stays equal as it applies later statements.

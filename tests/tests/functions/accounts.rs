@@ -221,9 +221,13 @@ async fn a_reset_unlocks_and_revokes(app: &App) {
     let old_login = app.sign_up(email).await;
     let credentials_with = |password: &str| json!({"email": email, "password": password});
     for _ in 0..20 {
-        app.post("/login", credentials_with("guess")).await.expect(401);
+        app.post("/login", credentials_with("guess"))
+            .await
+            .expect(401);
     }
-    app.post("/login", credentials_with(PASSWORD)).await.expect(429);
+    app.post("/login", credentials_with(PASSWORD))
+        .await
+        .expect(429);
     for _ in 0..4 {
         app.post("/forgot", json!({"email": email}))
             .await
@@ -249,8 +253,12 @@ async fn a_reset_unlocks_and_revokes(app: &App) {
             .expect(400);
     }
     app.renew(&old_login).await.expect(401);
-    app.post("/login", credentials_with(PASSWORD)).await.expect(401);
-    app.post("/login", credentials_with("battery staple")).await.expect(200);
+    app.post("/login", credentials_with(PASSWORD))
+        .await
+        .expect(401);
+    app.post("/login", credentials_with("battery staple"))
+        .await
+        .expect(200);
     app.email(email, "password changed").await;
 }
 

@@ -42,7 +42,10 @@ async fn deploy_of_several_functions_is_atomic() {
     let stderr = orama.run(&deploy).await.expect_code(0).stderr;
     assert!(stderr.contains("orders/migrations are not"), "{stderr}");
     let single_deploy = orama.run(&["deploy", "shop/orders", "--no-build"]).await;
-    assert!(!single_deploy.stderr.contains("not applied"), "{single_deploy:?}");
+    assert!(
+        !single_deploy.stderr.contains("not applied"),
+        "{single_deploy:?}"
+    );
     std::fs::remove_dir(shop.join("orders/migrations")).unwrap();
     // A changed setting also creates a version.
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: b}\n");

@@ -67,7 +67,13 @@ async fn malformed_deploy_forms_are_rejected() {
 
     // A client that disconnects mid-request changes nothing.
     let content_type = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
-    let mut request = raw::head("POST", "/v1/functions", &tenant.credential, &content_type, 100_000);
+    let mut request = raw::head(
+        "POST",
+        "/v1/functions",
+        &tenant.credential,
+        &content_type,
+        100_000,
+    );
     request.extend_from_slice(&raw::multipart(&[name, file])[..100]);
     raw::send_and_hang_up(node.addr(), &request).await;
     assert_unchanged(&tenant).await;

@@ -95,7 +95,10 @@ async fn client_disconnect_cancels_the_invocation() {
         let stream = start_invocation(&node, &tenant, name).await;
         await_running(&node, 1.0).await;
         if name == "writes" {
-            until("the guest has written its rows", async || rows(&tenant).await == 2).await;
+            until("the guest has written its rows", async || {
+                rows(&tenant).await == 2
+            })
+            .await;
         }
         drop(stream);
         await_running(&node, 0.0).await;

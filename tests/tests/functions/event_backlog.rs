@@ -130,9 +130,11 @@ async fn failing_function_loses_no_events_and_blocks_no_other_function() {
     let began = Instant::now();
     publish(&tenant, "orders", 100..events).await;
     println!("{events} events published in {:?}", began.elapsed());
-    until("the failing function's events are not held back", Duration::from_secs(20), async || {
-        node.metric("orama_events_held").await as u64 > events / 2
-    })
+    until(
+        "the failing function's events are not held back",
+        Duration::from_secs(20),
+        async || node.metric("orama_events_held").await as u64 > events / 2,
+    )
     .await;
     publish(&tenant, "other", 0..20).await;
     until(
@@ -248,9 +250,11 @@ async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
         .await;
     assert!(output.contains("discarded"), "{output}");
     publish(&tenant, "orders", 251..260).await;
-    until("some dead letters are missing", Duration::from_secs(30), async || {
-        total().await == 251
-    })
+    until(
+        "some dead letters are missing",
+        Duration::from_secs(30),
+        async || total().await == 251,
+    )
     .await;
 
     let dead_letters = ["function", "dead-letters"];
@@ -293,7 +297,10 @@ async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
         .await
         .expect(400);
     let delete_with_filter = format!("{path}/dead-letters?error=x");
-    tenant.call(Method::DELETE, &delete_with_filter, "").await.expect(400);
+    tenant
+        .call(Method::DELETE, &delete_with_filter, "")
+        .await
+        .expect(400);
     make_table(&tenant).await;
     orama.ok(&["function", "enable", "mailer"]).await;
     let sent = run(&["retry", "mailer", "--error", "is disabled", "--since", "1h"]).await;

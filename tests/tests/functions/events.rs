@@ -87,7 +87,9 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     loop {
         match database.value(missing, vec![json!(expected)]).await {
             undelivered if undelivered == 0 => break,
-            undelivered if Instant::now() > deadline => panic!("{undelivered} events were never delivered"),
+            undelivered if Instant::now() > deadline => {
+                panic!("{undelivered} events were never delivered")
+            }
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
@@ -182,7 +184,10 @@ async fn http_api_manages_triggers_messages_and_async_invocations() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let trigger_path = format!("{path}/{}", added["trigger_id"].as_str().unwrap());
-    let deleted = tenant.call(Method::DELETE, &trigger_path, "").await.expect(200);
+    let deleted = tenant
+        .call(Method::DELETE, &trigger_path, "")
+        .await
+        .expect(200);
     assert_eq!(deleted.json(), json!({"message": "Trigger removed"}));
     let twice = tenant.call(Method::DELETE, &trigger_path, "").await;
     twice.expect_error(ErrorCode::NotFound, &["rigger"]);
@@ -290,7 +295,10 @@ async fn cli_manages_triggers_and_dead_letters() {
 
     let ambiguous = orama.run(&["function", "triggers", "delete", "job"]).await;
     let ambiguous = ambiguous.expect_code(2);
-    assert!(ambiguous.stdout.contains("cron(*/5 * * * *)"), "{ambiguous:?}");
+    assert!(
+        ambiguous.stdout.contains("cron(*/5 * * * *)"),
+        "{ambiguous:?}"
+    );
     let cron = orama.json(&["function", "triggers", "list", "job"]).await;
     let cron = cron["triggers"][1]["id"].as_str().unwrap().to_owned();
     run_triggers(&["delete", "job", &cron]).await;

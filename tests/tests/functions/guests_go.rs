@@ -43,7 +43,10 @@ async fn minimal_function_from_the_specification_runs() {
     for input in [r#"{"name": "World"}"#, "", "not json"] {
         let (reply, record) = expect_success(&tenant, "my-function", input).await;
         assert_eq!(reply.text(), r#"{"result":"Hello!"}"#);
-        assert!(record.memory_used_mb >= 2, "a Go heap takes at least 2 MB: {record:?}");
+        assert!(
+            record.memory_used_mb >= 2,
+            "a Go heap takes at least 2 MB: {record:?}"
+        );
     }
 }
 
@@ -318,7 +321,8 @@ async fn host_functions_work_under_every_import_module_name() {
             );
         }
         // Missing values are empty, and an anonymous caller has no wallet.
-        let unknown_names = json!({"module": module, "claim": "none", "env": "NONE", "secret": "NONE"});
+        let unknown_names =
+            json!({"module": module, "claim": "none", "env": "NONE", "secret": "NONE"});
         let path = "/v1/invoke/hosts/hostcalls";
         let reply = node
             .anonymous(reqwest::Method::POST, path, unknown_names.to_string())

@@ -139,7 +139,11 @@ async fn imports_and_allocators_are_checked_at_deploy() {
             .deploy(Deploy::new(name, &guests::secret_reader(exports)))
             .await;
         let (reply, _) = expect_success(&tenant, name, "KEY").await;
-        assert_eq!(reply.json()["output"], format!("{allocator_mark}value"), "{name}");
+        assert_eq!(
+            reply.json()["output"],
+            format!("{allocator_mark}value"),
+            "{name}"
+        );
         let (reply, _) = expect_success(&tenant, name, "MISSING").await;
         assert_eq!(reply.json()["output"], "", "{name}");
     }

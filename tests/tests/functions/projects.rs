@@ -85,7 +85,10 @@ async fn deploy_works_from_a_subfolder_and_with_a_leading_digit_in_the_name() {
     let greeting = tenant.invoke("2nd_try", "{}").await.expect(200);
     assert_eq!(greeting.json()["message"], "Hello, World!");
     let outside_project = orama.run(&["function", "deploy"]).await.expect_code(4);
-    assert!(outside_project.stderr.contains("there is none"), "{outside_project:?}");
+    assert!(
+        outside_project.stderr.contains("there is none"),
+        "{outside_project:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -332,7 +335,10 @@ impl Running {
     /// Waits for the exit, and returns the exit code and the rest of stderr.
     async fn finish(self) -> (Option<i32>, String) {
         let output = tokio::time::timeout(Duration::from_secs(20), self.0.wait_with_output());
-        let output = output.await.expect("the CLI exits within 20 seconds").unwrap();
+        let output = output
+            .await
+            .expect("the CLI exits within 20 seconds")
+            .unwrap();
         let printed = String::from_utf8(output.stderr).unwrap();
         (output.status.code(), printed)
     }

@@ -61,7 +61,10 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
         values(&reply.expect(200), name)
     };
     let parent_domain_cookie = "a=1; Domain=example.com";
-    assert_eq!(returned_header(&node, SHOP_HOST, "set-cookie", parent_domain_cookie).await, parent_domain_cookie);
+    assert_eq!(
+        returned_header(&node, SHOP_HOST, "set-cookie", parent_domain_cookie).await,
+        parent_domain_cookie
+    );
     node.tenant("other").await;
     for (domain, namespace) in [
         ("shop.example", "shop"),
@@ -94,7 +97,10 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
             "a=1; Domain=.Shop.example",
         ),
     ] {
-        assert_eq!(returned_header(&node, host, "set-cookie", cookie).await, expected);
+        assert_eq!(
+            returned_header(&node, host, "set-cookie", cookie).await,
+            expected
+        );
     }
     for (kinds, expected) in [
         (r#""cookies""#, ""),

@@ -236,7 +236,8 @@ async fn functions_publish_and_call_each_other() {
         assert_eq!(missing, expected);
 
         // The messages and the asynchronous invocation that the function received.
-        let select_messages = "SELECT group_concat(topic || data || bytes, ' ' ORDER BY topic) FROM heard";
+        let select_messages =
+            "SELECT group_concat(topic || data || bytes, ' ' ORDER BY topic) FROM heard";
         let expected_messages = format!(
             r#"four[{{"seq":{sequence}}}]0 later[3]0 one[{{"id":7}}]0 three[null]2 two["text"]0"#
         );
@@ -295,7 +296,8 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     assert_eq!(reply[0].to_string(), calls);
     let path = format!("/v1/invocations/{}", reply[1].as_str().unwrap());
     assert_eq!(tenant.get(&path).await.json()["status"], "cancelled");
-    let select_delayed = "SELECT group_concat(data, '' ORDER BY data) FROM heard WHERE topic = 'later'";
+    let select_delayed =
+        "SELECT group_concat(data, '' ORDER BY data) FROM heard WHERE topic = 'later'";
     await_value(tenant, select_delayed, "[3][4]").await;
 
     let order = finished_run(tenant, "order").await;
@@ -312,6 +314,8 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     );
     assert_eq!(hung["steps"][0]["attempts"], 2);
     let duplicate_step_run = finished_run(tenant, reply[2].as_str().unwrap()).await;
-    let error = duplicate_step_run["run"]["error"].as_str().unwrap_or_default();
+    let error = duplicate_step_run["run"]["error"]
+        .as_str()
+        .unwrap_or_default();
     assert!(error.contains("\"same\""), "{duplicate_step_run}");
 }

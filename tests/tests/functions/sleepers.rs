@@ -70,7 +70,10 @@ async fn a_thousand_invocations_sleep_concurrently_without_extra_threads() {
         );
         if let Some(limit) = limit {
             assert!(took < limit, "{took:?}");
-            assert!(bytes_per_call < 1024 * 1024, "{bytes_per_call} bytes per waiting invocation");
+            assert!(
+                bytes_per_call < 1024 * 1024,
+                "{bytes_per_call} bytes per waiting invocation"
+            );
         }
     }
 }

@@ -38,7 +38,10 @@ async fn function_behaves_the_same_with_a_snapshot() {
 
     let empty = r#"{"op":"empty"}"#;
     let start_info = settled(&tenant, "ops").await;
-    assert!(start_info.snapshot && start_info.micros.is_some(), "{start_info:?}");
+    assert!(
+        start_info.snapshot && start_info.micros.is_some(),
+        "{start_info:?}"
+    );
     let start_info = settled(&tenant, "plain").await;
     assert!(!start_info.snapshot, "{start_info:?}");
     assert!(start_info.reason.unwrap().contains("snapshot: false"));

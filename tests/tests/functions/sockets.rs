@@ -73,7 +73,10 @@ async fn persistent_function_keeps_state_and_closes_with_the_right_code() {
     tokio::time::sleep(Duration::from_millis(20)).await;
     let elapsed_micros = began.elapsed().as_micros();
     let after: u128 = second.exchange("clock").await.parse().unwrap();
-    assert!(after >= before + elapsed_micros, "{before} {elapsed_micros} {after}");
+    assert!(
+        after >= before + elapsed_micros,
+        "{before} {elapsed_micros} {after}"
+    );
     // Pipelined frames are handled in order.
     for n in 0..100 {
         first.send(format!("echo {n}")).await;
@@ -148,7 +151,10 @@ async fn socket_negotiates_subprotocols_keeps_frame_types_and_closes_promptly() 
     };
     let deadline = Instant::now() + PATIENCE;
     while !logs().await.contains(r#"\"protocol\":\"chat.v2\""#) {
-        assert!(Instant::now() < deadline, "the function did not log the subprotocol");
+        assert!(
+            Instant::now() < deadline,
+            "the function did not log the subprotocol"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
@@ -365,7 +371,10 @@ async fn messages_and_ephemeral_state_work_across_nodes() {
     assert_eq!(listener.json().await, set);
     let killed = Instant::now();
     cluster.kill(2);
-    assert_eq!(next_event_after(&mut listener, &set).await, clear(&id, "disconnect"));
+    assert_eq!(
+        next_event_after(&mut listener, &set).await,
+        clear(&id, "disconnect")
+    );
     let took = killed.elapsed();
     println!("a dead node's clients were gone after {took:?}");
     assert!(took < Duration::from_secs(10), "{took:?}");

@@ -82,7 +82,10 @@ async fn assets_are_served_and_versioned_with_their_function() {
         ("/f%C3%BCr%20uns?x=1", "./f%C3%BCr%20uns/?x=1"),
         ("/v1/invoke/shop/site", "./site/"),
     ] {
-        assert_eq!(get_site(path, "").await.expect(307).header("location"), location);
+        assert_eq!(
+            get_site(path, "").await.expect(307).header("location"),
+            location
+        );
     }
     for path in [
         "/none",
@@ -94,7 +97,9 @@ async fn assets_are_served_and_versioned_with_their_function() {
         "/%ff",
         "/about/",
     ] {
-        get_site(path, "").await.expect_error(ErrorCode::NotFound, &[]);
+        get_site(path, "")
+            .await
+            .expect_error(ErrorCode::NotFound, &[]);
         assert_eq!(
             get_site(path, "Accept: text/html,*/*\r\n")
                 .await
@@ -110,12 +115,17 @@ async fn assets_are_served_and_versioned_with_their_function() {
         .await;
     assert_eq!(decompressed.text(), script);
     assert_eq!(
-        get_site("/app.js", "Accept-Encoding: gzip;q=0\r\n").await.text(),
+        get_site("/app.js", "Accept-Encoding: gzip;q=0\r\n")
+            .await
+            .text(),
         script
     );
     let part = get_site("/app.js", "Range: bytes=8-10\r\nAccept-Encoding: gzip\r\n").await;
     assert_eq!(part.expect(206).text(), "log");
-    let if_none_match = format!("If-None-Match: {}\r\n", get_site("/", "").await.header("etag"));
+    let if_none_match = format!(
+        "If-None-Match: {}\r\n",
+        get_site("/", "").await.header("etag")
+    );
     get_site("/", &if_none_match).await.expect(304);
 
     // A function handles the requests that match no asset. Changing an asset creates a version without compiling.
@@ -140,7 +150,10 @@ async fn assets_are_served_and_versioned_with_their_function() {
         node.metric("orama_runtime_compile_seconds_count").await,
         compiled
     );
-    assert_eq!(get_site("/", &if_none_match).await.expect(200).text(), "two");
+    assert_eq!(
+        get_site("/", &if_none_match).await.expect(200).text(),
+        "two"
+    );
     orama.ok(&["function", "rollback", "site"]).await;
     get_site("/", &if_none_match).await.expect(304);
     orama.ok(&["function", "download", "site@3", "copy"]).await;
@@ -307,7 +320,8 @@ async fn signed_file_urls_need_no_credential() {
         .await
         .expect(400);
     let deadline = Instant::now() + Duration::from_secs(30);
-    while get(&node, SHOP_HOST, &expiring_url, "").await.status == 200 && Instant::now() < deadline {
+    while get(&node, SHOP_HOST, &expiring_url, "").await.status == 200 && Instant::now() < deadline
+    {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     get(&node, SHOP_HOST, &expiring_url, "")
@@ -383,7 +397,9 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         "Accept-Encoding|Accept"
     );
     for path in ["/assets/missing.js", "/_redirects", "/%5Fheaders"] {
-        get_site(path, "").await.expect_error(ErrorCode::NotFound, &[]);
+        get_site(path, "")
+            .await
+            .expect_error(ErrorCode::NotFound, &[]);
     }
     for (path, status, location) in [
         ("/blog/a%20b?x=1", 301, "/news/a%20b?x=1"),
@@ -394,7 +410,10 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         ),
         ("/v1/invoke/shop/site/old", 302, "https://old.example/"),
     ] {
-        assert_eq!(get_site(path, "").await.expect(status).header("location"), location);
+        assert_eq!(
+            get_site(path, "").await.expect(status).header("location"),
+            location
+        );
     }
     let cached = format!(
         "If-None-Match: {}\r\n",
@@ -408,7 +427,10 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         let found = ["cache-control", "x-tag", "vary"].map(|name| values(&script, name));
         assert_eq!(found, ["max-age=60", "a|b", "Accept-Encoding|Origin"]);
     }
-    assert_eq!(values(&get_site("/widget", "").await, "x-frame-options"), "");
+    assert_eq!(
+        values(&get_site("/widget", "").await, "x-frame-options"),
+        ""
+    );
 
     // The CLI and the node both reject an unsupported line.
     let unsupported = "/a /b\n/ /us 302 Country=us\n";

@@ -52,7 +52,8 @@ async fn a_single_page_app_works_in_a_browser() {
     let port = node.addr().port();
     let url = format!("http://ns-shop.orama.localhost:{port}/orders/7");
     let mut tab = browser.open(&url).await;
-    let expected = |load| json!({"path": "/orders/7", "load": load, "cors": "7", "frame": "framed"});
+    let expected =
+        |load| json!({"path": "/orders/7", "load": load, "cors": "7", "frame": "framed"});
     tab.until("window.seen", expected("navigate")).await;
     tab.value("location.reload()").await;
     tab.until("window.seen", expected("reload")).await;

@@ -194,7 +194,10 @@ async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
     assert!(typo.expect_code(4).stderr.contains("not found: \"shpo\""));
     let blog = node.tenant("blog").await;
     let new_blog_log = summaries(&records(&blog, "").await);
-    assert_eq!((new_blog_log.len(), &*new_blog_log[0]), (2, "namespace.create blog"));
+    assert_eq!(
+        (new_blog_log.len(), &*new_blog_log[0]),
+        (2, "namespace.create blog")
+    );
     let old_blog_log = records(&operator, "namespace=blog&action=secret").await;
     assert_eq!(summaries(&old_blog_log), ["secret.set OLD"]);
 

@@ -51,11 +51,15 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
     let seed = seed();
     let clients: Vec<_> = (0..CLIENTS)
         .map(|client| {
-            let (via, acknowledged, unknown) =
-                (Arc::clone(&via), Arc::clone(&acknowledged), Arc::clone(&unknown));
+            let (via, acknowledged, unknown) = (
+                Arc::clone(&via),
+                Arc::clone(&acknowledged),
+                Arc::clone(&unknown),
+            );
             tokio::spawn(async move {
                 let mut rng = Rng::new(seed + client);
-                while acknowledged.load(Ordering::Relaxed) + unknown.load(Ordering::Relaxed) < total {
+                while acknowledged.load(Ordering::Relaxed) + unknown.load(Ordering::Relaxed) < total
+                {
                     match increment(&via[rng.below(3) as usize]).await {
                         Some(true) => acknowledged.fetch_add(1, Ordering::Relaxed),
                         Some(false) => 0,
@@ -132,7 +136,10 @@ async fn http_api_stores_expires_and_validates_entries() {
     ] {
         let put = json!({"dmap": "m", "key": "user-1", "value": value, "ttl": "1h"});
         let response = cache_call(&tenant, "put", put).await.expect(200).json();
-        assert_eq!(response, json!({"status": "ok", "key": "user-1", "dmap": "m"}));
+        assert_eq!(
+            response,
+            json!({"status": "ok", "key": "user-1", "dmap": "m"})
+        );
         let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "user-1"})).await;
         let expected = json!({"key": "user-1", "value": value, "dmap": "m"});
         assert_eq!(found.expect(200).json(), expected);
@@ -174,7 +181,9 @@ async fn http_api_stores_expires_and_validates_entries() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let put_if_absent = json!({"dmap": "m", "key": "new", "value": 1, "if_absent": true});
-    cache_call(&tenant, "put", put_if_absent.clone()).await.expect(200);
+    cache_call(&tenant, "put", put_if_absent.clone())
+        .await
+        .expect(200);
     let exists = cache_call(&tenant, "put", put_if_absent).await;
     exists.expect_error(ErrorCode::Conflict, &["exists already"]);
 
@@ -186,7 +195,10 @@ async fn http_api_stores_expires_and_validates_entries() {
     let deleted = orama.ok(&["cache", "delete", "tmp:*"]).await;
     assert_eq!(deleted, "2 deleted\n");
     let remaining = cache_call(&tenant, "scan", json!({"dmap": "default"})).await;
-    assert_eq!(remaining.expect(200).json()["keys"], json!(["atmp:4", "tmp.3"]));
+    assert_eq!(
+        remaining.expect(200).json()["keys"],
+        json!(["atmp:4", "tmp.3"])
+    );
     let cleared = cache_call(&tenant, "clear", json!({"dmap": "default"})).await;
     assert_eq!(cleared.expect(200).json()["deleted"], 2);
 

@@ -83,7 +83,10 @@ async fn function_commands_print_tables_and_json() {
     assert_eq!(list["count"], 1);
 
     let function = orama.json(&["function", "get", "echo"]).await;
-    assert_eq!((&function["name"], &function["version"]), (&json!("echo"), &json!(1)));
+    assert_eq!(
+        (&function["name"], &function["version"]),
+        (&json!("echo"), &json!(1))
+    );
     let pretty: serde_json::Value =
         serde_json::from_str(&orama.ok(&["function", "get", "echo"]).await).unwrap();
     assert_eq!(pretty["name"], "echo");
@@ -227,7 +230,9 @@ async fn logs_follow_prints_new_lines() {
                 }
             }
         });
-        marker_printed.await.unwrap_or_else(|_| panic!("{marker} was never printed"));
+        marker_printed
+            .await
+            .unwrap_or_else(|_| panic!("{marker} was never printed"));
     }
     follower.kill().await.unwrap();
 }

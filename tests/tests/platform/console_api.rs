@@ -36,16 +36,34 @@ async fn stats(node: &Node, shop: &Tenant, other: &Tenant) {
         reply.expect(200).parse()
     };
     let namespace_stats = get(shop, "").await;
-    assert_eq!((namespace_stats.total.invocations, namespace_stats.total.failed), (3, 1));
+    assert_eq!(
+        (
+            namespace_stats.total.invocations,
+            namespace_stats.total.failed
+        ),
+        (3, 1)
+    );
     assert!(namespace_stats.total.requests >= 3 && namespace_stats.total.p95_ms.is_some());
-    assert_eq!((namespace_stats.points.len(), namespace_stats.functions.len()), (60, 2));
-    let invocations = namespace_stats.points.iter().map(|point| point.traffic.invocations);
+    assert_eq!(
+        (
+            namespace_stats.points.len(),
+            namespace_stats.functions.len()
+        ),
+        (60, 2)
+    );
+    let invocations = namespace_stats
+        .points
+        .iter()
+        .map(|point| point.traffic.invocations);
     assert_eq!(invocations.sum::<u64>(), 3);
     let echo = get(shop, "?function=echo&minutes=10").await;
     assert_eq!((echo.total.invocations, echo.total.failed), (2, 0));
     assert_eq!((echo.points.len(), echo.functions.len()), (10, 1));
     let other_stats = get(other, "").await;
-    assert_eq!((other_stats.total.invocations, other_stats.functions.len()), (0, 0));
+    assert_eq!(
+        (other_stats.total.invocations, other_stats.functions.len()),
+        (0, 0)
+    );
     for (wrong, word) in [("minutes=61", "minutes"), ("namespace=shop", "namespace")] {
         let reply = other.get(&format!("/v1/stats?{wrong}")).await;
         reply.expect_error(ErrorCode::ValidationFailed, &[word]);

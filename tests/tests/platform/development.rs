@@ -78,13 +78,20 @@ async fn dev_data_is_stored_apart_from_cli_credentials() {
             std::fs::remove_dir_all(&folder).unwrap();
         }
         let dev = Dev::start(&orama, &[]).await;
-        assert!(dev.value_after("Data").ends_with("/.orama/dev"), "{}", dev.output);
+        assert!(
+            dev.value_after("Data").ends_with("/.orama/dev"),
+            "{}",
+            dev.output
+        );
         assert!(folder.join("dev/FORMAT").is_file() && !folder.join("FORMAT").exists());
         orama.ok(&["function", "list"]).await;
         // No INFO lines scroll the banner off the screen, and its suggested commands need no compiler.
         let log = std::fs::read_to_string(orama.home().join("dev.stderr")).unwrap();
         assert!(!log.contains(" INFO "), "{log}");
-        assert!(dev.value_after("orama function init").ends_with("--language js"));
+        assert!(
+            dev.value_after("orama function init")
+                .ends_with("--language js")
+        );
         dev.stop().await;
     }
 }
@@ -102,7 +109,11 @@ async fn dev_finds_data_in_the_old_home_directory_layout() {
         std::fs::rename(entry.path(), folder.join(entry.file_name())).unwrap();
     }
     let dev = Dev::start(&orama, &[]).await;
-    assert!(dev.value_after("Data").ends_with("/.orama"), "{}", dev.output);
+    assert!(
+        dev.value_after("Data").ends_with("/.orama"),
+        "{}",
+        dev.output
+    );
     assert!(orama.ok(&["secrets", "list"]).await.contains("KEPT"));
     dev.stop().await;
 }
@@ -155,7 +166,10 @@ async fn a_second_node_leaves_the_first_one_reachable() {
 async fn a_sign_in_link_works_once_and_only_on_the_consoles_port() {
     let orama = Orama::new();
     let dev = Dev::start(&orama, &["--console-addr", "127.0.0.1:0", "--log", "debug"]).await;
-    let (console, code) = dev.value_after("Console").split_once("/console/#code=").unwrap();
+    let (console, code) = dev
+        .value_after("Console")
+        .split_once("/console/#code=")
+        .unwrap();
     let exchange = async |url: &str, code: &str| {
         let request = http_client().post(format!("{url}/console/session"));
         request.json(&json!({"code": code})).send().await.unwrap()

@@ -187,7 +187,8 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
 
     // Requests that a function's rate limit rejects do not count against the namespace's limit.
     let once_an_hour = json!({"per_ip": {"requests": 1, "window_seconds": 3600}});
-    shop.deploy(echo().metadata("rate_limit", once_an_hour)).await;
+    shop.deploy(echo().metadata("rate_limit", once_an_hour))
+        .await;
     namespace(&node, "limits shop --requests 2/h").await;
     for status in [200, 429, 429] {
         anonymous().await.expect(status);
@@ -280,11 +281,15 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
         let rejected = shop.invoke("echo", "1").await;
         rejected.expect_error(RateLimited, &[&format!("{limit} limit")]);
         assert_eq!(status(&shop, &queued).await, "pending");
-        set_limits(&node, json!({limit: "default"})).await.expect(200);
+        set_limits(&node, json!({limit: "default"}))
+            .await
+            .expect(200);
         until(limit, async || status(&shop, &queued).await == "success").await;
     };
 
-    set_limits(&node, json!({"concurrency": "1"})).await.expect(200);
+    set_limits(&node, json!({"concurrency": "1"}))
+        .await
+        .expect(200);
     let (held, ()) = tokio::join!(shop.invoke("waits", ""), async {
         gate::await_guests(&shop, 1).await;
         assert_events_stay_queued("concurrency").await;
@@ -319,11 +324,15 @@ async fn exceeded_limits_reject_requests_and_queue_events() {
         set_limits(&node, json!({"sql": "1ms/h"})).await.expect(200);
         let is_limited = async || shop.call(method.clone(), path, body).await.status == 429;
         until(path, is_limited).await;
-        set_limits(&node, json!({"sql": "default"})).await.expect(200);
+        set_limits(&node, json!({"sql": "default"}))
+            .await
+            .expect(200);
     }
 
     // A backlog drains with a concurrency limit of 1, and no event needs a second attempt.
-    set_limits(&node, json!({"concurrency": "1"})).await.expect(200);
+    set_limits(&node, json!({"concurrency": "1"}))
+        .await
+        .expect(200);
     for queued in futures::future::join_all((0..10).map(|_| enqueue(&shop))).await {
         until("the backlog drains", async || {
             status(&shop, &queued).await == "success"

@@ -282,14 +282,20 @@ async fn a_module_is_compiled_once_there_is_memory_for_it() {
         node.metric(&series).await
     };
     while reserved("bodies").await == 0.0 {
-        assert!(!deploying.is_finished(), "the deploy did not wait for memory");
+        assert!(
+            !deploying.is_finished(),
+            "the deploy did not wait for memory"
+        );
     }
     // The module has been uploaded, but no compiler starts.
     for _ in 0..40 {
         assert_eq!(reserved("compilers").await, 0.0);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    assert!(!deploying.is_finished(), "the deploy did not wait for memory");
+    assert!(
+        !deploying.is_finished(),
+        "the deploy did not wait for memory"
+    );
     hogs.release().await;
     deploying.await.unwrap();
     tenant.invoke("go", "{}").await.output();

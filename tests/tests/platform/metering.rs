@@ -106,7 +106,10 @@ async fn cpu_time_is_billed_to_the_function_that_computes() {
     let (burn, caller, nap) = (cpu("burn").await, cpu("caller").await, cpu("nap").await);
     assert!(caller < 0.15 && nap < 0.15, "{caller} {nap}");
     let namespace_cpu = shop_metric(&node, "cpu_seconds_total").await;
-    assert!((namespace_cpu - burn - caller - nap).abs() < 1e-4, "{namespace_cpu}");
+    assert!(
+        (namespace_cpu - burn - caller - nap).abs() < 1e-4,
+        "{namespace_cpu}"
+    );
     assert!(shop_metric(&node, "memory_mib_seconds_total").await >= NAP.as_secs_f64());
 
     shop.call(Method::DELETE, "/v1/functions/nap", "")

@@ -42,7 +42,10 @@ impl Provider {
         let published_index = Arc::clone(&published);
         let server = Upstream::start(move |request| {
             let url = format!("http://{}/", request.header("host"));
-            match (request.line.as_str(), sets.get(published_index.load(Ordering::Relaxed))) {
+            match (
+                request.line.as_str(),
+                sets.get(published_index.load(Ordering::Relaxed)),
+            ) {
                 ("GET /.well-known/openid-configuration", _) => (
                     200,
                     json!({"issuer": url, "jwks_uri": format!("{url}keys")}).to_string(),
@@ -224,7 +227,10 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
     }
 
     // User 7 of one issuer is not user 7 of the other.
-    for (token, subject) in [(&rotated_token, "staff|7"), (&guest.good_token(0), "guest|7")] {
+    for (token, subject) in [
+        (&rotated_token, "staff|7"),
+        (&guest.good_token(0), "guest|7"),
+    ] {
         let identity = shop
             .with_credential(token)
             .get("/v1/auth/whoami?namespace=shop")

@@ -142,7 +142,9 @@ async fn exported_spans_and_logs_have_correct_parents_and_leak_no_secrets() {
     orama_tests::await_record(&tenant, "shop", &id).await;
     let node_trace = root(&collector).unwrap();
     let cli = Orama::for_tenant(&tenant);
-    let found = cli.ok(&["function", "logs", "shop", "--trace", &node_trace]).await;
+    let found = cli
+        .ok(&["function", "logs", "shop", "--trace", &node_trace])
+        .await;
     assert!(found.contains("Showing 1 invocation"), "{found}");
     assert!(collector.tree(&unsampled).is_empty());
     assert!(collector.spans.iter().all(|s| !s.name.contains("health")));
@@ -242,11 +244,12 @@ async fn failing_collector_does_not_affect_invocations() {
         error_message: "too old".into(),
     });
     let partial = ExportLogsServiceResponse { partial_success }.encode_to_vec();
-    let rejecting_collector = Upstream::start(move |_| match requests.fetch_add(1, Ordering::Relaxed) {
-        0 => (503, String::new()),
-        _ => (200, String::from_utf8(partial.clone()).unwrap()),
-    })
-    .await;
+    let rejecting_collector =
+        Upstream::start(move |_| match requests.fetch_add(1, Ordering::Relaxed) {
+            0 => (503, String::new()),
+            _ => (200, String::from_utf8(partial.clone()).unwrap()),
+        })
+        .await;
     node.reconfigure(|builder| {
         builder
             .env("OTEL_EXPORTER_OTLP_ENDPOINT", &rejecting_collector.url)

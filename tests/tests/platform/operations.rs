@@ -11,7 +11,10 @@ use serde_json::json;
 async fn until_a_guest_runs(node: &Node) {
     let began = Instant::now();
     while node.metric("orama_invocations_running").await < 1.0 {
-        assert!(began.elapsed() < Duration::from_secs(30), "no invocation runs");
+        assert!(
+            began.elapsed() < Duration::from_secs(30),
+            "no invocation runs"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -202,7 +205,10 @@ async fn the_master_key_is_rotated() {
     node.start_again().await;
     let before_rotation = node.master_keys().await;
     assert_eq!(
-        (before_rotation.active.as_str(), before_rotation.wrapped_by.get("old")),
+        (
+            before_rotation.active.as_str(),
+            before_rotation.wrapped_by.get("old")
+        ),
         ("new", before.wrapped_by.get("old"))
     );
     let rotated = node

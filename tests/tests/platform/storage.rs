@@ -143,7 +143,10 @@ async fn leaving_node_hands_over_its_files() {
     for cid in &cids {
         let file_status = status(&tenant, cid).await;
         let peers = file_status["peers"].as_array().unwrap();
-        assert!(peers.len() == 3 && !peers.contains(&json!(name)), "{file_status}");
+        assert!(
+            peers.len() == 3 && !peers.contains(&json!(name)),
+            "{file_status}"
+        );
     }
     for (n, cid) in (0..FILES).zip(&cids) {
         let downloaded = tenant
@@ -197,7 +200,10 @@ async fn http_api_uploads_pins_serves_and_deletes_files() {
     let not_modified = download(&tenant, cid, &[("if-none-match", &tag)])
         .await
         .expect(304);
-    assert_eq!((&not_modified.body[..], not_modified.header("etag")), (&b""[..], &*tag));
+    assert_eq!(
+        (&not_modified.body[..], not_modified.header("etag")),
+        (&b""[..], &*tag)
+    );
     let range = ("range", "bytes=-2");
     let same = download(&tenant, cid, &[range, ("if-range", &tag)]).await;
     let other = download(&tenant, cid, &[range, ("if-range", "\"x\"")]).await;

@@ -12,7 +12,8 @@ async fn credentials_are_authenticated_and_authorized() {
     let node = Node::start().await;
     let (owner, other_tenant) = (node.tenant("ours").await, node.tenant("theirs").await);
     owner.deploy(Deploy::new("private", &guests::echo())).await;
-    owner.deploy(Deploy::new("public", &guests::echo()).public())
+    owner
+        .deploy(Deploy::new("public", &guests::echo()).public())
         .await;
     let user = node.user(&owner, "0xWallet", json!({"tier": "gold"})).await;
 
@@ -108,7 +109,8 @@ async fn credentials_are_authenticated_and_authorized() {
         "x"
     };
     token.replace_range(middle..=middle, other);
-    owner.with_credential(&token)
+    owner
+        .with_credential(&token)
         .get("/v1/functions")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
@@ -214,12 +216,17 @@ async fn secrets_belong_to_their_namespace() {
         .expect(200);
     assert_eq!(deleted.json()["message"], "Secret deleted");
     assert_eq!(owner.invoke("reader", "A").await.json()["output"], "");
-    owner.call(Method::DELETE, "/v1/functions/secrets/A", "")
+    owner
+        .call(Method::DELETE, "/v1/functions/secrets/A", "")
         .await
         .expect_error(NOT_FOUND, &["secret"]);
     let put = |body: Value| {
         let owner = &owner;
-        async move { owner.json(Method::PUT, "/v1/functions/secrets", &body).await }
+        async move {
+            owner
+                .json(Method::PUT, "/v1/functions/secrets", &body)
+                .await
+        }
     };
     let invalid = ErrorCode::ValidationFailed;
     put(json!({"value": "x"}))

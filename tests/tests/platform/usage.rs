@@ -55,7 +55,10 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     let all_rows = [&format!("{NAMESAKE}=2"), "shop=3", "shop=1"];
     assert_eq!(invocations(&orama, &[]).await, all_rows);
     assert_eq!(invocations(&orama, &["-n", "shop"]).await, all_rows[1..]);
-    assert_eq!(invocations(&Orama::for_tenant(&shop), &[]).await, all_rows[2..]);
+    assert_eq!(
+        invocations(&Orama::for_tenant(&shop), &[]).await,
+        all_rows[2..]
+    );
     assert_eq!(invocations(&orama, &["shop"]).await, all_rows[1..]);
     assert_eq!(
         invocations(&Orama::for_tenant(&shop), &["shop"]).await,

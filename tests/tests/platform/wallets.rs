@@ -199,7 +199,11 @@ async fn wallet_sign_in_works_only_when_enabled() {
     let valid_request = ada.signed_nonce(&node).await;
     let bobs_signature = bob.sign(&text(&valid_request, "nonce"));
     for (change, code, words) in [
-        (json!({"signature": bobs_signature}), Unauthorized, "signature"),
+        (
+            json!({"signature": bobs_signature}),
+            Unauthorized,
+            "signature",
+        ),
         (json!({"signature": "0x00"}), Unauthorized, "signature"),
         (
             json!({"signature": bobs_signature, "wallet": bob.address()}),
@@ -229,7 +233,10 @@ async fn wallet_sign_in_works_only_when_enabled() {
             .expect_error(code, &[words]);
     }
     // Failed attempts do not consume the nonce. Of two concurrent valid attempts, exactly one succeeds.
-    let (one, two) = tokio::join!(post(&node, "verify", &valid_request), post(&node, "verify", &valid_request));
+    let (one, two) = tokio::join!(
+        post(&node, "verify", &valid_request),
+        post(&node, "verify", &valid_request)
+    );
     assert_eq!(one.status + two.status, 200 + 401, "{one:?} {two:?}");
 
     owner

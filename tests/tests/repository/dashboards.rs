@@ -84,7 +84,9 @@ fn selectors(text: &str) -> Vec<Selector> {
     const PREFIXES: &[&str] = &["orama_", "process_", "up{"];
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     let starts_metric = |at: &usize| {
-        let has_prefix = PREFIXES.iter().any(|prefix| text[*at..].starts_with(prefix));
+        let has_prefix = PREFIXES
+            .iter()
+            .any(|prefix| text[*at..].starts_with(prefix));
         has_prefix && !text[..*at].ends_with(is_name)
     };
     let starts = text.char_indices().map(|(at, _)| at).filter(starts_metric);

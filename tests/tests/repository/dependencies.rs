@@ -219,7 +219,9 @@ fn dependencies_run_one_way() {
             let is_test_or_bench = ["orama-tests", "orama-benches"].contains(&name.as_str());
             // Development dependencies are not part of the binary.
             let is_shipped = dependency["kind"] != "dev";
-            if let Some((_, owners)) = OWNERS.iter().find(|(library, _)| *library == dependency_name)
+            if let Some((_, owners)) = OWNERS
+                .iter()
+                .find(|(library, _)| *library == dependency_name)
                 && !is_test_or_bench
                 && is_shipped
                 && !owners.contains(&name.as_str())
@@ -231,7 +233,11 @@ fn dependencies_run_one_way() {
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n"));
-    assert_eq!(checked_crates.len(), EDGES.len(), "crates are missing: {checked_crates:?}");
+    assert_eq!(
+        checked_crates.len(),
+        EDGES.len(),
+        "crates are missing: {checked_crates:?}"
+    );
 }
 
 /// The modules that a source file names after `prefix`, outside of its tests.

@@ -71,7 +71,9 @@ async fn each_page_works_after_the_readmes_three_nodes() {
         }
     }
     pages.sort_by_key(|page| {
-        let last = DESTRUCTIVE_PAGES.iter().position(|destructive| destructive == page);
+        let last = DESTRUCTIVE_PAGES
+            .iter()
+            .position(|destructive| destructive == page);
         (last.map_or(0, |position| position + 1), page.clone())
     });
     let mut pages_with_commands = 0;

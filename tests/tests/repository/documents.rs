@@ -221,7 +221,9 @@ fn documented_commands_and_flags_exist() {
             }
             // A flag on its own must belong to some command.
             if code.starts_with("--") {
-                let unknown = flags(&code).into_iter().find(|flag| !known_flags.contains(flag));
+                let unknown = flags(&code)
+                    .into_iter()
+                    .find(|flag| !known_flags.contains(flag));
                 problems.extend(unknown.map(|flag| format!("{name}: {flag}")));
             }
         }
@@ -241,8 +243,12 @@ fn documented_settings_exist() {
         for word in words.filter(|word| word.starts_with("ORAMA_") && word.len() > 6) {
             // Any setting may have a `_FILE` variant. Build and test variables are not in the help.
             let setting = word.strip_suffix("_FILE").unwrap_or(word);
-            let is_build_or_test = word.starts_with("ORAMA_BUILD_") || TEST_SETTINGS.contains(&word);
-            assert!(is_build_or_test || known.contains(setting), "{name}: {word}");
+            let is_build_or_test =
+                word.starts_with("ORAMA_BUILD_") || TEST_SETTINGS.contains(&word);
+            assert!(
+                is_build_or_test || known.contains(setting),
+                "{name}: {word}"
+            );
             checked += 1;
         }
     }
@@ -358,7 +364,8 @@ fn cited_documents_are_in_the_repository() {
                 let document = pair[0].trim_start_matches('(');
                 let is_upper_case =
                     document.len() > 4 && document.bytes().all(|b| b.is_ascii_uppercase());
-                let is_section_number = pair[1].starts_with(|c: char| c.is_ascii_digit() || c == '§')
+                let is_section_number = pair[1]
+                    .starts_with(|c: char| c.is_ascii_digit() || c == '§')
                     || pair[1].starts_with("section");
                 if is_upper_case && is_section_number && !SQL.contains(&document) {
                     problems.push(format!("{name}: {document} {}", pair[1]));

@@ -305,7 +305,9 @@ fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 5] {
         .filter(|f| !hand_written.contains(&format!("\nfunc {}(", go_name(&f.name))))
         .map(HostFunction::go_stub)
         .collect();
-    let rust: String = functions_in(Sdk::Rust).map(HostFunction::rust_import).collect();
+    let rust: String = functions_in(Sdk::Rust)
+        .map(HostFunction::rust_import)
+        .collect();
     let forwarded: Vec<String> = functions_in(Sdk::Rust)
         .filter(|f| f.is_forwarded)
         .map(|f| format!("    {:?},\n", f.name))

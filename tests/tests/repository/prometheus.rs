@@ -97,7 +97,12 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
             let file = file.unwrap().path();
             for query in queries(&file, cluster) {
                 prometheus.query(&query).await;
-                awaiting_data.extend(DASHBOARDS_WITH_DATA.iter().any(|it| file.ends_with(it)).then_some(query));
+                awaiting_data.extend(
+                    DASHBOARDS_WITH_DATA
+                        .iter()
+                        .any(|it| file.ends_with(it))
+                        .then_some(query),
+                );
             }
         }
         assert!(awaiting_data.len() > 30, "{awaiting_data:#?}");

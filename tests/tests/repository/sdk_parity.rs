@@ -129,7 +129,11 @@ fn go_and_rust_sdks_have_the_same_functions() {
         "Rust lacks {rust_lacks:?}, Go lacks {go_lacks:?}: see EQUIVALENTS for other names"
     );
     let is_in_both = |name: &&str| rust.contains(*name) && go.contains(*name);
-    let outdated: Vec<_> = EQUIVALENTS.iter().map(|(n, _)| *n).filter(is_in_both).collect();
+    let outdated: Vec<_> = EQUIVALENTS
+        .iter()
+        .map(|(n, _)| *n)
+        .filter(is_in_both)
+        .collect();
     assert!(outdated.is_empty(), "{outdated:?} are in both by now");
 }
 
@@ -188,6 +192,7 @@ fn javascript_functions() -> BTreeSet<String> {
 fn javascript_sdk_covers_the_go_sdk() {
     let (go, javascript) = (go_functions(), javascript_functions());
     let with_equivalent = JS_EQUIVALENTS.iter().flat_map(|(names, _)| *names);
-    let with_equivalent: BTreeSet<String> = with_equivalent.map(|name| (*name).to_owned()).collect();
+    let with_equivalent: BTreeSet<String> =
+        with_equivalent.map(|name| (*name).to_owned()).collect();
     assert_eq!(&go - &javascript, with_equivalent, "see JS_EQUIVALENTS");
 }

@@ -185,6 +185,8 @@ async fn two_users_share_a_list_while_a_node_restarts() {
     submit(&mut ada, "#delete", "correct horse").await;
     cy.until(lists, json!(["user_3"])).await;
     let leftovers = json!({"sql": "SELECT owner FROM items UNION ALL SELECT owner FROM shares"});
-    let leftovers = shop.json(Method::POST, "/v1/rqlite/query", &leftovers).await;
+    let leftovers = shop
+        .json(Method::POST, "/v1/rqlite/query", &leftovers)
+        .await;
     assert_eq!(leftovers.expect(200).json()["count"], 0);
 }

@@ -70,7 +70,9 @@ impl<'a> Meter<'a> {
             activity: Arc::default(),
             work: node.runnable(expected),
             expected,
-            turn_cpu: function.typical_cpu().map_or(DEFAULT_TURN_CPU, |cpu| cpu * 2),
+            turn_cpu: function
+                .typical_cpu()
+                .map_or(DEFAULT_TURN_CPU, |cpu| cpu * 2),
             used: Cost::default(),
             is_active: false,
             waiting_since: None,

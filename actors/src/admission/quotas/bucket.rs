@@ -44,7 +44,8 @@ impl Bucket {
     pub(super) fn wait(&mut self, cost: u64, now: Instant) -> Option<Duration> {
         self.advance(now);
         let missing = cost.min(self.quota.amount) as f64 - self.tokens;
-        let until_refilled = (missing > 0.0).then(|| self.period().mul_f64(missing / self.amount()));
+        let until_refilled =
+            (missing > 0.0).then(|| self.period().mul_f64(missing / self.amount()));
         let until_next_period = self
             .is_flooded
             .then(|| self.period_start + self.period() - self.updated_at);

@@ -26,7 +26,8 @@ use tenant::Tenant;
 pub(crate) use tenant::{LimitUse, Running};
 
 /// The minimum and maximum polling interval while waiting for a limit. Polling detects a raised limit.
-const POLL_INTERVAL_RANGE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+const POLL_INTERVAL_RANGE: (Duration, Duration) =
+    (Duration::from_millis(10), Duration::from_millis(250));
 /// How long a broadcast or a frame of a persistent WebSocket waits for a limit. Frames wait instead of failing, because
 /// such a socket has no error frame.
 const FRAME_WAIT: Duration = Duration::from_secs(10);

@@ -102,8 +102,8 @@ impl RateLimiter {
         });
         // Check both cached buckets first, so that a request rejected by one rule takes no token from the other.
         let applicable = charges.iter().flatten();
-        let waits =
-            applicable.map(|(by, charge)| (*by, charge.rule, table::wait(charge.rule, charge.full_in)));
+        let waits = applicable
+            .map(|(by, charge)| (*by, charge.rule, table::wait(charge.rule, charge.full_in)));
         let longest = waits.max_by_key(|(.., wait)| *wait);
         if let Some((by, rule, wait)) = longest.filter(|(.., wait)| !wait.is_zero()) {
             return Err(self.reject(request, by, rule, wait));

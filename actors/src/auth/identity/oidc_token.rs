@@ -112,7 +112,8 @@ impl<'a> OidcToken<'a> {
     pub(crate) fn is_from(&self, issuer: &Issuer) -> bool {
         let claimed_url = self.text("iss").unwrap_or_default().trim_end_matches('/');
         let configured_url = issuer.issuer.trim_end_matches('/');
-        claimed_url == configured_url || (configured_url == GOOGLE && GOOGLE.strip_prefix("https://") == Some(claimed_url))
+        claimed_url == configured_url
+            || (configured_url == GOOGLE && GOOGLE.strip_prefix("https://") == Some(claimed_url))
     }
 
     pub(crate) fn is_for(&self, issuer: &Issuer) -> bool {

@@ -71,7 +71,8 @@ impl Passwords {
         let hash = if hash.is_empty() { DUMMY_HASH } else { &hash };
         let parsed = PasswordHash::new(hash).ok().and_then(|hash| {
             let params = Params::try_from(&hash).ok()?;
-            let is_within_limits = params.m_cost() <= MEMORY_MAX_KIB && params.t_cost() <= PASSES_MAX;
+            let is_within_limits =
+                params.m_cost() <= MEMORY_MAX_KIB && params.t_cost() <= PASSES_MAX;
             is_within_limits.then_some(hash)
         });
         let hash = parsed.ok_or(

@@ -132,7 +132,11 @@ fn user_named_like_the_namespace_cannot_manage_it() {
         ("ada", None, true, true),
     ] {
         let validity = [true, false].map(|is_upgraded| is_valid(subject, &binding, is_upgraded));
-        assert_eq!(validity, [valid_if_upgraded, valid_if_mixed], "{subject} {binding:?}");
+        assert_eq!(
+            validity,
+            [valid_if_upgraded, valid_if_mixed],
+            "{subject} {binding:?}"
+        );
     }
 }
 

@@ -193,7 +193,9 @@ pub(super) async fn start(
     ops: Slice,
 ) -> HostResult<u32> {
     let kinds = [Kind::Queries, Kind::Transaction, Kind::Statements];
-    let kind = kinds.into_iter().find(|candidate| *candidate as u32 == kind);
+    let kind = kinds
+        .into_iter()
+        .find(|candidate| *candidate as u32 == kind);
     let (Some(kind), None) = (
         kind,
         &caller

@@ -320,7 +320,10 @@ fn read_results_have_the_expected_json() {
     );
     let no_table = error(INVALID, "no such table: \"t\"\n");
     let failed = r#"{"rows":[],"error":"no such table: \"t\"\n","code":"INVALID_ARGUMENT"}"#;
-    assert_json(query_envelope(&response(vec![Err(no_table.clone())])), failed);
+    assert_json(
+        query_envelope(&response(vec![Err(no_table.clone())])),
+        failed,
+    );
     assert_json(query_envelope(&Err(no_table.clone())), failed);
     let truncated_rows = Rows {
         truncated: true,
@@ -334,7 +337,10 @@ fn read_results_have_the_expected_json() {
         batch_envelope(&response(vec![
             Ok(rows("[]", 0)),
             Err(no_table),
-            Ok(Rows { count: 3, ..truncated_rows }),
+            Ok(Rows {
+                count: 3,
+                ..truncated_rows
+            }),
         ])),
         concat!(
             r#"{"results":[{"kind":"query","rows":[]},"#,

@@ -36,7 +36,8 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
         if dispatcher.stopped.load(Ordering::Relaxed) {
             return;
         }
-        let led_now: BTreeSet<GroupId> = dispatcher.cluster.data().led_groups().into_iter().collect();
+        let led_now: BTreeSet<GroupId> =
+            dispatcher.cluster.data().led_groups().into_iter().collect();
         let leadership_changed = *dispatcher.led.read() != led_now;
         *dispatcher.led.write() = led_now;
         // Update `led` before scanning, so that `on_write` catches any write that the scan misses.
@@ -45,7 +46,9 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
             last_index = Some(index);
             let active = dispatcher.active_databases();
             let unscanned: Vec<DatabaseId> = active.difference(&scanned).cloned().collect();
-            unscanned.iter().for_each(|database| dispatcher.wake(database));
+            unscanned
+                .iter()
+                .for_each(|database| dispatcher.wake(database));
             if !unscanned.is_empty() {
                 // The previous leader's clock may have been wrong.
                 tokio::spawn(wrong_clock::correct_all(

@@ -106,7 +106,8 @@ impl Dispatcher {
             }
             match store_result(event, result.as_ref(), &step, now) {
                 Some(op) if event.kind == Trigger::Function => {
-                    let has_output = matches!(result, Some(Ok(completed)) if !completed.output.is_empty());
+                    let has_output =
+                        matches!(result, Some(Ok(completed)) if !completed.output.is_empty());
                     ops.push(op);
                     let limit_op = has_output.then(|| {
                         self.sources
@@ -119,7 +120,9 @@ impl Dispatcher {
                 None => {}
             }
             match step {
-                NextStep::Done | NextStep::Dropped => to_delete.push((event.id, event.event.as_str())),
+                NextStep::Done | NextStep::Dropped => {
+                    to_delete.push((event.id, event.event.as_str()))
+                }
                 NextStep::Postponed(pause) => {
                     ops.push(statements::postpone(
                         event,

@@ -112,7 +112,10 @@ impl Dispatcher {
         let mut limits = HashMap::new();
         for event in due.events {
             let function = &event.function;
-            let is_expired = result.expired.iter().any(|expired| expired.event.id == event.id);
+            let is_expired = result
+                .expired
+                .iter()
+                .any(|expired| expired.event.id == event.id);
             let limit = limits
                 .entry(function.clone())
                 .or_insert_with(|| self.limit(namespace, function));

@@ -100,7 +100,12 @@ impl Throttles {
     }
 
     /// Whether an event may start now. `changed_at` is when its function was last enabled or deployed.
-    pub(super) fn may_start(&mut self, event: &Event, changed_at: Timestamp, now: Timestamp) -> bool {
+    pub(super) fn may_start(
+        &mut self,
+        event: &Event,
+        changed_at: Timestamp,
+        now: Timestamp,
+    ) -> bool {
         let throttle = self.0.get_mut(&event.function);
         let recovered_at = throttle
             .as_ref()
@@ -139,7 +144,9 @@ impl Throttles {
         let failure_codes = [ErrorCode::FunctionExecutionFailed, ErrorCode::Timeout];
         match result {
             Some(Ok(_)) => self.succeeded(&event.function, now),
-            Some(Err(error)) if failure_codes.contains(&error.code) => return self.failed(event, now),
+            Some(Err(error)) if failure_codes.contains(&error.code) => {
+                return self.failed(event, now);
+            }
             // The function did not run.
             _ => {}
         }
@@ -267,7 +274,8 @@ mod tests {
         let mut started = 0;
         for tick in 0..1_000 {
             let now = Timestamp(enabled_at.0 + tick * SECOND / 1_000);
-            let allowed = (0..5).filter(|id| throttles.may_start(&event_with_id(*id), enabled_at, now));
+            let allowed =
+                (0..5).filter(|id| throttles.may_start(&event_with_id(*id), enabled_at, now));
             started += allowed.count() as u32;
         }
         assert_eq!(started, EVENTS_RETURNING_PER_SEC);

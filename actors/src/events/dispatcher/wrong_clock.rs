@@ -100,9 +100,9 @@ impl Dispatcher {
         let (namespace, now) = (&database.namespace, Timestamp::now().0);
         let threshold = integer(now + CLOCK_ERROR_MIN.as_micros() as u64);
         for (find, update) in CORRECTIONS {
-            let future_rows = self
-                .queue
-                .rows::<IgnoredAny>(namespace, find, vec![threshold.clone()]);
+            let future_rows =
+                self.queue
+                    .rows::<IgnoredAny>(namespace, find, vec![threshold.clone()]);
             if !future_rows.await?.is_empty() {
                 let ops = vec![platform_op(update, vec![threshold.clone(), integer(now)])];
                 self.queue

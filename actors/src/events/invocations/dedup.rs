@@ -47,9 +47,9 @@ impl AsyncInvocations {
             event: String,
         }
         let sql = "SELECT event FROM _orama_invocation_ids WHERE function = ?1 AND id = ?2";
-        let lookup = self
-            .queue
-            .rows::<Row>(namespace, sql, vec![text(function.as_str()), text(id)]);
+        let lookup =
+            self.queue
+                .rows::<Row>(namespace, sql, vec![text(function.as_str()), text(id)]);
         let lookup = lookup
             .await
             .map_err(|error| database::api_error(&error))?

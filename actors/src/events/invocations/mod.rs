@@ -95,7 +95,9 @@ impl AsyncInvocations {
             .target(&principal, &namespace, &name, version)
             .await?;
         // A credential of another namespace is treated as anonymous, also for quotas.
-        let is_foreign = principal.namespace().is_some_and(|caller_namespace| *caller_namespace != namespace);
+        let is_foreign = principal
+            .namespace()
+            .is_some_and(|caller_namespace| *caller_namespace != namespace);
         // Only developers may set options. End users could take each other's ids, block each other's keys and fill the
         // quota.
         let is_developer =

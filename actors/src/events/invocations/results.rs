@@ -71,7 +71,8 @@ impl AsyncInvocations {
             integer(call.version.unwrap_or(0)),
             integer(now.0),
         ];
-        let Some((anonymous_quota, authenticated_quota)) = self.result_quotas(call.namespace) else {
+        let Some((anonymous_quota, authenticated_quota)) = self.result_quotas(call.namespace)
+        else {
             transaction.push(platform_op(RECORD, args));
             return;
         };
@@ -96,7 +97,11 @@ impl AsyncInvocations {
         let (anonymous_quota, authenticated_quota) = self.result_quotas(namespace)?;
         // Allow for the input, which still counts against the anonymous quota but is about to be deleted.
         let anonymous_quota = 2 * anonymous_quota + event.input.len() as u64;
-        let args = vec![text(&event.event), integer(anonymous_quota), integer(2 * authenticated_quota)];
+        let args = vec![
+            text(&event.event),
+            integer(anonymous_quota),
+            integer(2 * authenticated_quota),
+        ];
         Some(platform_op(DROP_OUTPUT, args))
     }
 

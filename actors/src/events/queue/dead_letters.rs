@@ -260,7 +260,9 @@ impl Queue {
                 bytes += letter.size + 1;
                 is_first || bytes <= BATCH_MAX.1
             });
-            let batch: Vec<_> = within_limit.map(|letter| (letter.id, &letter.event)).collect();
+            let batch: Vec<_> = within_limit
+                .map(|letter| (letter.id, &letter.event))
+                .collect();
             let Some((id, _)) = batch.last() else {
                 return Ok(());
             };

@@ -178,7 +178,11 @@ impl Schedules {
         let request_id = RequestId::random();
         let ops = match is_late || !is_active {
             // A disabled function is not started, and this does not count as missed.
-            true => ticks::skip(&record.id, tick, if is_active { earlier_count + 1 } else { 0 }),
+            true => ticks::skip(
+                &record.id,
+                tick,
+                if is_active { earlier_count + 1 } else { 0 },
+            ),
             false => ticks::enqueue(
                 (&record.id, record.source.as_str()),
                 &record.function,
@@ -197,7 +201,9 @@ impl Schedules {
         if let Some(error) = committed.await? {
             return Err(error);
         }
-        self.metrics.missed.inc_by(earlier_count + u64::from(is_late));
+        self.metrics
+            .missed
+            .inc_by(earlier_count + u64::from(is_late));
         Ok(())
     }
 }

@@ -81,7 +81,10 @@ impl Workflows {
                 fence,
             };
             let first_step_error = stepper.time_out().await.into_iter().next();
-            failure = (InvocationStatus::Timeout, first_step_error.unwrap_or(failure.1));
+            failure = (
+                InvocationStatus::Timeout,
+                first_step_error.unwrap_or(failure.1),
+            );
         }
         // If the invocation made progress, report its failure as a suspension, so that it does not use up a retry.
         if execution.has_progressed {
@@ -123,7 +126,9 @@ impl Workflows {
         };
         let mut ops = match report {
             Report::Output(value) => end_run("completed", text(value.get()), SqlValue::Null),
-            Report::Error(error) => end_run("failed", SqlValue::Null, text(&truncate_error(&error))),
+            Report::Error(error) => {
+                end_run("failed", SqlValue::Null, text(&truncate_error(&error)))
+            }
             Report::Suspend(until) => vec![
                 op(
                     "UPDATE _orama_runs SET status = 'sleeping' WHERE ended_at IS NULL \

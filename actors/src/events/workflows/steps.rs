@@ -53,7 +53,8 @@ impl Stepper<'_> {
         if step.started_at.is_none() {
             // `retry_run` treats a failure as handled if any step started after it. So backdate a step that the
             // workflow called before it saw a failure to the time of that failure.
-            let unseen_failure_at = failures.and_then(|seen_count| self.execution.failures.get(seen_count).copied());
+            let unseen_failure_at =
+                failures.and_then(|seen_count| self.execution.failures.get(seen_count).copied());
             let history = &mut self.execution.history;
             history.steps[position].started_at =
                 Some(unseen_failure_at.unwrap_or_else(|| history.next_timestamp()));

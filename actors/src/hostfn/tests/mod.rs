@@ -160,7 +160,11 @@ async fn allocator_is_required_and_orama_alloc_is_preferred() {
     };
     let both = format!("{MALLOC} {ORAMA_ALLOC}");
     for (allocators, ptr) in [(MALLOC, 8192u32), (ORAMA_ALLOC, 16384), (&both, 16384)] {
-        let output = node.run(&pointer_module(allocators), b"").await.result.unwrap();
+        let output = node
+            .run(&pointer_module(allocators), b"")
+            .await
+            .result
+            .unwrap();
         assert_eq!(output.as_ref(), ptr.to_le_bytes());
     }
     // A module without an allocator is rejected at deploy. The error names the import that needs it.

@@ -102,7 +102,8 @@ impl Gather {
             return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, silent));
         };
         let legacy_query = query.for_older();
-        let legacy_query = legacy_query.filter(|_| !cluster.topology().members_support(Release::LOGS));
+        let legacy_query =
+            legacy_query.filter(|_| !cluster.topology().members_support(Release::LOGS));
         let request = match legacy_query {
             Some(legacy_query) => record::encode(GATHER_VERSION, &legacy_query),
             None => record::encode(JOURNAL_VERSION, &JournalRequest::Search(query.clone())),

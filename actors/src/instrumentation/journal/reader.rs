@@ -79,9 +79,7 @@ impl LogReader {
         Ok(Logs {
             records: page.records,
             next: page.next,
-            since: page
-                .since
-                .max(created_at.filter(|_| page.since.is_some())),
+            since: page.since.max(created_at.filter(|_| page.since.is_some())),
             silent,
         })
     }

@@ -27,7 +27,8 @@ impl Sender {
 
     /// Tries one member after another until the request succeeds.
     async fn send(&self, request: JournalRequest) -> Result<(), JournalError> {
-        let storage_error = |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
+        let storage_error =
+            |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
         let request = record::encode(JOURNAL_VERSION, &request);
         let request = bytes::Bytes::from(request.map_err(|error| storage_error(&error))?);
         let mesh = self.cluster.mesh();

@@ -40,9 +40,9 @@ impl Sink for Disk {
         while *blocked {
             self.unblocked.wait(&mut blocked);
         }
-        let injected_failure = self
-            .failures
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
+        let injected_failure =
+            self.failures
+                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
         if injected_failure.is_ok() {
             return Err(JournalError::Full);
         }
@@ -179,7 +179,11 @@ async fn queue_is_bounded_in_bytes() {
     let mut big = record(3);
     big.error_message = "x".repeat(6_000);
     journal.record(big);
-    assert_eq!(journal.dropped(), 2, "the write did not free queue capacity");
+    assert_eq!(
+        journal.dropped(),
+        2,
+        "the write did not free queue capacity"
+    );
 }
 
 #[actix::test]

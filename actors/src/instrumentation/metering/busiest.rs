@@ -29,7 +29,11 @@ pub(super) struct Busiest<K> {
 /// One point for each request, attempt and message, each millisecond of CPU or SQL time, and each 100 kB.
 fn score(sample: &Sample) -> f64 {
     let total = |quantity| sample.totals[quantity] as f64;
-    let attempts: u64 = sample.durations.iter().flat_map(|histogram| histogram.buckets).sum();
+    let attempts: u64 = sample
+        .durations
+        .iter()
+        .flat_map(|histogram| histogram.buckets)
+        .sum();
     attempts as f64
         + total(Quantity::Requests)
         + total(Quantity::Messages)
@@ -81,7 +85,9 @@ impl<K: Hash + Eq + Clone> Busiest<K> {
             .collect();
         named.sort_unstable_by(|a, b| a.1.total_cmp(&b.1));
         unnamed.sort_unstable_by(|a, b| b.1.total_cmp(a.1));
-        for ((old, old_score), (new, new_score)) in named.into_iter().zip(unnamed).take(REPLACED_MAX) {
+        for ((old, old_score), (new, new_score)) in
+            named.into_iter().zip(unnamed).take(REPLACED_MAX)
+        {
             if *new_score > 2.0 * old_score + MARGIN {
                 self.named.remove(&old);
                 self.named.insert(new.clone(), Sample::default());

@@ -215,8 +215,14 @@ impl History {
         let series = minutes().filter_map(|(at, minute)| Some((*at, counts(minute)?)));
         Excerpt {
             minutes: series.collect(),
-            namespaces: owned(busiest(namespaces.map(|(key, value)| (key, *value)), RANKED_MAX)),
-            functions: owned(busiest(functions.map(|(key, value)| (key, *value)), RANKED_MAX)),
+            namespaces: owned(busiest(
+                namespaces.map(|(key, value)| (key, *value)),
+                RANKED_MAX,
+            )),
+            functions: owned(busiest(
+                functions.map(|(key, value)| (key, *value)),
+                RANKED_MAX,
+            )),
         }
     }
 

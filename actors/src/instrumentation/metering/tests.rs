@@ -59,9 +59,13 @@ fn succeed(account: &FunctionAccount, duration: Duration) {
 fn every_cursor_gets_every_increment_once() {
     let fixture = Fixture::new();
     fixture.metering.add(&ns("shop"), Quantity::Requests, 7);
-    let (mut frequent_cursor, mut final_cursor) = (fixture.metering.cursor(), fixture.metering.cursor());
+    let (mut frequent_cursor, mut final_cursor) =
+        (fixture.metering.cursor(), fixture.metering.cursor());
     let sum = |usage: Vec<(Namespace, Totals)>| -> u64 {
-        usage.iter().map(|(_, amounts)| amounts[Quantity::Requests]).sum()
+        usage
+            .iter()
+            .map(|(_, amounts)| amounts[Quantity::Requests])
+            .sum()
     };
     let mut read_so_far = 0;
     std::thread::scope(|scope| {
@@ -74,7 +78,10 @@ fn every_cursor_gets_every_increment_once() {
         }
     });
     assert_eq!(
-        (read_so_far + sum(frequent_cursor.take()), sum(final_cursor.take())),
+        (
+            read_so_far + sum(frequent_cursor.take()),
+            sum(final_cursor.take())
+        ),
         (10_000, 10_000)
     );
     assert!(frequent_cursor.take().is_empty());
@@ -93,7 +100,10 @@ fn fractions_of_a_unit_add_up() {
     for _ in 0..100 {
         account.used_cpu(Duration::from_nanos(250));
         account.ended(true, Duration::from_micros(30), MIB + 1, Duration::ZERO);
-        cursor.take().into_iter().for_each(|(_, amounts)| totals += amounts);
+        cursor
+            .take()
+            .into_iter()
+            .for_each(|(_, amounts)| totals += amounts);
     }
     assert_eq!(totals[Quantity::CpuMicros], 25);
     assert_eq!(totals[Quantity::MemoryMibMillis], 6);

@@ -146,7 +146,10 @@ impl Span {
 
     pub(crate) fn end_read(self, result: &Result<QueryResponse, SqlError>) {
         let error = match result {
-            Ok(response) => response.results.iter().find_map(|query_result| query_result.as_ref().err()),
+            Ok(response) => response
+                .results
+                .iter()
+                .find_map(|query_result| query_result.as_ref().err()),
             Err(error) => Some(error),
         };
         self.end(error.map(|error| error.code.as_str()));

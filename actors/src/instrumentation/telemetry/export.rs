@@ -220,7 +220,11 @@ pub(super) fn parse_retry_after(header: &HeaderValue) -> Option<Duration> {
             .duration_since(SystemTime::now())
             .ok()
     };
-    let pause = text.parse().ok().map(Duration::from_secs).or_else(until_date)?;
+    let pause = text
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+        .or_else(until_date)?;
     Some(pause.min(RETRY_AFTER_MAX))
 }
 

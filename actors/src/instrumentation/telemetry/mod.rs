@@ -131,7 +131,10 @@ impl Telemetry {
             futures::future::join_all(spans),
             futures::future::join_all(logs),
         );
-        if tokio::time::timeout(STOP_TIMEOUT, all_closed).await.is_err() {
+        if tokio::time::timeout(STOP_TIMEOUT, all_closed)
+            .await
+            .is_err()
+        {
             tracing::warn!("the OpenTelemetry collector is too slow for the last export");
         }
     }

@@ -89,7 +89,10 @@ impl Variables<'_> {
         let exporters = self.word(&exporter).unwrap_or_else(|| "otlp".into());
         if !exporters.split(',').any(|entry| entry.trim() == "otlp") {
             if exporters != "none" {
-                self.warn(&exporter, &format!("only otlp is supported, so {consequence}"));
+                self.warn(
+                    &exporter,
+                    &format!("only otlp is supported, so {consequence}"),
+                );
             }
             return None;
         }
@@ -109,7 +112,10 @@ impl Variables<'_> {
         }
         let url = Url::parse(&url).ok();
         let Some(mut url) = url.filter(|url| matches!(url.scheme(), "http" | "https")) else {
-            self.warn(&endpoint, &format!("not an http or https URL, so {consequence}"));
+            self.warn(
+                &endpoint,
+                &format!("not an http or https URL, so {consequence}"),
+            );
             return None;
         };
         if !endpoint.contains(signal) {

@@ -17,7 +17,8 @@ pub(super) fn without_literals(sql: &str) -> String {
             let position = rest[skip..].find(end);
             position.map_or(rest.len(), |at| skip + at + end.len())
         };
-        let length_while = |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
+        let length_while =
+            |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
         let (length, replacement) = match first {
             '\'' => (length_until(1, "'"), Some('?')),
             '"' => (length_until(1, "\""), Some('?')),

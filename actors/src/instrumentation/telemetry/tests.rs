@@ -16,7 +16,8 @@ fn options(variables: &str) -> TelemetryOptions {
 }
 
 fn urls(options: &TelemetryOptions) -> [&str; 2] {
-    [&options.traces, &options.logs].map(|target| target.as_ref().map_or("", |target| target.url.as_str()))
+    [&options.traces, &options.logs]
+        .map(|target| target.as_ref().map_or("", |target| target.url.as_str()))
 }
 
 #[test]
@@ -139,7 +140,8 @@ fn sampled(telemetry: &Telemetry, new_id: impl Fn() -> RequestId) -> usize {
 #[test]
 fn sampling_is_decided_at_entry() {
     let from = |header: String| move || RequestId::in_trace(TraceParent::parse(&header).unwrap());
-    let (sampled_parent, unsampled_parent) = (from(HEADER.into()), from(HEADER.replace("-01", "-00")));
+    let (sampled_parent, unsampled_parent) =
+        (from(HEADER.into()), from(HEADER.replace("-01", "-00")));
     // The bounds are more than ten standard deviations from the mean.
     let a_quarter = 300..700;
     let parent_based = sampling(true, 0.25);

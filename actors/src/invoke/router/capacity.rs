@@ -120,7 +120,11 @@ mod tests {
         assert_eq!(at_once(Some((4, 0)), 0, 4), 212);
         assert_eq!(at_once(Some((10_000, 0)), 0, 4), 12);
         assert_eq!(at_once(Some((4, 1_000)), 0, 1), 303);
-        assert_eq!(at_once(Some((4, 0)), 53, 1), 106, "blocked events raise the limit");
+        assert_eq!(
+            at_once(Some((4, 0)), 53, 1),
+            106,
+            "blocked events raise the limit"
+        );
     }
 
     #[test]

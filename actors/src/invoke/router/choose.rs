@@ -93,7 +93,10 @@ mod tests {
             let equal = (0..5).map(|i| (load(0, 4, 0), i)).collect();
             counts[two_choices(equal, random_below).unwrap()] += 1;
         }
-        assert!(counts.iter().all(|n| (800..1_200).contains(n)), "{counts:?}");
+        assert!(
+            counts.iter().all(|n| (800..1_200).contains(n)),
+            "{counts:?}"
+        );
         assert!((0..1_000).all(|_| random_below(3) < 3) && random_below(0) == 0);
     }
 
@@ -117,7 +120,13 @@ mod tests {
         });
         let max_with_one = fullest(&|_| random_below(NODES));
         let average = PLACED / NODES as u32;
-        assert!(max_with_two <= average + 6, "the fullest has {max_with_two} of {average}");
-        assert!(max_with_one > max_with_two, "one choice: {max_with_one}, two choices: {max_with_two}");
+        assert!(
+            max_with_two <= average + 6,
+            "the fullest has {max_with_two} of {average}"
+        );
+        assert!(
+            max_with_one > max_with_two,
+            "one choice: {max_with_one}, two choices: {max_with_two}"
+        );
     }
 }

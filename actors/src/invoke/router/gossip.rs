@@ -97,7 +97,9 @@ pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
     let cpu = shared.cpu.node.now();
     let others = shared.peer_loads.cpu_loads(None).into_iter();
     let lowest_peer_percent = others.map(|load| load.utilization_percent).min();
-    shared.rebalancer.round(cpu.utilization_percent, lowest_peer_percent);
+    shared
+        .rebalancer
+        .round(cpu.utilization_percent, lowest_peer_percent);
     for peer in members.iter() {
         match report.encode(peer.reads_cpu_load().then_some(cpu)) {
             Ok(body) => send_report(shared, peers, peer, body.into()),

@@ -316,7 +316,9 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
         peer.set_cpu_load(load);
     }
     match response {
-        ForwardResponse::Done { duration_ms } => success(reply.slice(output_offset..), None, duration_ms),
+        ForwardResponse::Done { duration_ms } => {
+            success(reply.slice(output_offset..), None, duration_ms)
+        }
         ForwardResponse::DoneHttp { duration_ms, head } => {
             success(reply.slice(output_offset..), Some(head), duration_ms)
         }

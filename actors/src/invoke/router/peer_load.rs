@@ -64,7 +64,8 @@ impl PeerLoadTable {
         let members = linked
             .into_iter()
             .map(|member| {
-                let is_same_peer = |p: &&Arc<PeerLoad>| p.id == member.id && *p.name == *member.name;
+                let is_same_peer =
+                    |p: &&Arc<PeerLoad>| p.id == member.id && *p.name == *member.name;
                 match known.iter().find(is_same_peer) {
                     Some(peer) => {
                         peer.active.store(member.active, Ordering::Relaxed);
@@ -162,7 +163,8 @@ impl PeerLoad {
         let rejected = target.is_some_and(|(module, namespace)| {
             state.missing_modules.contains(module) || state.busy_namespaces.contains(namespace)
         });
-        let has_room = !report.closed && !state.full && report.queued == 0 && busy < report.capacity;
+        let has_room =
+            !report.closed && !state.full && report.queued == 0 && busy < report.capacity;
         (has_room && !rejected).then_some(Load {
             busy,
             capacity: report.capacity,

@@ -22,8 +22,11 @@ impl Rebalancer {
     /// Begins a round, given the utilization of this node and of its least busy peer.
     pub(super) fn round(&self, local_percent: u8, lowest_peer_percent: Option<u8>) {
         let local_percent = u32::from(local_percent);
-        let is_much_less_busy = |peer: u8| u32::from(peer) * 100 < local_percent * MUCH_LESS_PERCENT;
-        let rounds = match local_percent >= BUSY_PERCENT && lowest_peer_percent.is_some_and(is_much_less_busy) {
+        let is_much_less_busy =
+            |peer: u8| u32::from(peer) * 100 < local_percent * MUCH_LESS_PERCENT;
+        let rounds = match local_percent >= BUSY_PERCENT
+            && lowest_peer_percent.is_some_and(is_much_less_busy)
+        {
             true => self.busier_rounds.load(Ordering::Relaxed).saturating_add(1),
             false => 0,
         };
@@ -46,7 +49,12 @@ mod tests {
     use super::*;
 
     /// Counts the connections closed over `rounds` rounds of 100 responses each.
-    fn closed(rebalancer: &Rebalancer, rounds: u32, local_percent: u8, lowest_peer_percent: Option<u8>) -> u32 {
+    fn closed(
+        rebalancer: &Rebalancer,
+        rounds: u32,
+        local_percent: u8,
+        lowest_peer_percent: Option<u8>,
+    ) -> u32 {
         let round = |_| {
             rebalancer.round(local_percent, lowest_peer_percent);
             (0..100).map(|_| u32::from(rebalancer.take())).sum::<u32>()

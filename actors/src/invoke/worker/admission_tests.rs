@@ -187,7 +187,9 @@ async fn drain_rejects_queued_invocations_and_awaits_running_ones() {
     let mut same = Box::pin(admission.acquire_slot(&a, SMALL));
     let mut other = Box::pin(admission.acquire_slot(&b, SMALL));
     let mut pause = Box::pin(admission.pause(Duration::from_secs(3_600)));
-    assert!(is_blocked(&mut same).await && is_blocked(&mut other).await && is_blocked(&mut pause).await);
+    assert!(
+        is_blocked(&mut same).await && is_blocked(&mut other).await && is_blocked(&mut pause).await
+    );
     admission.close();
     assert_eq!(same.await.err(), Some(Rejection::Draining));
     assert_eq!(other.await.err(), Some(Rejection::Draining));

@@ -359,7 +359,8 @@ impl Drop for OpenAttempt<'_, '_> {
             match partial {
                 Some(partial) => {
                     // Partial output is discarded.
-                    let _ = self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);
+                    let _ =
+                        self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);
                 }
                 None => self.record_error(reason.to_owned()),
             }

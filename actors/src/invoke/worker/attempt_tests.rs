@@ -205,7 +205,9 @@ async fn retries_stop_at_the_limit_or_on_permanent_errors() {
     let timeout = GuestError::Timeout {
         after: Duration::from_secs(1),
     };
-    let result = fixture.run(|| async { outcome(Err(timeout.clone())) }).await;
+    let result = fixture
+        .run(|| async { outcome(Err(timeout.clone())) })
+        .await;
     assert!(matches!(
         result,
         Err(Failure::Guest(GuestError::Timeout { .. }))

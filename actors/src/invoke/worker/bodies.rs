@@ -154,7 +154,12 @@ impl Bodies<'_> {
     /// capped at that limit, since a single body has its own size limit.
     fn shortfall(&self, share: Option<&Share>, bytes: usize) -> (u32, u32) {
         let kib = bytes.div_ceil(KIB);
-        let (namespace_kib, node_kib) = share.map_or((0, 0), |s| (s.namespace_permit.num_permits(), s.node_permit.num_permits()));
+        let (namespace_kib, node_kib) = share.map_or((0, 0), |s| {
+            (
+                s.namespace_permit.num_permits(),
+                s.node_permit.num_permits(),
+            )
+        });
         let missing = |limit: usize, held| {
             let missing = kib.min(limit).saturating_sub(held);
             u32::try_from(missing).unwrap_or(u32::MAX)

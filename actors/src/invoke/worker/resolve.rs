@@ -88,7 +88,9 @@ pub(super) fn authorize(
     spec: &FunctionSpec,
 ) -> Result<(), ApiError> {
     let is_same_namespace = principal.namespace() == Some(namespace);
-    if (!spec.is_internal && (spec.is_public || is_same_namespace)) || is_privileged(principal, namespace) {
+    if (!spec.is_internal && (spec.is_public || is_same_namespace))
+        || is_privileged(principal, namespace)
+    {
         return Ok(());
     }
     if *principal == Principal::Anonymous {
@@ -111,9 +113,10 @@ pub(super) fn authorize(
 fn is_privileged(principal: &Principal, namespace: &Namespace) -> bool {
     match principal {
         Principal::Admin | Principal::System => true,
-        Principal::ApiKey { namespace: key_namespace, .. } => {
-            key_namespace == namespace && principal.has_scope(Scope::Admin)
-        }
+        Principal::ApiKey {
+            namespace: key_namespace,
+            ..
+        } => key_namespace == namespace && principal.has_scope(Scope::Admin),
         Principal::Anonymous | Principal::Jwt { .. } => false,
     }
 }

@@ -96,7 +96,9 @@ impl SocketSession {
         if self.is_alive().await {
             let reason = Bytes::from_static(reason.as_bytes());
             // Errors are already written to the function's log.
-            let _ = self.deliver(ClientEvent::Close, principal, reason, true).await;
+            let _ = self
+                .deliver(ClientEvent::Close, principal, reason, true)
+                .await;
         }
     }
 

@@ -104,7 +104,8 @@ impl WorkerState {
 
     fn info(&self) -> ActorInfo {
         let last_heartbeat = Duration::from_millis(self.last_heartbeat_ms.load(Ordering::Relaxed));
-        let is_silent = self.created_at.elapsed().saturating_sub(last_heartbeat) > HEARTBEAT_TIMEOUT;
+        let is_silent =
+            self.created_at.elapsed().saturating_sub(last_heartbeat) > HEARTBEAT_TIMEOUT;
         let state = match self.running.load(Ordering::Relaxed) {
             _ if is_silent && self.supervised.load(Ordering::Relaxed) => "stopped",
             0 => "idle",

@@ -149,7 +149,8 @@ impl AuditLog {
             && let Err(not_found) = self.meta.existing_namespace(namespace)
         {
             let (sql, args) = table::select_any_record(namespace);
-            let any_record: Vec<IgnoredAny> = self.db.rows(sql, args).await.map_err(to_api_error)?;
+            let any_record: Vec<IgnoredAny> =
+                self.db.rows(sql, args).await.map_err(to_api_error)?;
             if any_record.is_empty() {
                 return Err(not_found);
             }

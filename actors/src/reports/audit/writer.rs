@@ -80,7 +80,9 @@ impl AuditLog {
                 self.stall();
                 return Err(error);
             }
-            *stored_position = changes.last().map_or(*stored_position, |(position, _)| *position);
+            *stored_position = changes
+                .last()
+                .map_or(*stored_position, |(position, _)| *position);
             self.buffer.lock().remove_oldest(buffered.len());
             self.stalled.store(false, Ordering::Relaxed);
             if records.len() < BATCH {

@@ -44,7 +44,8 @@ impl Usage {
         let hour = current_hour();
         let backlog = &mut *self.backlog.lock();
         let new_counts = backlog.cursor.take();
-        let previous_created_at = std::mem::replace(&mut backlog.created_at, creation_times(&self.meta));
+        let previous_created_at =
+            std::mem::replace(&mut backlog.created_at, creation_times(&self.meta));
         for (namespace, totals) in new_counts {
             if let Some(created_at) = previous_created_at
                 .get(&namespace)

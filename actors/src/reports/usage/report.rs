@@ -84,11 +84,7 @@ impl Usage {
     /// `NOT_FOUND` for a name that neither exists nor has usage in any month.
     pub async fn report(&self, query: UsageQuery) -> Result<UsageReport, ApiError> {
         self.meta.require(Release::PLATFORM_DATABASE)?;
-        let UsageQuery {
-            month,
-            by,
-            scope,
-        } = query;
+        let UsageQuery { month, by, scope } = query;
         let silent = match scope {
             UsageScope::All { after: Some(_) } => Vec::new(),
             _ => self.flush_cluster().await,

@@ -55,14 +55,7 @@ async fn store(usage: &Usage, hour: u64, file_bytes: u64) {
 async fn report(usage: &Usage, month: Month, by: UsagePeriod, after: Option<&str>) -> UsageReport {
     let after = after.map(name);
     let scope = UsageScope::All { after };
-    usage
-        .report(UsageQuery {
-            month,
-            by,
-            scope,
-        })
-        .await
-        .unwrap()
+    usage.report(UsageQuery { month, by, scope }).await.unwrap()
 }
 
 /// For each row: its hour in the month, invocations, file bytes and byte-hours.
@@ -168,7 +161,11 @@ async fn old_months_are_pruned_by_age_and_row_limit() {
         usage.prune(MONTH, rows_max).await.unwrap();
         for (age, month) in months.into_iter().rev().enumerate() {
             let rows = summary(&usage, month, UsagePeriod::Month).await;
-            assert_eq!(rows.len(), usize::from(age < months_kept), "{month}, {rows_max}");
+            assert_eq!(
+                rows.len(),
+                usize::from(age < months_kept),
+                "{month}, {rows_max}"
+            );
         }
         assert_eq!(usage.metrics.rows.get(), 2 * months_kept as i64);
         assert_eq!(usage.metrics.dropped.get(), dropped);

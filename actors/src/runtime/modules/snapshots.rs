@@ -77,10 +77,13 @@ impl Modules {
             // A memory shortage is transient, and not the function's fault.
             let short_of_memory = Cell::new(false);
             let suspend = |start_up, seed| {
-                let frames =
-                    modules
-                        .compiler
-                        .suspend(wasm.clone(), &function, start_up, seed, &modules.memory);
+                let frames = modules.compiler.suspend(
+                    wasm.clone(),
+                    &function,
+                    start_up,
+                    seed,
+                    &modules.memory,
+                );
                 let frames = Handle::current().block_on(frames);
                 frames.map_err(|error| {
                     short_of_memory.set(matches!(error, ModuleError::NoMemory));

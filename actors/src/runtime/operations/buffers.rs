@@ -43,7 +43,8 @@ impl Buffers {
     /// Updates the limit of the buffers from the size of the guest's linear memory.
     pub(super) fn follow(&self, account: &MemoryAccount) {
         let allowance = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
-        self.allowance.store(allowance.max(ALLOWANCE_MIN_BYTES), Ordering::Relaxed);
+        self.allowance
+            .store(allowance.max(ALLOWANCE_MIN_BYTES), Ordering::Relaxed);
     }
 
     pub(super) fn hold(self: &Arc<Self>, bytes: usize) -> Result<BufferReservation, Failed> {

@@ -165,11 +165,14 @@ impl IdlePool {
         let oldest_of = |(shard_index, shard): (usize, &Shard)| {
             let lists = shard.0.lock();
             let oldest_entries = lists.iter();
-            let oldest_entries = oldest_entries.filter_map(|(key, list)| Some((list.front()?.since, shard_index, *key)));
+            let oldest_entries = oldest_entries
+                .filter_map(|(key, list)| Some((list.front()?.since, shard_index, *key)));
             oldest_entries.min()
         };
         // Retry if another thread takes the instance between the search and the removal.
-        while let Some((_, shard_index, key)) = self.shards.iter().enumerate().filter_map(oldest_of).min() {
+        while let Some((_, shard_index, key)) =
+            self.shards.iter().enumerate().filter_map(oldest_of).min()
+        {
             let shard = &self.shards[shard_index];
             let removed = shard.0.lock().get_mut(&key).and_then(VecDeque::pop_front);
             if let Some(idle) = removed {

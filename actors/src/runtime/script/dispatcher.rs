@@ -133,7 +133,9 @@ impl Dispatcher {
         let dispatcher_index = sections.imports.len();
         self.add_type(&mut sections.types);
         sections.functions.function(dispatcher_index);
-        sections.exports.export(DISPATCHER, ExportKind::Func, dispatcher_index);
+        sections
+            .exports
+            .export(DISPATCHER, ExportKind::Func, dispatcher_index);
         sections.code.function(&body);
         sections
     }
@@ -142,7 +144,9 @@ impl Dispatcher {
     pub(super) fn module(&self) -> Vec<u8> {
         let (sections, mut module) = (self.sections(), Module::new());
         module.section(&sections.types).section(&sections.imports);
-        module.section(&sections.functions).section(&sections.exports);
+        module
+            .section(&sections.functions)
+            .section(&sections.exports);
         module.section(&sections.code);
         module.finish()
     }

@@ -56,7 +56,8 @@ async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<
     let (Some(engine), true) = (guest.stacks.engine, in_use < STACKS_PER_INSTANCE) else {
         return Ok(0);
     };
-    let (Ok(_namespace_permit), Ok(_node_permit)) = (namespace_permits.try_acquire(), NODE_PERMITS.try_acquire())
+    let (Ok(_namespace_permit), Ok(_node_permit)) =
+        (namespace_permits.try_acquire(), NODE_PERMITS.try_acquire())
     else {
         tracing::debug!(namespace = %guest.function.namespace, "no stack is free for a deep recursion");
         return Ok(0);

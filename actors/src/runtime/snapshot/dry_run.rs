@@ -411,7 +411,9 @@ fn imports(
                     let script = &mut shared.lock().script;
                     script.calls.draws += 1;
                     let (mut memory, _) = split(&mut caller);
-                    let bytes = memory.slice_mut(out_ptr, len).map_err(|_| out_of_bounds())?;
+                    let bytes = memory
+                        .slice_mut(out_ptr, len)
+                        .map_err(|_| out_of_bounds())?;
                     script.random(script.calls.draws, bytes);
                     Ok(0_u32)
                 },

@@ -36,7 +36,12 @@ impl Origin {
             let Payload::CustomSection(section) = payload else {
                 continue;
             };
-            let mentions = |producer: &[u8]| section.data().windows(producer.len()).any(|w| w == producer);
+            let mentions = |producer: &[u8]| {
+                section
+                    .data()
+                    .windows(producer.len())
+                    .any(|w| w == producer)
+            };
             match section.name() {
                 GO_SECTION => return Self::StandardGo,
                 "producers" if mentions(b"TinyGo") => return Self::TinyGo,

@@ -106,12 +106,16 @@ impl RandomState {
             addresses.into_iter().filter(differs).collect()
         };
         let (words, longs) = (changed(words, 0), changed(longs, 4));
-        let is_state32 = |at: &u32| word(image, *at as usize).is_some_and(|x| sequence.contains(&x));
+        let is_state32 =
+            |at: &u32| word(image, *at as usize).is_some_and(|x| sequence.contains(&x));
         let is_state64 = |at: &u32| long(image, *at as usize) == seed;
         Ok(Self {
             libc: u32::try_from(state).ok(),
             tinygo: pick_generator(longs, is_state64).ok_or(unknown)?,
-            words: pick_generator(words, is_state32).ok_or(unknown)?.into_iter().collect(),
+            words: pick_generator(words, is_state32)
+                .ok_or(unknown)?
+                .into_iter()
+                .collect(),
             ..Self::default()
         })
     }
@@ -310,7 +314,9 @@ fn variables(wasm: &[u8]) -> Result<(BTreeSet<u32>, BTreeSet<u32>), String> {
 /// The word-aligned addresses at which these bytes occur.
 fn addresses(image: &[u8], bytes: &[u8]) -> Vec<usize> {
     let aligned = (0..image.len()).step_by(4);
-    aligned.filter(|at| image[*at..].starts_with(bytes)).collect()
+    aligned
+        .filter(|at| image[*at..].starts_with(bytes))
+        .collect()
 }
 
 /// Four interleaved ChaCha8 blocks, as in Go's `internal/chacha8rand`: the counter has 32 bits, the nonce is zero, and
@@ -436,7 +442,8 @@ mod tests {
         for at in &found.generators {
             let at = *at as usize;
             assert_ne!(reseeded[at + SEED..at + USED], first[at + SEED..at + USED]);
-            let counters = [USED, FILLED, BLOCK].map(|offset| word(&reseeded, at + offset).unwrap());
+            let counters =
+                [USED, FILLED, BLOCK].map(|offset| word(&reseeded, at + offset).unwrap());
             assert_eq!(counters, [32, 32, 0]);
         }
         // The process's flag and the bytes between the states are unchanged.

@@ -71,7 +71,9 @@ pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Additions, String>
         }
     }
     for body in bodies {
-        additions.functions.push(body.ok_or("a frame has no function")?);
+        additions
+            .functions
+            .push(body.ok_or("a frame has no function")?);
     }
     Ok(additions)
 }
@@ -211,7 +213,11 @@ impl<'a> CallSite<'a> {
                 continue;
             }
             copy.instruction(&Instruction::LocalGet(resuming));
-            copy.instruction(&Instruction::If(additions.block_type(functions, &[], &result_types)));
+            copy.instruction(&Instruction::If(additions.block_type(
+                functions,
+                &[],
+                &result_types,
+            )));
             for at in level.height..height {
                 // The call has consumed its arguments. Zeros replace them, and are dropped later.
                 let value = frame.operands.get(at).copied();
@@ -306,14 +312,17 @@ impl<'a> CallSite<'a> {
                 Instruction::Br(depth) => Instruction::Br(adjust_depth(depth)),
                 Instruction::BrIf(depth) => Instruction::BrIf(adjust_depth(depth)),
                 Instruction::BrTable(depths, other) => {
-                    let depths: Vec<u32> = depths.iter().map(|depth| adjust_depth(*depth)).collect();
+                    let depths: Vec<u32> =
+                        depths.iter().map(|depth| adjust_depth(*depth)).collect();
                     Instruction::BrTable(depths.into(), adjust_depth(other))
                 }
                 other => other,
             };
             copy.instruction(&rewritten);
             match operator {
-                Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. } => open_blocks += 1,
+                Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. } => {
+                    open_blocks += 1
+                }
                 Operator::End => open_blocks -= 1,
                 _ => {}
             }

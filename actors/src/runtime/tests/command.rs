@@ -48,7 +48,10 @@ async fn nonzero_exit_reports_the_code_and_last_output() {
     let node = Node::new();
     let print = "(call $say (i32.const 1) (i32.const 100) (i32.const 9))";
     let exits_with_0 = writer(&format!("{print} (call $exit (i32.const 0)) unreachable"));
-    assert_eq!(node.run(&exits_with_0, b"").await.result.unwrap(), "to stdout");
+    assert_eq!(
+        node.run(&exits_with_0, b"").await.result.unwrap(),
+        "to stdout"
+    );
     let exits_with_3 = writer(&format!("{print} (call $exit (i32.const 3))"));
     let outcome = node.run(&exits_with_3, b"").await;
     let error = outcome.result.unwrap_err();

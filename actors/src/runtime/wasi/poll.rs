@@ -56,7 +56,8 @@ async fn poll_oneoff(
     count: u32,
     event_count_ptr: u32,
 ) -> Result<u32, wasmtime::Error> {
-    let subscriptions = match subscribe(&mut caller, subscriptions, events, count, event_count_ptr) {
+    let subscriptions = match subscribe(&mut caller, subscriptions, events, count, event_count_ptr)
+    {
         Ok(subscriptions) => subscriptions,
         Err(errno) => return to_errno(Err(errno)),
     };
@@ -78,7 +79,13 @@ async fn poll_oneoff(
             wait = 0;
         }
     }
-    to_errno(report(&mut caller, &subscriptions, wait, events, event_count_ptr))
+    to_errno(report(
+        &mut caller,
+        &subscriptions,
+        wait,
+        events,
+        event_count_ptr,
+    ))
 }
 
 impl Subscription {

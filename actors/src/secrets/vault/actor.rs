@@ -62,7 +62,9 @@ impl KeySlot {
     /// Drops and zeroizes the key if it has been unused for `idle`. Otherwise returns the time until it expires.
     fn expire(&mut self, idle: Duration, now: Instant) -> Option<Duration> {
         let unused = now.duration_since(self.0.as_ref()?.last_used);
-        let remaining = idle.checked_sub(unused).filter(|remaining| !remaining.is_zero());
+        let remaining = idle
+            .checked_sub(unused)
+            .filter(|remaining| !remaining.is_zero());
         if remaining.is_none() {
             self.0 = None;
         }

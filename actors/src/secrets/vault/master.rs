@@ -112,7 +112,8 @@ impl MasterKeys {
     /// the key.
     pub(crate) fn by_likelihood(&self, id: &str) -> impl Iterator<Item = &MasterKey> {
         let all = || std::iter::once(&*self.active).chain(self.older.iter());
-        let matches_id = move |key: &&MasterKey| key.id == id || derived_id(key.key.as_slice()) == id;
+        let matches_id =
+            move |key: &&MasterKey| key.id == id || derived_id(key.key.as_slice()) == id;
         let others = all().filter(move |key| !matches_id(key));
         all().filter(matches_id).chain(others)
     }

@@ -112,7 +112,9 @@ impl Job<'_> {
             return seal(self.data);
         }
         let length = self.data.len().checked_sub(tag_bytes);
-        let (encrypted, tag) = self.data.split_at(length.ok_or_else(|| decryption_error(()))?);
+        let (encrypted, tag) = self
+            .data
+            .split_at(length.ok_or_else(|| decryption_error(()))?);
         if let Ok(tag) = aes_gcm::Tag::<U16>::try_from(tag) {
             let mut plain = encrypted.to_vec();
             cipher
@@ -164,7 +166,9 @@ impl Job<'_> {
         }
         // The counter wraps around within its bits, and leaves the rest of the block as it is.
         let blocks_before_wrap = usize::try_from(mask - (first & mask)).unwrap_or(usize::MAX);
-        let bytes_before_wrap = blocks_before_wrap.saturating_add(1).saturating_mul(BLOCK_BYTES);
+        let bytes_before_wrap = blocks_before_wrap
+            .saturating_add(1)
+            .saturating_mul(BLOCK_BYTES);
         let mut output = self.data.to_vec();
         let (before, after) = output.split_at_mut(bytes_before_wrap.min(self.data.len()));
         for (counter, part) in [(first, before), (first & !mask, after)] {

@@ -181,6 +181,9 @@ fn password_hash_limits_allow_owasp_parameters_and_appear_in_errors() {
         (json!({"bcrypt": {"cost": 31}}), "limit is 14"),
     ] {
         let error = check(&options).err().unwrap();
-        assert!(error.message.contains(expected_message), "{options}: {error}");
+        assert!(
+            error.message.contains(expected_message),
+            "{options}: {error}"
+        );
     }
 }

@@ -56,8 +56,8 @@ impl Symbols {
             .as_ref()
             .and_then(|system| DataMarkerAttributes::try_from_str(system.as_str()).ok());
         let load_symbols = |system| load::<DecimalSymbolsV1>(&Decimals, locale, system);
-        let symbols =
-            load_symbols(system.unwrap_or_default()).or_else(|_| load_symbols(DataMarkerAttributes::empty()));
+        let symbols = load_symbols(system.unwrap_or_default())
+            .or_else(|_| load_symbols(DataMarkerAttributes::empty()));
         let mut symbols = symbols.map_err(unsupported)?.payload;
         if options.use_grouping == "always" {
             // Override the minimum here, because `GroupingStrategy::Always` still follows the locale's minimum.
@@ -148,14 +148,15 @@ fn add_currency(
         load::<CurrencySymbolsV1>(&Dimensions, locale, attributes).ok()
     });
     let code = currency.iso_code();
-    let (symbol, starts_with_letter, ends_with_letter) = match symbol.as_ref().map(|symbol| symbol.payload.get()) {
-        Some(symbol) => (
-            symbol.as_str(),
-            symbol.starts_with_letter(),
-            symbol.ends_with_letter(),
-        ),
-        None => (code.as_str(), true, true),
-    };
+    let (symbol, starts_with_letter, ends_with_letter) =
+        match symbol.as_ref().map(|symbol| symbol.payload.get()) {
+            Some(symbol) => (
+                symbol.as_str(),
+                symbol.starts_with_letter(),
+                symbol.ends_with_letter(),
+            ),
+            None => (code.as_str(), true, true),
+        };
     let patterns =
         load::<CurrencyEssentialsV1>(&Dimensions, locale, DataMarkerAttributes::empty())?;
     let patterns = patterns.payload.get();

@@ -71,8 +71,13 @@ pub(super) fn compile(request: &Request<'_>) -> Result<Vec<u8>, Error> {
         pattern.search,
         pattern.hash,
     ];
-    let components =
-        components.map(|component| (component.pattern_string, component.regexp_string, component.group_name_list));
+    let components = components.map(|component| {
+        (
+            component.pattern_string,
+            component.regexp_string,
+            component.group_name_list,
+        )
+    });
     json(&(pattern.has_regexp_groups, components))
 }
 

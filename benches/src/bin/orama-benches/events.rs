@@ -71,7 +71,10 @@ async fn latency(cluster: &Cluster) -> anyhow::Result<String> {
             .iter()
             .zip(start_times)
             .map(|(at, start)| start.saturating_sub(*at) * 1_000);
-        let (delays, insert_times) = (Latencies::new(delays.collect()), Latencies::new(insert_times));
+        let (delays, insert_times) = (
+            Latencies::new(delays.collect()),
+            Latencies::new(insert_times),
+        );
         let row = [
             delays.percentile(0.5),
             delays.percentile(0.99),

@@ -103,7 +103,8 @@ async fn many_scripts(node: &Node, first_deploy: &str) -> anyhow::Result<String>
         ensure!(reply.body == BODY, "f{n} returned {reply:?}");
         Ok(started_at.elapsed().as_secs_f64())
     };
-    let (mut deploys, mut first_calls, mut second_calls, mut rounds) = (vec![], vec![], vec![], vec![]);
+    let (mut deploys, mut first_calls, mut second_calls, mut rounds) =
+        (vec![], vec![], vec![], vec![]);
     for n in 0..count {
         let module = guests::script(&format!("export const n = {n};\n{ECHO}"));
         let started_at = Instant::now();

@@ -80,13 +80,16 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut row = async |name: &str, start: &str, request: Request| {
         let (mut rates, mut ratios, mut last_columns) = (Vec::new(), Vec::new(), String::new());
         for _ in 0..rounds {
-            let baseline = load::measure(workerd.addr, &workerd_request, CONNECTIONS, duration).await?;
+            let baseline =
+                load::measure(workerd.addr, &workerd_request, CONNECTIONS, duration).await?;
             let measured = load::measure(node.addr(), &request, CONNECTIONS, duration).await?;
             rates.push(measured.per_second);
             ratios.push(measured.per_second / baseline.per_second);
             last_columns = measured.columns();
         }
-        let latency_columns = last_columns.split_once(" | ").map_or("", |(_, latency_columns)| latency_columns);
+        let latency_columns = last_columns
+            .split_once(" | ")
+            .map_or("", |(_, latency_columns)| latency_columns);
         let (rate, ratio) = (median(rates), median(ratios));
         writeln!(
             table,

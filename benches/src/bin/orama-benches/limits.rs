@@ -101,7 +101,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         format_duration(Duration::from_secs_f64(flooded)),
         flooded / quiet
     )?;
-    text += &goal("270 to 330 admitted per second on average", is_within_tolerance);
+    text += &goal(
+        "270 to 330 admitted per second on average",
+        is_within_tolerance,
+    );
     text += &goal(
         "another tenant's p99 within twice its quiet value",
         flooded <= 2.0 * quiet,

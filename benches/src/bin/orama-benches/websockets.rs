@@ -50,7 +50,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         .await?;
     drop(open);
     let bare = BaselineServer::start()?;
-    let (baseline_kib, open) = memory_per_socket(bare.process.id(), &bare.echo, STATELESS_SOCKETS).await?;
+    let (baseline_kib, open) =
+        memory_per_socket(bare.process.id(), &bare.echo, STATELESS_SOCKETS).await?;
     drop(open);
     Ok(format!(
         "{text}\n## Idle WebSockets\n\n\

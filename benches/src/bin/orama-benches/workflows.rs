@@ -74,7 +74,10 @@ impl WorkflowNode {
             sleep(Duration::from_millis(500)).await;
         }
         let has_failed_runs = self.has_runs("failed").await;
-        ensure!(!has_failed_runs && self.has_runs("sleeping").await, "runs failed");
+        ensure!(
+            !has_failed_runs && self.has_runs("sleeping").await,
+            "runs failed"
+        );
         Ok(())
     }
 

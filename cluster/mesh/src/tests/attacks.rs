@@ -198,8 +198,10 @@ async fn calls_before_the_hello_are_rejected() {
     assert_eq!(response, [4, 0, 0, 0, 1, 1, 1, 2]);
     // The link is closed when the handshake times out.
     member.until_disconnected().await;
-    b.until_metrics("the handshake timeout", |metrics| metrics.closed_links("not_introduced") == 1)
-        .await;
+    b.until_metrics("the handshake timeout", |metrics| {
+        metrics.closed_links("not_introduced") == 1
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -213,7 +215,10 @@ async fn peer_that_stops_reading_is_throttled_and_disconnected() {
         Arc::new(Serve(move |_| {
             let (in_flight, peak) = (Arc::clone(&in_flight), Arc::clone(&peak));
             async move {
-                peak.fetch_max(in_flight.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
+                peak.fetch_max(
+                    in_flight.fetch_add(1, Ordering::Relaxed) + 1,
+                    Ordering::Relaxed,
+                );
                 tokio::task::yield_now().await;
                 in_flight.fetch_sub(1, Ordering::Relaxed);
                 Ok(vec![7; 60 << 10].into())
@@ -246,7 +251,10 @@ async fn peer_that_stops_reading_is_throttled_and_disconnected() {
     };
     assert!(["stalled", "silent"].contains(&end.reason), "{end:?}");
     let slots = Lane::Heartbeat.in_flight_max() * 2;
-    assert!(peak_running.load(Ordering::Relaxed) <= slots, "{peak_running:?}");
+    assert!(
+        peak_running.load(Ordering::Relaxed) <= slots,
+        "{peak_running:?}"
+    );
     a.call(&b, Lane::Heartbeat, "x").await.unwrap();
     assert!(a.mesh.linked(b.id));
 }

@@ -194,7 +194,8 @@ async fn duplicate_links_are_closed_without_losing_calls() {
         .await
         .unwrap();
         // Idle duplicates are closed, but a link stays open while it has a call.
-        let has_at_most_two_links = |node: &Node| node.mesh.shared.links.connections(None).len() <= 2;
+        let has_at_most_two_links =
+            |node: &Node| node.mesh.shared.links.connections(None).len() <= 2;
         timeout(TEST_TIMEOUT, async {
             while !has_at_most_two_links(&a) || !has_at_most_two_links(&b) {
                 tokio::time::sleep(Duration::from_millis(20)).await;

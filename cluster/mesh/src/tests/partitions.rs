@@ -103,8 +103,10 @@ async fn silent_peer_is_disconnected_and_later_reconnected() {
     a.unlinked(&b).await;
     b.unlinked(&a).await;
     assert_eq!(gate.next().await, "dropped");
-    a.until_metrics("the close of the silent link", |metrics| metrics.closed_links("silent") == 1)
-        .await;
+    a.until_metrics("the close of the silent link", |metrics| {
+        metrics.closed_links("silent") == 1
+    })
+    .await;
     // Redialling continues, so the link returns once packets pass.
     proxy.drop_traffic(false, false);
     a.linked(&b).await;

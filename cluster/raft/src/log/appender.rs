@@ -269,7 +269,8 @@ impl Appender {
             NextSegment::Creating(thread) => thread.join().ok().and_then(Result::ok),
             NextSegment::Missing | NextSegment::Failed => None,
         };
-        let preallocated = preallocated.filter(|(_, size)| needed_bytes + RESERVE + SECTOR as u64 <= *size);
+        let preallocated =
+            preallocated.filter(|(_, size)| needed_bytes + RESERVE + SECTOR as u64 <= *size);
         let (file, size) = match preallocated {
             Some(ready) => ready,
             None => create_segment(&*self.files, &self.sizes, number, needed_bytes, self.log)?,

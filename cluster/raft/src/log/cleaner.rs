@@ -77,7 +77,8 @@ impl Cleaner {
                     Item::Entry(group, at) => {
                         let location = index.groups.get(&group).and_then(|g| g.entry(at));
                         let live_location = location.filter(|p| p.segment == self.target);
-                        if let (Some(location), Some(segment)) = (live_location, index.segment(self.target))
+                        if let (Some(location), Some(segment)) =
+                            (live_location, index.segment(self.target))
                         {
                             remaining = remaining.saturating_sub(location.length as usize);
                             reads.push((group, at, location, Arc::clone(&segment.file)));
@@ -127,7 +128,10 @@ impl Cleaner {
         let Some(group_index) = index.groups.get(&group) else {
             return;
         };
-        if group_index.mark(mark).is_none_or(|p| p.segment != self.target) {
+        if group_index
+            .mark(mark)
+            .is_none_or(|p| p.segment != self.target)
+        {
             return;
         }
         let start = frame.len();

@@ -108,7 +108,9 @@ impl Engine {
     pub(super) fn is_pristine(&self, group: GroupId) -> bool {
         let index = self.index.lock();
         index.groups.get(&group).is_none_or(|group_index| {
-            group_index.vote.is_none() && group_index.purged.is_none() && group_index.entries.is_empty()
+            group_index.vote.is_none()
+                && group_index.purged.is_none()
+                && group_index.entries.is_empty()
         })
     }
 

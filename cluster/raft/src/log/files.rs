@@ -72,7 +72,11 @@ impl Directory {
         let remove_unfinished = || -> io::Result<()> {
             for entry in fs::read_dir(path)? {
                 let entry = entry?;
-                if entry.file_name().to_string_lossy().ends_with(UNFINISHED_SUFFIX) {
+                if entry
+                    .file_name()
+                    .to_string_lossy()
+                    .ends_with(UNFINISHED_SUFFIX)
+                {
                     fs::remove_file(entry.path())?;
                 }
             }

@@ -239,7 +239,12 @@ fn truncate_entries(state: &mut GroupIndex, counter: &mut LiveBytes<'_>, from: u
     }
 }
 
-fn adjust_live_bytes(segments: &mut VecDeque<Segment>, base: u32, location: RecordLocation, add: bool) {
+fn adjust_live_bytes(
+    segments: &mut VecDeque<Segment>,
+    base: u32,
+    location: RecordLocation,
+    add: bool,
+) {
     let nth = location.segment.checked_sub(base).unwrap_or(u32::MAX);
     if let Some(segment) = segments.get_mut(nth as usize) {
         let length = u64::from(location.length);

@@ -155,7 +155,10 @@ impl RaftLog {
             done: Done::Reply(reply),
         };
         let writer_stopped = || io::Error::from(io::ErrorKind::BrokenPipe);
-        self.queue.send(request).await.map_err(|_| writer_stopped())?;
+        self.queue
+            .send(request)
+            .await
+            .map_err(|_| writer_stopped())?;
         response.await.map_err(|_| writer_stopped())?
     }
 

@@ -20,7 +20,8 @@ async fn divergence_check_ignores_a_deposed_leader_of_the_same_term() {
             index,
         };
         let vote = VoteRecord::new(term, leader, true);
-        node.group.compare_positions(vote, [leader_position].into_iter())
+        node.group
+            .compare_positions(vote, [leader_position].into_iter())
     };
     assert!(compare(1).await.is_ok());
     assert!(node.group.divergence().is_none());

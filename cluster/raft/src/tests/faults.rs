@@ -107,7 +107,10 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     let rounds = || nodes[1].counter_value("orama_raft_read_rounds_total", "");
     let before = rounds();
     assert_eq!(nodes[1].get("a").await.unwrap(), b"old");
-    assert!(rounds() - before < 1.5, "the fallback needed a second round");
+    assert!(
+        rounds() - before < 1.5,
+        "the fallback needed a second round"
+    );
     // Drop all Raft messages, so that heartbeat rounds fail.
     net.rule(|packet| match packet.service {
         Service::Raft => CallOutcome::Lost,
@@ -119,7 +122,10 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
         nodes[0].group.confirm(short_deadline())
     );
     assert!(follower_read.is_ok(), "{follower_read:?}");
-    assert!(matches!(leader_read, Err(ReadFault::NoLeader)), "{leader_read:?}");
+    assert!(
+        matches!(leader_read, Err(ReadFault::NoLeader)),
+        "{leader_read:?}"
+    );
 
     let before = nodes[1].group.vouch(NodeId(1)).await;
     assert!(before.is_some());
@@ -177,7 +183,11 @@ async fn proposal_with_a_lost_response_is_not_retried() {
     );
     assert_eq!(requests.load(Ordering::Acquire), 1);
     net.clear_rule();
-    assert_eq!(nodes[2].get("a").await.unwrap(), b"1", "the write was committed");
+    assert_eq!(
+        nodes[2].get("a").await.unwrap(),
+        b"1",
+        "the write was committed"
+    );
 
     // A request that was never sent fails with `NoLeader`, not with an unknown outcome.
     net.stop(NodeId(1));

@@ -196,7 +196,9 @@ impl DiskMachine for FileMachine {
 
     /// A key that starts with a digit belongs to the queue of that number.
     fn route(&self, command: &[u8]) -> Route {
-        let digit = command.get(STAMP_BYTES).filter(|byte| byte.is_ascii_digit());
+        let digit = command
+            .get(STAMP_BYTES)
+            .filter(|byte| byte.is_ascii_digit());
         Route::Queue(QueueKey(digit.map_or(0, |digit| u64::from(digit - b'0'))))
     }
 
@@ -222,7 +224,9 @@ impl DiskMachine for FileMachine {
             if entry.at.index <= mark && mark > 0 {
                 self.duplicates.fetch_add(1, Ordering::AcqRel);
             } else if let Some(command) = entry.command {
-                let (stamp, text) = command.split_at_checked(STAMP_BYTES).ok_or(damaged("short"))?;
+                let (stamp, text) = command
+                    .split_at_checked(STAMP_BYTES)
+                    .ok_or(damaged("short"))?;
                 let stamp = u64::from_be_bytes(stamp.try_into().map_err(other)?);
                 let text = String::from_utf8(text.to_vec()).map_err(other)?;
                 let (key, value) = text.split_once('=').ok_or(damaged("no key"))?;
@@ -259,7 +263,10 @@ impl DiskMachine for FileMachine {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             manifests.iter().flatten().any(|(key, _)| key == name)
         };
-        let unreferenced = self.copies().into_iter().filter(|path| !is_referenced(path));
+        let unreferenced = self
+            .copies()
+            .into_iter()
+            .filter(|path| !is_referenced(path));
         for path in unreferenced {
             fs::remove_file(path)?;
         }

@@ -100,7 +100,10 @@ async fn three_nodes_on_loopback_batch_fsyncs_and_fail_over() {
     let after = histogram(&nodes[0].registry, "orama_raft_log_batch_entries");
     let entries_per_sync = (after.0 - before.0) / (after.1 - before.1) as f64;
     println!("1024 writes of 256 clients in {took:?}, {entries_per_sync:.1} entries per sync");
-    assert!(entries_per_sync > 5.0, "{entries_per_sync} entries per sync");
+    assert!(
+        entries_per_sync > 5.0,
+        "{entries_per_sync} entries per sync"
+    );
     for node in &nodes {
         node.group.confirm(deadline_in(10)).await.unwrap();
         assert_eq!(node.registers.len(), 1024);

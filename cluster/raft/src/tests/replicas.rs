@@ -194,7 +194,9 @@ async fn leader_completes_an_interrupted_membership_change() {
     let mut should_shrink = true;
     // The caller drives both steps of a joint consensus, so cancel it between them.
     while !is_joint() {
-        let voters = (1..=if should_shrink { 2 } else { 3 }).map(NodeId).collect();
+        let voters = (1..=if should_shrink { 2 } else { 3 })
+            .map(NodeId)
+            .collect();
         should_shrink = !should_shrink;
         let group = leader.clone();
         let change = tokio::spawn(async move { group.set_voters(voters).await });
@@ -206,8 +208,14 @@ async fn leader_completes_an_interrupted_membership_change() {
         // A second step that was already submitted still completes.
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    until("the membership change completes", || !leader.view().changing).await;
-    assert_eq!(leader.view().voters.len(), if should_shrink { 3 } else { 2 });
+    until("the membership change completes", || {
+        !leader.view().changing
+    })
+    .await;
+    assert_eq!(
+        leader.view().voters.len(),
+        if should_shrink { 3 } else { 2 }
+    );
     leader
         .set_voters((1..=3).map(NodeId).collect())
         .await

@@ -58,7 +58,8 @@ async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
     let dir = node.stop().await;
     let remaining_files = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
     assert!(
-        remaining_files.flatten()
+        remaining_files
+            .flatten()
             .all(|e| e.path().extension().is_some_and(|x| x == "snap"))
     );
     nodes.push(Node::start_in(dir, &net, NodeId(2), StartMode::Wait, 15).await);

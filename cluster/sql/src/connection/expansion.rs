@@ -210,7 +210,9 @@ const VIEWS: &str = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'view
 fn may_have_subqueries(sql: &str) -> bool {
     let occurrences = |word: &[u8]| {
         let windows = sql.as_bytes().windows(word.len());
-        windows.filter(|window| window.eq_ignore_ascii_case(word)).count()
+        windows
+            .filter(|window| window.eq_ignore_ascii_case(word))
+            .count()
     };
     occurrences(b"select") > 1 || occurrences(b"with") > 0
 }

@@ -163,11 +163,11 @@ impl Databases {
         let writer = self.make_file(slot)?;
         points::reached("file made");
         self.table.change(slot, |info| info.named = true);
-        let row_result = self
-            .table
-            .write_rows(Durable::Later, std::slice::from_ref(slot), |state| {
-                state.generation = state.generation.max(slot.generation);
-            });
+        let row_result =
+            self.table
+                .write_rows(Durable::Later, std::slice::from_ref(slot), |state| {
+                    state.generation = state.generation.max(slot.generation);
+                });
         if let Err(fault) = row_result {
             self.table.change(slot, |info| info.named = false);
             return Err(fault);

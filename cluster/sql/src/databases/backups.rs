@@ -112,7 +112,8 @@ impl Databases {
                 Outcome::Gone if new_backups.len() == count_before => {
                     let current_slot = self.table.get(&slot.id).filter(|s| !Arc::ptr_eq(s, slot));
                     if let Some(current_slot) = current_slot
-                        && let Outcome::Entry(entry) = self.save_one(backups, &current_slot, new_backups)?
+                        && let Outcome::Entry(entry) =
+                            self.save_one(backups, &current_slot, new_backups)?
                     {
                         manifest.databases.insert(slot.id.clone(), entry);
                     }

@@ -181,7 +181,8 @@ pub(super) fn close_and_remove_log(conn: Connection) -> Result<(), EngineFault> 
     // Checkpoint explicitly, so that errors are reported. Closing then only deletes the log.
     run_checkpoint(&conn, "PRAGMA wal_checkpoint(PASSIVE)")?;
     let no_checkpoint_on_close = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
-    conn.set_db_config(no_checkpoint_on_close, false).map_err(|e| fault(&e))?;
+    conn.set_db_config(no_checkpoint_on_close, false)
+        .map_err(|e| fault(&e))?;
     conn.close().map_err(|(_, e)| fault(&e))
 }
 

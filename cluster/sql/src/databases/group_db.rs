@@ -244,7 +244,11 @@ fn apply_change(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFaul
             let created_micros = id.created_at.0.cast_signed();
             let sum = row_sum(id.namespace.as_str(), created_micros, &record);
             let sql = "INSERT OR REPLACE INTO databases VALUES (?1, ?2, ?3, ?4)";
-            run(conn, sql, params![id.namespace.as_str(), created_micros, record, sum])
+            run(
+                conn,
+                sql,
+                params![id.namespace.as_str(), created_micros, record, sum],
+            )
         }
         Change::Delete(id) => run(
             conn,
@@ -341,7 +345,11 @@ fn read_rows(conn: &Connection) -> Result<Vec<(DatabaseId, Row)>, EngineFault> {
         let created_micros: i64 = row.get(1).map_err(damaged)?;
         let bytes: Vec<u8> = row.get(2).map_err(damaged)?;
         let stored_sum = row.get(3).map_err(damaged)?;
-        verify_checksum("a database's row", row_sum(&name, created_micros, &bytes), stored_sum)?;
+        verify_checksum(
+            "a database's row",
+            row_sum(&name, created_micros, &bytes),
+            stored_sum,
+        )?;
         let namespace = Namespace::parse(&name).map_err(|e| EngineFault::Damaged(e.to_string()))?;
         let created_at = Timestamp(created_micros.cast_unsigned());
         databases.push((

@@ -70,7 +70,10 @@ impl Databases {
                 Err(ReaderError::TimedOut) => {
                     let why = "timed out waiting for a read connection";
                     let timeout_error = SqlError::new(SqlCode::DeadlineExceeded, why);
-                    return Ok(Ok(queries.iter().map(|_| Err(timeout_error.clone())).collect()));
+                    return Ok(Ok(queries
+                        .iter()
+                        .map(|_| Err(timeout_error.clone()))
+                        .collect()));
                 }
                 Err(ReaderError::Fault(fault)) => fault,
             };

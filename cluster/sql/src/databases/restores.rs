@@ -24,7 +24,10 @@ const COMMIT_MICROS: u64 = 60_000_000;
 
 fn name_of(id: &DatabaseId, file: RestoreFile) -> String {
     let (name, created_at, expires) = (&id.namespace, id.created_at.0, file.expires.0);
-    format!("{name}.{created_at}.{expires}.{}.{:032x}", file.version, file.sum)
+    format!(
+        "{name}.{created_at}.{expires}.{}.{:032x}",
+        file.version, file.sum
+    )
 }
 
 /// The database, the copy and the index of the entry that used it.

@@ -185,7 +185,10 @@ impl Info {
             }
             previous = Some((entry.index, entry.hash));
         }
-        let skip = new_entries.clone().count().saturating_sub(RECENT_HASHES_MAX);
+        let skip = new_entries
+            .clone()
+            .count()
+            .saturating_sub(RECENT_HASHES_MAX);
         for entry in new_entries.skip(skip) {
             self.remember(Mark {
                 applied: entry.index,

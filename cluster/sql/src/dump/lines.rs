@@ -71,7 +71,11 @@ impl SqlLines {
         let mut statements = Vec::new();
         let mut counted_offset = 0;
         while let Some(range) = self.scan.next(&self.text) {
-            self.line += lines(self.text.get(counted_offset..range.start).unwrap_or_default());
+            self.line += lines(
+                self.text
+                    .get(counted_offset..range.start)
+                    .unwrap_or_default(),
+            );
             counted_offset = range.start;
             let sql = self.text.get(range).unwrap_or_default().trim_end();
             if std::mem::take(&mut self.skipping) {
@@ -232,7 +236,11 @@ mod tests {
             assert!(splitter.push(&line).is_empty());
         }
         assert_eq!(splitter.push("';").len(), 1);
-        assert!(started_at.elapsed().as_secs() < 10, "{:?}", started_at.elapsed());
+        assert!(
+            started_at.elapsed().as_secs() < 10,
+            "{:?}",
+            started_at.elapsed()
+        );
     }
 
     proptest::proptest! {

@@ -143,7 +143,10 @@ impl SearchTable {
             content: (module == "fts5").then_some(content),
             has_sizes,
             is_trigram,
-            first_indexed: indexed.iter().position(|is_indexed| *is_indexed).unwrap_or(0),
+            first_indexed: indexed
+                .iter()
+                .position(|is_indexed| *is_indexed)
+                .unwrap_or(0),
         })
     }
 
@@ -233,7 +236,10 @@ impl Dump {
             Some(Content::External) if has_text() => {
                 let indexed = match search.has_sizes {
                     true => format!("id FROM {}", search.shadow("docsize")),
-                    false => format!("doc FROM {}", search.instances(&self.conn).map_err(dump_error)?),
+                    false => format!(
+                        "doc FROM {}",
+                        search.instances(&self.conn).map_err(dump_error)?
+                    ),
                 };
                 let filter = format!("WHERE +rowid IN (SELECT {indexed})");
                 self.rows(table, &filter, chunks, emit)?;
@@ -288,7 +294,12 @@ impl Dump {
             if is_stored {
                 let sql = format!("{select} WHERE rowid = ?1");
                 let mut stored = self.conn.prepare_cached(&sql).map_err(dump_error)?;
-                if let Some(row) = stored.query([rowid]).map_err(dump_error)?.next().map_err(dump_error)? {
+                if let Some(row) = stored
+                    .query([rowid])
+                    .map_err(dump_error)?
+                    .next()
+                    .map_err(dump_error)?
+                {
                     cells = row::cells(row, cells.len())?;
                 }
             }

@@ -181,7 +181,11 @@ fn json_subtype_is_preserved() {
         "SELECT json(jsonb_patch(jsonb('{\"a\":1}'), jsonb('{\"a\":{\"c\":null}}')))",
         "SELECT json_pretty(jsonb('{\"a\":[1,{}]}'), 5)",
     ] {
-        assert_eq!(result(&conns.1, sql, &[]), result(&conns.0, sql, &[]), "{sql}");
+        assert_eq!(
+            result(&conns.1, sql, &[]),
+            result(&conns.0, sql, &[]),
+            "{sql}"
+        );
     }
 }
 

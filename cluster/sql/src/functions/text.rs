@@ -17,17 +17,21 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
     sqlite.create_scalar_function("instr", 2, PURE, move |context| {
         let (haystack, needle) = (context.get_raw(0), context.get_raw(1));
         let are_blobs = matches!((haystack, needle), (ValueRef::Blob(_), ValueRef::Blob(_)));
-        let (Some(haystack), Some(needle)) = (builtins.text(haystack)?, builtins.text(needle)?) else {
+        let (Some(haystack), Some(needle)) = (builtins.text(haystack)?, builtins.text(needle)?)
+        else {
             return Ok(FunctionResult::Null);
         };
         meter::work(haystack.len() + needle.len());
-        Ok(FunctionResult::Integer(instr(&haystack, &needle, !are_blobs)))
+        Ok(FunctionResult::Integer(instr(
+            &haystack, &needle, !are_blobs,
+        )))
     })?;
     let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("replace", 3, PURE, move |context| {
-        let (Some(text), Some(pattern)) =
-            (builtins.text(context.get_raw(0))?, builtins.text(context.get_raw(1))?)
-        else {
+        let (Some(text), Some(pattern)) = (
+            builtins.text(context.get_raw(0))?,
+            builtins.text(context.get_raw(1))?,
+        ) else {
             return Ok(FunctionResult::Null);
         };
         meter::work(text.len() + pattern.len());
@@ -44,9 +48,10 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
     })?;
     let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("unhex", 2, PURE, move |context| {
-        let (Some(hex), Some(separators)) =
-            (builtins.text(context.get_raw(0))?, builtins.text(context.get_raw(1))?)
-        else {
+        let (Some(hex), Some(separators)) = (
+            builtins.text(context.get_raw(0))?,
+            builtins.text(context.get_raw(1))?,
+        ) else {
             return Ok(FunctionResult::Null);
         };
         meter::work(hex.len() + separators.len());
@@ -88,7 +93,9 @@ fn instr(haystack: &[u8], needle: &[u8], counts_characters: bool) -> i64 {
     let at = match needle.first() {
         None => Some(0),
         // A match begins at the start or where a character does.
-        Some(first) if counts_characters && continues(*first) => haystack.starts_with(needle).then_some(0),
+        Some(first) if counts_characters && continues(*first) => {
+            haystack.starts_with(needle).then_some(0)
+        }
         Some(_) => memmem::find(haystack, needle),
     };
     let Some(at) = at else {
@@ -96,7 +103,10 @@ fn instr(haystack: &[u8], needle: &[u8], counts_characters: bool) -> i64 {
     };
     let before = match at {
         0 => 0,
-        _ if counts_characters => haystack[1..=at].iter().filter(|byte| !continues(**byte)).count(),
+        _ if counts_characters => haystack[1..=at]
+            .iter()
+            .filter(|byte| !continues(**byte))
+            .count(),
         _ => at,
     };
     i64::try_from(before).map_or(i64::MAX, |before| before + 1)

@@ -262,7 +262,8 @@ pub(super) fn indispensable<T>(call: impl FnOnce() -> T) -> (T, bool) {
     INDISPENSABLE.set(true);
     let result = call();
     INDISPENSABLE.set(false);
-    let is_denied = IS_ACCOUNT_OPEN.get() && ACCOUNT.with_borrow(|account| account.denied.is_some());
+    let is_denied =
+        IS_ACCOUNT_OPEN.get() && ACCOUNT.with_borrow(|account| account.denied.is_some());
     (result, is_denied)
 }
 
@@ -404,7 +405,8 @@ unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
     };
     let counted_bytes = counted(bytes);
     // SAFETY: a live block of the original's, as SQLite gave it to us.
-    if !IS_ACCOUNT_OPEN.get() || (counted_bytes.is_none() && !unsafe { is_large(original, block) }) {
+    if !IS_ACCOUNT_OPEN.get() || (counted_bytes.is_none() && !unsafe { is_large(original, block) })
+    {
         // SAFETY: the original of this method, called as SQLite called us.
         return record_if_null(unsafe { (original.realloc)(block, bytes) });
     }

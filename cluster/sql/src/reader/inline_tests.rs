@@ -130,7 +130,10 @@ fn an_inline_read_sees_the_latest_rows_and_never_an_old_schema() {
     db.writer.execute_batch(replace).unwrap();
     assert_eq!(db.inline(POINT, 1), None);
     assert_eq!(db.on_thread(POINT, 1).json, br#"[{"v":"61"}]"#);
-    assert!(!db.becomes_inline(POINT), "its new program calls another function");
+    assert!(
+        !db.becomes_inline(POINT),
+        "its new program calls another function"
+    );
 }
 
 #[test]
@@ -148,7 +151,10 @@ fn an_inline_read_does_not_wait_for_a_lock() {
     db.writer.execute_batch("BEGIN EXCLUSIVE").unwrap();
     let time_limit = Instant::now() + Duration::from_secs(20);
     assert_eq!(db.inline(POINT, 1), None);
-    assert!(Instant::now() < time_limit, "it waited for the busy timeout");
+    assert!(
+        Instant::now() < time_limit,
+        "it waited for the busy timeout"
+    );
     db.writer.execute_batch("COMMIT").unwrap();
     assert_eq!(db.on_thread(POINT, 1).count, 1);
 }

@@ -17,7 +17,11 @@ fn rejected(message: String) -> Result<(), RestoreError> {
 }
 
 /// Each name must be a tenant's table, now or in the past.
-pub(super) fn tables(current_db: &Sqlite, past_db: &Sqlite, names: &Names) -> Result<(), RestoreError> {
+pub(super) fn tables(
+    current_db: &Sqlite,
+    past_db: &Sqlite,
+    names: &Names,
+) -> Result<(), RestoreError> {
     for name in names {
         if stays_current(name) || name.starts_with("sqlite_") {
             return rejected(format!(
@@ -25,7 +29,11 @@ pub(super) fn tables(current_db: &Sqlite, past_db: &Sqlite, names: &Names) -> Re
             ));
         }
         let sql = "SELECT type FROM pragma_table_list(?1)";
-        let kinds = [texts(current_db, sql, [name])?, texts(past_db, sql, [name])?].concat();
+        let kinds = [
+            texts(current_db, sql, [name])?,
+            texts(past_db, sql, [name])?,
+        ]
+        .concat();
         if kinds.is_empty() {
             return rejected(format!("there is no table {name:?}, now or at that time"));
         }
@@ -64,7 +72,9 @@ pub(super) fn foreign_keys(merged: &Sqlite, restored: &Names) -> Result<(), Rest
                 _ => continue,
             };
             let has_orphans_sql = "SELECT EXISTS (SELECT 1 FROM pragma_foreign_key_check(?1) WHERE lower(parent) = ?2)";
-            if merged.query_row(has_orphans_sql, [&child, &parent], |row| row.get::<_, bool>(0))? {
+            if merged.query_row(has_orphans_sql, [&child, &parent], |row| {
+                row.get::<_, bool>(0)
+            })? {
                 return rejected(format!(
                     "a foreign key of {child:?} would refer to missing rows of {parent:?}: restore table {missing:?} too"
                 ));
@@ -181,7 +191,10 @@ fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>,
         for (verb, statement) in [
             ("SELECT", format!("SELECT * FROM {table}")),
             ("INSERT", format!("INSERT INTO {table} DEFAULT VALUES")),
-            ("UPDATE", format!("UPDATE {table} SET {}", assignments.join(","))),
+            (
+                "UPDATE",
+                format!("UPDATE {table} SET {}", assignments.join(",")),
+            ),
             ("DELETE", format!("DELETE FROM {table}")),
         ] {
             match sqlite.prepare(&statement).map_err(RestoreError::from) {
@@ -210,7 +223,8 @@ pub(super) fn statements_compile(
     let past = failures(past_db)?.into_iter();
     earlier_failures.extend(past.filter(|((name, _), _)| restored.contains(name)));
     let mut errors = failures(merged)?.into_iter();
-    let Some(((name, verb), error)) = errors.find(|(key, _)| !earlier_failures.contains_key(key)) else {
+    let Some(((name, verb), error)) = errors.find(|(key, _)| !earlier_failures.contains_key(key))
+    else {
         return Ok(());
     };
     let sql =

@@ -42,7 +42,11 @@ pub(super) fn keep(merged: &Sqlite, current_db: &Sqlite) -> rusqlite::Result<()>
             counter.1 = counter.1.max(inherited_id);
         }
     }
-    updates.retain(|name, (_, id)| merged_counters.get(name).is_none_or(|(_, merged_id)| merged_id < id));
+    updates.retain(|name, (_, id)| {
+        merged_counters
+            .get(name)
+            .is_none_or(|(_, merged_id)| merged_id < id)
+    });
     let needs_anchor = updates.keys().any(|name| !merged_tables.contains(name))
         || !updates.is_empty() && !merged_tables.contains("sqlite_sequence");
     if needs_anchor && !merged_tables.contains(ANCHOR.0) {

@@ -50,8 +50,14 @@ pub(crate) fn merge(
     current_db.execute_batch("BEGIN")?;
     let max_pages = pages(&current_db)?.max(quota);
     let (base, donor, names): (_, _, Names) = if tables.is_empty() {
-        let all = table_names(&current_db)?.into_iter().chain(table_names(&past_db)?);
-        (past, &current_db, all.filter(|t| stays_current(t)).collect())
+        let all = table_names(&current_db)?
+            .into_iter()
+            .chain(table_names(&past_db)?);
+        (
+            past,
+            &current_db,
+            all.filter(|t| stays_current(t)).collect(),
+        )
     } else {
         let names = tables.iter().map(|t| t.to_ascii_lowercase()).collect();
         checks::tables(&current_db, &past_db, &names)?;
@@ -180,13 +186,19 @@ fn copy_rows(merged: &Sqlite, donor: &Sqlite, table: &str) -> rusqlite::Result<(
     let with_rowid = "SELECT NOT wr FROM pragma_table_list(?1)";
     if donor.query_row(with_rowid, [table], |row| row.get::<_, bool>(0))? {
         let aliases = ["rowid", "_rowid_", "oid"].map(String::from);
-        columns.extend(aliases.into_iter().find(|alias| !column_names.contains(alias)));
+        columns.extend(
+            aliases
+                .into_iter()
+                .find(|alias| !column_names.contains(alias)),
+        );
     }
     let (table, list) = (quote_identifier(table), columns.join(","));
     let placeholders = vec!["?"; columns.len()].join(",");
     merged.execute_batch(&format!("BEGIN; DELETE FROM {table}"))?;
     let mut select = donor.prepare(&format!("SELECT {list} FROM {table} NOT INDEXED"))?;
-    let mut insert = merged.prepare(&format!("INSERT INTO {table}({list}) VALUES ({placeholders})"))?;
+    let mut insert = merged.prepare(&format!(
+        "INSERT INTO {table}({list}) VALUES ({placeholders})"
+    ))?;
     let mut rows = select.raw_query();
     while let Some(row) = rows.next()? {
         for column in 0..columns.len() {

@@ -76,7 +76,9 @@ impl Writer {
             .and_then(|()| compaction::take_contents(merged, self.conn.sql_mut()))
             .map_err(|error| sqlite_fault(&error))?;
         if copy_result != StepResult::Done {
-            return Err(EngineFault::Io(format!("a restore did not finish: {copy_result:?}")).into());
+            return Err(
+                EngineFault::Io(format!("a restore did not finish: {copy_result:?}")).into(),
+            );
         }
         self.mark = mark;
         self.conn.rolled_back();

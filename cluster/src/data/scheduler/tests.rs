@@ -98,7 +98,10 @@ fn admission_window_starts_small_and_grows_with_cheap_writes() {
     let mut applied = 0;
     while fixture.count("busy") < WINDOW_MAX {
         applied += fixture.count("busy");
-        assert!(applied < WINDOW_MAX, "{applied} writes did not open the window");
+        assert!(
+            applied < WINDOW_MAX,
+            "{applied} writes did not open the window"
+        );
         fixture.apply("busy", QUICK, CHEAP);
         // Refill the queue.
         while fixture.state.accounts[&id("busy")].waiting.len() < WINDOW_MAX {
@@ -265,7 +268,11 @@ async fn dropped_permit_admits_the_next_live_waiter() {
     let (scheduler, metrics) = scheduler();
     let decide = || scheduler.admit(id("acme"), QUICK, 10, 1);
     let mut permits: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide())).collect();
-    let (abandoned, next, last) = (expect_queued(decide()), expect_queued(decide()), expect_queued(decide()));
+    let (abandoned, next, last) = (
+        expect_queued(decide()),
+        expect_queued(decide()),
+        expect_queued(decide()),
+    );
     assert_eq!(metrics.databases_limited.get(), 1);
     drop(abandoned);
     drop(permits.pop());
@@ -319,8 +326,7 @@ async fn queue_budget_is_shared_by_all_groups() {
         .collect();
     assert!(metrics.waiting_bytes.get() >= 3 * LARGE as i64);
     // No database may queue another write, but a write that need not wait is admitted.
-    let is_busy =
-        |admission| matches!(admission, Admission::Busy(retry_after) if retry_after >= RETRY_DELAY[0]);
+    let is_busy = |admission| matches!(admission, Admission::Busy(retry_after) if retry_after >= RETRY_DELAY[0]);
     assert!(is_busy(decide(0, "da")) && is_busy(decide(1, "db")));
     assert_eq!(metrics.share_waits.with_label_values(&["crowded"]).get(), 2);
     drop(expect_admitted(decide(0, "dc")));

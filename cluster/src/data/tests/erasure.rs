@@ -163,7 +163,10 @@ async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
     .await;
     let deadline = soon(60);
     while node.status(soon(2)).await.nodes[0].erasure_overdue != ["log and snapshots"] {
-        assert!(Instant::now() < deadline, "the overdue erasure is not reported");
+        assert!(
+            Instant::now() < deadline,
+            "the overdue erasure is not reported"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let progress = site.dir.path().join("erased-raft");

@@ -29,7 +29,10 @@ async fn lead(nodes: &[Cluster], group: GroupId, to: usize) {
 
 async fn wait_for_divergence(node: &Cluster) {
     let metrics = &node.data().0.metrics;
-    until("the divergence is detected", || metrics.divergences.get() > 0).await;
+    until("the divergence is detected", || {
+        metrics.divergences.get() > 0
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -38,7 +38,10 @@ async fn blocked_entry_does_not_block_other_databases() {
         assert!(Instant::now() < deadline, "the entry is never blocked");
         let last = replicas[0].group.view().last;
         let short_deadline = Instant::now() + Duration::from_millis(100);
-        is_blocked = !replicas[0].group.wait_applied_in(queue, last, short_deadline).await
+        is_blocked = !replicas[0]
+            .group
+            .wait_applied_in(queue, last, short_deadline)
+            .await
             && replicas[0].group.behind_in(QueueKey::GROUP) == 0
             && replicas[0].group.behind_in(queue) > 0;
         for node in &nodes {
@@ -110,6 +113,9 @@ async fn backlog_behind_a_blocked_entry_does_not_stall_the_group() {
     drop(lock);
     until("the entry is applied", || !replica.group.is_applying(queue)).await;
     node.data().drop_orphans(group).await;
-    until("the database is dropped", || files_of(&site, group).len() == 1).await;
+    until("the database is dropped", || {
+        files_of(&site, group).len() == 1
+    })
+    .await;
     stop(vec![node]).await;
 }

@@ -26,9 +26,13 @@ async fn orphan_cleanup_is_paused_until_the_recovery_marker_is_removed() {
     let marker = site.dir.path().join("recovered");
     std::fs::write(&marker, "").unwrap();
     let node_id = node.node_id().0.to_string();
-    let set = node
-        .data()
-        .set_register(*paused_group, "_orama/recovered", &node_id, Expect::Anything, soon(10));
+    let set = node.data().set_register(
+        *paused_group,
+        "_orama/recovered",
+        &node_id,
+        Expect::Anything,
+        soon(10),
+    );
     set.await.unwrap();
     for id in ids.values() {
         let namespace = id.namespace.clone();
@@ -40,6 +44,9 @@ async fn orphan_cleanup_is_paused_until_the_recovery_marker_is_removed() {
     .await;
     assert_eq!(files_of(&site, *paused_group).len(), 1);
     std::fs::remove_file(marker).unwrap();
-    until("the paused group drops its database", || files_of(&site, *paused_group).is_empty()).await;
+    until("the paused group drops its database", || {
+        files_of(&site, *paused_group).is_empty()
+    })
+    .await;
     stop(vec![node]).await;
 }

@@ -64,7 +64,9 @@ async fn long_writes_of_one_database_do_not_hold_up_another() {
     }
     assert!(rejected > 0, "no long write was throttled");
     for pair in short_indexes.windows(2) {
-        let between = long_indexes.iter().filter(|at| (pair[0]..pair[1]).contains(at));
+        let between = long_indexes
+            .iter()
+            .filter(|at| (pair[0]..pair[1]).contains(at));
         let between = between.count();
         assert!(between <= 4, "{between} long writes between {pair:?}");
     }

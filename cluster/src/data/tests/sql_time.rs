@@ -23,7 +23,9 @@ async fn the_statements_of_a_tenant_and_of_the_platform_are_reported_once() {
         kind: OpKind::Own,
         ..op("SELECT 1", Vec::new())
     };
-    let platform_statement = all[0].data().execute(transaction(&id, vec![platform_statement]), soon(30));
+    let platform_statement = all[0]
+        .data()
+        .execute(transaction(&id, vec![platform_statement]), soon(30));
     platform_statement.await.unwrap();
     // After these reads, every replica has applied both entries.
     for node in &all {

@@ -38,7 +38,9 @@ fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
         record("aa", "f", T0 + 1, 4),
     ];
     let records = [marked("gone", T0, 1), marked("again", T0 + 499, 2)];
-    store.append(&[records, survivors.clone()].concat()).unwrap();
+    store
+        .append(&[records, survivors.clone()].concat())
+        .unwrap();
     let ns = |name| Namespace::parse(name).unwrap();
     let used = |name: &str| UsedResource::File(name.to_owned());
     let uses = [

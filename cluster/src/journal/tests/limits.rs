@@ -136,7 +136,10 @@ fn the_oldest_last_used_times_are_evicted() {
     let remaining = fixture.store.uses(&namespace).unwrap();
     assert_eq!(remaining.len(), uses::USES_MAX - uses::USES_MAX / 10);
     for used in [file(0), file(uses::USES_MAX), secret, function] {
-        assert!(remaining.iter().any(|(resource, _)| *resource == used), "{used:?}");
+        assert!(
+            remaining.iter().any(|(resource, _)| *resource == used),
+            "{used:?}"
+        );
     }
     assert!(remaining.iter().all(|(resource, _)| *resource != file(1)));
     let other = Namespace::parse("aaa").unwrap();

@@ -179,7 +179,10 @@ fn an_entry_belongs_to_the_client_that_set_it_last() {
     );
     assert_eq!(notifications(vec![disown(2)]), ["-k Explicit"]);
     assert_eq!(notifications(vec![own(3)]), ["+k"]);
-    assert_eq!(notifications(vec![leave_other_starts(6)]), ["-k Disconnect"]);
+    assert_eq!(
+        notifications(vec![leave_other_starts(6)]),
+        ["-k Disconnect"]
+    );
     // Clients' entries are never evicted, so new entries are limited. Existing entries can still be updated.
     notifications(vec![own(1)]);
     let other = LeaderRequest::Change(Change::Own {

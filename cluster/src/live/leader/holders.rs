@@ -141,7 +141,9 @@ impl<S: LeaderEnv> Leader<'_, S> {
             };
             let response = self.send_command(node, &command).await?;
             match response {
-                Some(Response::At(Some(position))) if is_last && position == at => complete.push(node),
+                Some(Response::At(Some(position))) if is_last && position == at => {
+                    complete.push(node)
+                }
                 Some(Response::At(_)) if !is_last => {
                     let transfer = ReplicaTransfer {
                         started: true,

@@ -22,7 +22,10 @@ impl<S: LeaderEnv> Leader<'_, S> {
         loop {
             self.still_leads()?;
             let old_record = self.env.record().await?;
-            if old_record.as_ref().is_some_and(|record| record.by > self.by) {
+            if old_record
+                .as_ref()
+                .is_some_and(|record| record.by > self.by)
+            {
                 return Err(LeadershipLost);
             }
             let listed = old_record.as_ref().map(|record| record.holders.clone());

@@ -107,7 +107,11 @@ async fn a_directory_of_another_cluster_is_rejected() {
     assert!(matches!(rejected, ClusterError::Rejected(_)), "{text}");
     assert!(text.contains("one"), "{text}");
     let unconfigured = TestNode::new("three");
-    let rejected = unconfigured.start(unconfigured.options(&[], 0)).await.err().unwrap();
+    let rejected = unconfigured
+        .start(unconfigured.options(&[], 0))
+        .await
+        .err()
+        .unwrap();
     assert!(matches!(rejected, ClusterError::Settings(_)), "{rejected}");
     first.shutdown().await;
 }

@@ -119,14 +119,20 @@ fn limits_are_enforced_and_versions_are_pruned() {
     for n in 1..limits::FUNCTIONS_PER_NAMESPACE {
         run(1, deploy(&namespace, &func(&format!("g{n}")), 1));
     }
-    assert!(is_limit_error(&run(1, deploy(&namespace, &func("one-more"), 1))));
+    assert!(is_limit_error(&run(
+        1,
+        deploy(&namespace, &func("one-more"), 1)
+    )));
     let delete = MetaCommand::DeleteFunction {
         namespace: namespace.clone(),
         name: func("g1"),
         version: None,
     };
     assert_eq!(run(1, delete), MetaResponse::Done);
-    assert!(!is_limit_error(&run(1, deploy(&namespace, &func("one-more"), 1))));
+    assert!(!is_limit_error(&run(
+        1,
+        deploy(&namespace, &func("one-more"), 1)
+    )));
     assert!(
         is_limit_error(&run(1, deploy(&namespace, &func("g1"), 1))),
         "redeploying a deleted function counts towards the limit"
@@ -231,7 +237,11 @@ async fn a_function_is_deployed_disabled_rolled_back_and_deleted() {
         panic!()
     };
     assert_eq!(
-        (rolled_back.version, rolled_back.rolled_back_from, rolled_back.status),
+        (
+            rolled_back.version,
+            rolled_back.rolled_back_from,
+            rolled_back.status
+        ),
         (4, Some(1), FunctionStatus::Active)
     );
     assert_eq!(rolled_back.wasm_cid, first.wasm_cid);
@@ -253,7 +263,10 @@ async fn a_function_is_deployed_disabled_rolled_back_and_deleted() {
     let MetaResponse::Version(redeployed) = put(&meta, deploy(&namespace, &name, 5)).await else {
         panic!()
     };
-    assert_eq!((redeployed.version, &redeployed.function_id), (5, &first.function_id));
+    assert_eq!(
+        (redeployed.version, &redeployed.function_id),
+        (5, &first.function_id)
+    );
     assert_eq!(meta.referenced_blobs().len(), 1);
     assert_eq!(meta.namespaces()[0].functions, 1);
     assert!(*changes.borrow_and_update() >= 9);

@@ -69,7 +69,9 @@ impl Node {
         self.try_open(snapshot_every).await.unwrap()
     }
     async fn try_open(&self, snapshot_every: u64) -> Result<MetaStore, OpenError> {
-        open(&self.paths(), snapshot_every).await.map(|(meta, _)| meta)
+        open(&self.paths(), snapshot_every)
+            .await
+            .map(|(meta, _)| meta)
     }
     /// Copies the current files, as a killed process would leave them.
     fn copy(&self) -> Node {
@@ -88,7 +90,10 @@ fn paths(dir: &Path) -> Paths {
     }
 }
 
-async fn open(paths: &Paths, snapshot_every: u64) -> Result<(MetaStore, prometheus::Registry), OpenError> {
+async fn open(
+    paths: &Paths,
+    snapshot_every: u64,
+) -> Result<(MetaStore, prometheus::Registry), OpenError> {
     let registry = prometheus::Registry::new();
     let options = MetaOptions {
         snapshot_every,

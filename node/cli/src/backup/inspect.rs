@@ -153,9 +153,10 @@ pub fn prune(
         )));
     }
     let (mut expired_names, mut retained) = (Vec::new(), Vec::new());
-    for ((name, manifest), expired) in backups
-        .into_iter()
-        .zip(expired(&origins, keep, only.as_deref()))
+    for ((name, manifest), expired) in
+        backups
+            .into_iter()
+            .zip(expired(&origins, keep, only.as_deref()))
     {
         match expired {
             true => expired_names.push(name),

@@ -180,8 +180,9 @@ impl Store {
     /// The names of all complete backups, oldest first.
     pub fn backups(&self) -> Result<Vec<String>, CliError> {
         let files = self.backend.list(BACKUPS_DIR)?.into_iter();
-        let names = files
-            .filter_map(|(file, _)| Some(file.strip_prefix(BACKUPS_DIR)?.trim_matches('/').to_owned()));
+        let names = files.filter_map(|(file, _)| {
+            Some(file.strip_prefix(BACKUPS_DIR)?.trim_matches('/').to_owned())
+        });
         let mut names: Vec<String> = names.filter(|name| !name.ends_with(".part")).collect();
         names.sort_unstable();
         Ok(names)

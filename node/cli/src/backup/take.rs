@@ -129,7 +129,8 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             "the backup is complete, but could not be recorded in the cluster's metrics: {error}"
         ));
     }
-    let (count, bytes_read, bytes_written) = (manifest.namespaces.len(), run.bytes_read, run.bytes_written);
+    let (count, bytes_read, bytes_written) =
+        (manifest.namespaces.len(), run.bytes_read, run.bytes_written);
     let json = serde_json::json!({
         "backup": name, "namespaces": count, "failed": failed, "bytes_read": bytes_read, "bytes_written": bytes_written,
     });

@@ -80,7 +80,9 @@ async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>, CliEr
         .flat_map(|text| match text.contains(NAME_PLACEHOLDER) {
             true => {
                 let names = status.nodes.iter().map(|node| &node.name);
-                names.map(|name| text.replace(NAME_PLACEHOLDER, name)).collect()
+                names
+                    .map(|name| text.replace(NAME_PLACEHOLDER, name))
+                    .collect()
             }
             false => vec![text.clone()],
         });
@@ -129,7 +131,9 @@ async fn step(
     };
     let result = tokio::time::timeout(CALL_TIMEOUT, work).await;
     let at = format!("{description} through {}", node.url());
-    result.unwrap_or_else(timed_out).map_err(|error| error.at(at))
+    result
+        .unwrap_or_else(timed_out)
+        .map_err(|error| error.at(at))
 }
 
 async fn prepare(node: &Client) -> Result<(), CliError> {
@@ -173,7 +177,10 @@ async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
 
 async fn socket(node: &Client) -> Result<(), CliError> {
     let mut socket = node.socket(&["functions", NAME, "ws"], &[]).await?;
-    socket.send(Message::text("{}")).await.map_err(socket_error)?;
+    socket
+        .send(Message::text("{}"))
+        .await
+        .map_err(socket_error)?;
     expect(
         &next_frame(&mut socket).await?["output"],
         &EXPECTED_OUTPUT.into(),

@@ -41,8 +41,12 @@ pub(super) async fn run(
     table: &str,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    let invalid =
-        |invalid| CliError::Failed(format!("{}: {invalid}; {NOT_IMPORTED}", args.file.display()));
+    let invalid = |invalid| {
+        CliError::Failed(format!(
+            "{}: {invalid}; {NOT_IMPORTED}",
+            args.file.display()
+        ))
+    };
     let file = args.file.clone();
     let options = CsvOptions {
         encoding: args.encoding,

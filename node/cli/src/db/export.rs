@@ -71,7 +71,8 @@ async fn write(
             drop(writer);
             let (dump, out) = PartialFile::create(target, "sql.part")?;
             let (database_path, dump_path) = (copy.0.clone(), dump.0.clone());
-            let dump_task = tokio::task::spawn_blocking(move || as_sql(&database_path, out, &dump_path));
+            let dump_task =
+                tokio::task::spawn_blocking(move || as_sql(&database_path, out, &dump_path));
             let bytes = dump_task
                 .await
                 .map_err(|e| CliError::Failed(format!("writing the SQL dump failed: {e}")))??;
@@ -121,7 +122,9 @@ fn as_sql(database_path: &Path, dump_file: File, dump_path: &Path) -> Result<u64
                 "the database cannot be written as SQL: {error}"
             )));
         }
-        Err(WriteError::Write(error)) => return Err(CliError::file("cannot write", dump_path)(error)),
+        Err(WriteError::Write(error)) => {
+            return Err(CliError::file("cannot write", dump_path)(error));
+        }
     }
     let file = out
         .into_inner()

@@ -140,7 +140,11 @@ mod tests {
             &format!(r#"{{"items":[{{{}}}]}}"#, many.join(",")),
             Some(40),
         );
-        assert!(rendered[2].starts_with("yyyyyyy…  yyyyyyy…"), "{}", rendered[2]);
+        assert!(
+            rendered[2].starts_with("yyyyyyy…  yyyyyyy…"),
+            "{}",
+            rendered[2]
+        );
     }
 
     #[test]

@@ -103,7 +103,10 @@ pub(super) async fn restore(
         let mut restored_tables = restored.tables.clone();
         restored_tables.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
         if !restored_tables.is_empty() || restored.tables.is_empty() {
-            out.line(format!("Restored {} to {at}.", describe_tables(&restored_tables)))?;
+            out.line(format!(
+                "Restored {} to {at}.",
+                describe_tables(&restored_tables)
+            ))?;
         }
         if !dropped.is_empty() {
             let dropped = describe_tables(&dropped);

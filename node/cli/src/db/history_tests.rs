@@ -71,7 +71,11 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
     outcome.result.unwrap();
     let undo = format!(" db restore --at {AT} --table a --table='-it'\\''s $HOME'\n");
     assert!(outcome.out.ends_with(&undo), "{}", outcome.out);
-    assert!(outcome.out.contains(": orama --api-url http"), "{}", outcome.out);
+    assert!(
+        outcome.out.contains(": orama --api-url http"),
+        "{}",
+        outcome.out
+    );
 
     for retryable in [true, false] {
         let body = json!({"error": {"message": "no", "retryable": retryable}}).to_string();

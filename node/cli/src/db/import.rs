@@ -148,8 +148,9 @@ fn open_and_check(
     encoding: Option<&'static Encoding>,
     table: Option<OneTable>,
 ) -> Result<(Source, FileSummary), CliError> {
-    let nothing_imported =
-        |reason: &dyn std::fmt::Display| CliError::Failed(format!("{reason}; nothing was imported"));
+    let nothing_imported = |reason: &dyn std::fmt::Display| {
+        CliError::Failed(format!("{reason}; nothing was imported"))
+    };
     let source = Source::open(file, encoding, table).map_err(|error| match error {
         CliError::Failed(reason) => nothing_imported(&reason),
         other => other,

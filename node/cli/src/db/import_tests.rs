@@ -71,7 +71,11 @@ async fn import_honors_foreign_keys_pragmas() {
     let outcome = run_mocked(&["db", "import", &path], responses).await;
     outcome.result.unwrap();
     assert_eq!(outcome.requests.len(), 3);
-    assert!(!outcome.requests[0].contains("PRAGMA"), "{}", outcome.requests[0]);
+    assert!(
+        !outcome.requests[0].contains("PRAGMA"),
+        "{}",
+        outcome.requests[0]
+    );
     // Statements after `foreign_keys = ON` stay in the same transaction and are checked again.
     let sent = [
         "foreign_keys=OFF",

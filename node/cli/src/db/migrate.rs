@@ -60,7 +60,10 @@ impl Migration {
         // Try both LF and CRLF, because git may have converted the line ends since the hash was recorded.
         let lf = text.replace("\r\n", "\n");
         let hashes = [&text[..], &lf, &lf.replace('\n', "\r\n")].map(sha256);
-        let names = [self.name.clone(), format!("{}/{NESTED_FILE_NAME}", self.name)];
+        let names = [
+            self.name.clone(),
+            format!("{}/{NESTED_FILE_NAME}", self.name),
+        ];
         Ok(names.iter().chain(&hashes).any(|it| records.contains(it)))
     }
 }
@@ -106,7 +109,9 @@ pub(crate) async fn migrate(
     let (mut pending, mut before) = (Vec::new(), applied.len());
     for migration in migrations {
         let path = migration.path.clone();
-        if !applied.contains_key(&migration.name) && migration.is_recorded_in(&other_tool_records)? {
+        if !applied.contains_key(&migration.name)
+            && migration.is_recorded_in(&other_tool_records)?
+        {
             before += 1;
             continue;
         }

@@ -89,7 +89,11 @@ impl Shell {
         loop {
             if self.is_interactive {
                 let is_mid_statement = !self.lines.is_blank();
-                app.out.prompt(if is_mid_statement { "   ...> " } else { "orama> " });
+                app.out.prompt(if is_mid_statement {
+                    "   ...> "
+                } else {
+                    "orama> "
+                });
             }
             match input.next().await {
                 Ok(Event::Line(line)) => {

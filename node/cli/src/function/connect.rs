@@ -117,7 +117,11 @@ fn closed(app: &mut App, reason: Option<(u16, String)>) -> Result<(), CliError> 
         }
         Some((code, detail)) => Err(CliError::Failed(format!(
             "the connection was closed: {} ({code})",
-            if detail.is_empty() { "no reason" } else { &detail }
+            if detail.is_empty() {
+                "no reason"
+            } else {
+                &detail
+            }
         ))),
         None => Err(CliError::Failed("the connection broke".into())),
     }

@@ -389,7 +389,11 @@ fn accept_prebuilt(
 
 /// Builds the multipart form: settings, `metadata`, static assets, then the module. `is_fully_sent` is set when the
 /// module's last chunk is read.
-fn form(manifest: &Manifest, files: Files, is_fully_sent: Arc<AtomicBool>) -> Result<Form, CliError> {
+fn form(
+    manifest: &Manifest,
+    files: Files,
+    is_fully_sent: Arc<AtomicBool>,
+) -> Result<Form, CliError> {
     let spec = &manifest.spec;
     let failed =
         |e: &dyn std::fmt::Display| CliError::Failed(format!("cannot build the deploy form: {e}"));

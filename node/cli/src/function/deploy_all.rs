@@ -101,7 +101,9 @@ pub async fn run(
 fn warn_of_other_migrations(app: &mut App, projects: &[Project], applied_dir: &Path) {
     for project in projects {
         let ignored_dir = project.dir.join(MIGRATIONS);
-        if ignored_dir.is_dir() && ignored_dir.canonicalize().ok() != applied_dir.canonicalize().ok() {
+        if ignored_dir.is_dir()
+            && ignored_dir.canonicalize().ok() != applied_dir.canonicalize().ok()
+        {
             let (ignored_dir, applied_dir) = (ignored_dir.display(), applied_dir.display());
             app.out.warn(format_args!(
                 "the migrations in {ignored_dir} are not applied: move them to {applied_dir}"

@@ -289,7 +289,10 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
         write(file, &text.replace("{{name}}", name))?;
     }
     for (file, text) in template.sdk {
-        write(file, &text.replace(RUST_PACKAGE, &sdk_package_header(&package)))?;
+        write(
+            file,
+            &text.replace(RUST_PACKAGE, &sdk_package_header(&package)),
+        )?;
     }
     let files = template.project.iter().chain(template.sdk);
     Ok(files.map(|(file, _)| *file).collect())

@@ -46,7 +46,9 @@ pub async fn run(app: &mut App, args: LogsArgs) -> Result<(), CliError> {
         for line in newest_lines {
             app.out.line(log_line(line))?;
         }
-        return app.out.line(format!("\nShowing {} log(s)", newest_lines.len()));
+        return app
+            .out
+            .line(format!("\nShowing {} log(s)", newest_lines.len()));
     }
     if records.is_empty() {
         return app

@@ -272,7 +272,10 @@ mod tests {
             Tool::Command("make".into())
         );
         finder.go = Some(tools.path().join("gone"));
-        assert!(finder.choose(&forced).is_err(), "an invalid ORAMA_GO has no fallback");
+        assert!(
+            finder.choose(&forced).is_err(),
+            "an invalid ORAMA_GO has no fallback"
+        );
 
         let rust = tempfile::tempdir().unwrap();
         program(&bin.join("cargo"));

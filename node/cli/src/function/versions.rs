@@ -75,7 +75,11 @@ fn changes(before: &FunctionInfo, after: &FunctionInfo, values: bool) -> Vec<Str
             _ if hides_value => Some(name.clone()),
             (old_value, new_value) => {
                 let or_dash = |value: Option<&String>| value.map_or("-", String::as_str).to_owned();
-                Some(format!("{name} {} → {}", or_dash(old_value), or_dash(new_value)))
+                Some(format!(
+                    "{name} {} → {}",
+                    or_dash(old_value),
+                    or_dash(new_value)
+                ))
             }
         });
     }
@@ -108,7 +112,8 @@ fn settings(function: &FunctionInfo) -> BTreeMap<String, String> {
     let entries = entries.into_iter().chain(options);
     let entries = entries.filter_map(|(name, value)| Some((name.to_owned(), plain_text(value)?)));
     let variables = details.env_vars.into_iter();
-    entries.chain(variables.map(|(name, value)| (format!("env {name}"), value)))
+    entries
+        .chain(variables.map(|(name, value)| (format!("env {name}"), value)))
         .collect()
 }
 

@@ -42,13 +42,15 @@ impl Cursor {
         let is_full = response.len() >= limit;
         let unfiltered_len = response.len();
         response.retain(|r| {
-            !self.printed_ids.contains(&r.id) && self.after.as_ref().is_none_or(|after| r.id > *after)
+            !self.printed_ids.contains(&r.id)
+                && self.after.as_ref().is_none_or(|after| r.id > *after)
         });
         // If a full response has only new records, there may be others between them and the last shown one.
         let gap = !is_first_response && is_full && response.len() == unfiltered_len;
         response.sort_by(|a, b| a.id.cmp(&b.id));
         response.dedup_by(|a, b| a.id == b.id);
-        self.printed_ids.extend(response.iter().map(|r| r.id.clone()));
+        self.printed_ids
+            .extend(response.iter().map(|r| r.id.clone()));
         self.advance();
         NewRecords {
             records: response,

@@ -38,7 +38,12 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
         None => newest(app, &client, args.search.parameters()).await?,
     };
     for id in &ids {
-        let page = collect(&client, vec![("trace", id.clone())], INVOCATIONS_PER_TRACE_MAX).await?;
+        let page = collect(
+            &client,
+            vec![("trace", id.clone())],
+            INVOCATIONS_PER_TRACE_MAX,
+        )
+        .await?;
         if app.out.json() {
             let page = serde_json::to_value(&page);
             app.out
@@ -210,7 +215,12 @@ mod tests {
 
     use super::*;
 
-    fn invocation(id: &RequestId, function: &str, trigger: Trigger, ms: (u64, u64)) -> InvocationRecord {
+    fn invocation(
+        id: &RequestId,
+        function: &str,
+        trigger: Trigger,
+        ms: (u64, u64),
+    ) -> InvocationRecord {
         InvocationRecord {
             id: uuid::Uuid::now_v7().to_string(),
             request_id: id.clone(),

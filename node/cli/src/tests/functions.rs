@@ -151,7 +151,10 @@ async fn deploy_is_retried_only_when_the_gateway_is_busy() {
         .err
         .matches("Waiting for the gateway: others are at work");
     assert_eq!(waited.count(), 2, "{}", outcome.err);
-    assert!(server.requests()[2].contains("\0asm"), "the retry resends the module");
+    assert!(
+        server.requests()[2].contains("\0asm"),
+        "the retry resends the module"
+    );
 
     // The version may have been published, so the deploy is not retried.
     let server = ScriptedGateway::with_headers(vec![rejected(false)], retry_after()).await;
@@ -211,7 +214,12 @@ async fn no_build_warns_about_a_newer_source() {
         let outcome = run(&server.url, &["function", "deploy", path, "--no-build"]).await;
         outcome.result.unwrap();
         let warning = "function.go is newer than function.wasm";
-        assert_eq!(outcome.err.contains(warning), expects_warning, "{}", outcome.err);
+        assert_eq!(
+            outcome.err.contains(warning),
+            expects_warning,
+            "{}",
+            outcome.err
+        );
     }
 }
 

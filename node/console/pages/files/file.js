@@ -48,7 +48,9 @@ export const remove = (view, { cid, name }) =>
 /** The start of a file as text, unless it is binary. @param {Uint8Array} bytes @param {boolean} isPartial */
 function decode(bytes, isPartial) {
   try {
-    return bytes.includes(0) ? undefined : new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: isPartial });
+    return bytes.includes(0)
+      ? undefined
+      : new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: isPartial });
   } catch {
     return undefined;
   }

@@ -68,11 +68,18 @@ async function remedies(view, record, last) {
       can("invoke") &&
       h("a.button", { href: link("function", { name: record.function, tab: "invoke" }) }, "Invoke again"),
   ];
-  const inputLink = h("a", { href: link("queues", { function: record.function, event: record.request_id }) }, "See its input");
+  const inputLink = h(
+    "a",
+    { href: link("queues", { function: record.function, event: record.request_id }) },
+    "See its input",
+  );
   const advice = [
     last.status === "success" && "A later attempt succeeded. ",
     current && !isCurrent && `Version ${record.version} has been replaced by version ${current.version}. `,
-    deadLetter && [`After ${format.plural(deadLetter.attempts, "attempt")}, the event is kept as a dead letter. `, inputLink],
+    deadLetter && [
+      `After ${format.plural(deadLetter.attempts, "attempt")}, the event is kept as a dead letter. `,
+      inputLink,
+    ],
   ];
   return { actions, advice: advice.some(Boolean) && notice("info", advice) };
 }

@@ -37,7 +37,11 @@ function row(record, searchText) {
     h("time.mono.muted", isToday ? format.clock(record.started_at) : format.dateTime(record.started_at)),
     h("strong", record.function),
     statusBadge(record),
-    h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, record.attempt > 1 && ` · attempt ${record.attempt}`),
+    h(
+      "small.muted.optional",
+      `v${record.version} · ${record.trigger_type}`,
+      record.attempt > 1 && ` · attempt ${record.attempt}`,
+    ),
     h("small.muted", format.duration(record.duration_ms)),
   );
   const visibleLines = record.wasm_logs.filter((entry) => entry.message.includes(searchText)).slice(-LINES_SHOWN);
@@ -77,7 +81,10 @@ export function stream(view, filter, nothing) {
     const added = page.invocations.filter(({ id }) => !knownIds.has(id));
     // If the page has only new records and more follow, there may be a gap before the old rows, so these are dropped.
     const retained = page.next && added.length && added.length === page.count ? [] : rows;
-    const all = [...added.map((record) => ({ id: record.id, element: row(record, String(filter().text ?? "")) })), ...retained];
+    const all = [
+      ...added.map((record) => ({ id: record.id, element: row(record, String(filter().text ?? "")) })),
+      ...retained,
+    ];
     rows = all.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, LIMIT);
     polledAt = startedAt;
     if (isLoaded && !added.length) return;

@@ -35,7 +35,8 @@ export function waterfall(invocations, current) {
   const children = Map.groupBy(spans, ({ record, end }, at) => {
     const earlier = spans.slice(0, at);
     const caller = earlier.findLast(
-      (other) => record.trigger_type === "function" && other.record.request_id === record.request_id && other.end >= end,
+      (other) =>
+        record.trigger_type === "function" && other.record.request_id === record.request_id && other.end >= end,
     );
     return caller ?? earlier.findLast((other) => other.mark === causeMark(record.request_id));
   });

@@ -42,7 +42,9 @@ export function limitsCard(view, namespace) {
       ),
       h(
         "div.columns",
-        controls.map((control) => field(titleOf(control.name), control, control.name in LIMITS && `Such as ${LIMITS[control.name][1]}`)),
+        controls.map((control) =>
+          field(titleOf(control.name), control, control.name in LIMITS && `Such as ${LIMITS[control.name][1]}`),
+        ),
       ),
       checkbox("force", "Allow a size limit below the current size. No data is deleted."),
     ];

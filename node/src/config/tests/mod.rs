@@ -326,7 +326,8 @@ fn secrets_are_required_checked_and_hidden() {
     assert!(!format!("{config:?}").contains(KEY));
     let both = Config::for_node(&with(&[("master_key_file", &path)]), &environment);
     assert!(both.unwrap_err().to_string().contains("both set"));
-    let missing_file = |name: &str| (name == "ORAMA_MASTER_KEY_FILE").then(|| "/nonexistent".into());
+    let missing_file =
+        |name: &str| (name == "ORAMA_MASTER_KEY_FILE").then(|| "/nonexistent".into());
     let text = Config::for_node(&Flags::default(), &missing_file)
         .unwrap_err()
         .to_string();

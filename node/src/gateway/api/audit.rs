@@ -32,7 +32,11 @@ impl Api {
     pub(super) async fn audit_log(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let mut query = parse(call.request.query_string())?;
         if let Some(key_namespace) = call.principal.namespace() {
-            if query.namespace.as_ref().is_some_and(|requested| requested != key_namespace) {
+            if query
+                .namespace
+                .as_ref()
+                .is_some_and(|requested| requested != key_namespace)
+            {
                 return Err(forbidden(
                     "an API key can only read its own namespace's audit log",
                 ));

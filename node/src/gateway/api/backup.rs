@@ -175,8 +175,12 @@ impl Api {
         let caller_namespace = principal.namespace().map(Namespace::as_str);
         let key_namespace = caller_namespace.filter(|_| principal.end_user().is_none());
         let host = call.host_namespace.as_ref().map(Namespace::as_str);
-        let mut names = [requested.as_deref(), caller_namespace, host].into_iter().flatten();
-        match names.find(|name| Some(*name) != key_namespace && self.platform.meta().is_offline(name)) {
+        let mut names = [requested.as_deref(), caller_namespace, host]
+            .into_iter()
+            .flatten();
+        match names
+            .find(|name| Some(*name) != key_namespace && self.platform.meta().is_offline(name))
+        {
             None => Ok(()),
             Some(name) => Err(forbidden(&format!(
                 "namespace {name} is offline after a restore, and accepts only its own API keys until it is resumed"

@@ -60,7 +60,8 @@ impl Api {
             from: id_bound(query_string, "since")?,
             before: id_bound(query_string, "before")?,
         };
-        let is_unfiltered = range.function.is_none() && range.from.is_none() && range.before.is_none();
+        let is_unfiltered =
+            range.function.is_none() && range.from.is_none() && range.before.is_none();
         if is_unfiltered && !path::flag(query_string, "all")? {
             return Err(ApiError::validation(
                 "say which logs to delete with function, since or before; all=1 deletes all of the namespace",

@@ -53,8 +53,8 @@ impl Api {
         };
         // Files that can run scripts are shown inline only on the namespace's own host. Other origins are shared with
         // other tenants.
-        let is_inline =
-            media_type::is_passive(&content_type) || call.host_namespace.as_ref() == Some(&namespace);
+        let is_inline = media_type::is_passive(&content_type)
+            || call.host_namespace.as_ref() == Some(&namespace);
         let disposition = if is_inline { "inline" } else { "attachment" };
         let mut response = file_response(
             call,

@@ -29,10 +29,10 @@ impl Api {
         let namespace = call.namespace()?;
         let request: SetPushConfigRequest = read(&mut call, PUSH_CONFIG_MAX_BYTES).await?;
         let updated_by = call.principal.wallet();
-        let update = self
-            .platform
-            .push()
-            .set_config(&call.request_id, &namespace, request, updated_by);
+        let update =
+            self.platform
+                .push()
+                .set_config(&call.request_id, &namespace, request, updated_by);
         respond::ok(&update.await?)
     }
 

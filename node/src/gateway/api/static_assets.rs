@@ -167,7 +167,8 @@ impl Site {
         let content_type = response.headers().get(CONTENT_TYPE);
         let needs_fallback = response.status() == StatusCode::NOT_FOUND
             && accepts(call.request.headers(), ACCEPT, "text/html")
-            && !content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html"));
+            && !content_type
+                .is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html"));
         if !needs_fallback {
             return response;
         }

@@ -134,8 +134,14 @@ mod tests {
 
     #[test]
     fn half_of_the_voters_is_not_a_quorum() {
-        for (reachable, voters, majority) in [(1, 1, true), (1, 2, false), (2, 3, true), (2, 4, false)] {
-            assert_eq!(is_quorum(reachable, voters), majority, "{reachable} of {voters}");
+        for (reachable, voters, majority) in
+            [(1, 1, true), (1, 2, false), (2, 3, true), (2, 4, false)]
+        {
+            assert_eq!(
+                is_quorum(reachable, voters),
+                majority,
+                "{reachable} of {voters}"
+            );
         }
         assert!(!is_quorum(0, 0));
     }

@@ -76,8 +76,8 @@ impl Api {
                 "file" if file.is_none() => {
                     let content_length = body::content_length(call.request.headers());
                     // The content length includes the form's own overhead.
-                    let min_bytes =
-                        content_length.map(|bytes| (bytes as u64).saturating_sub(FORM_OVERHEAD_BYTES));
+                    let min_bytes = content_length
+                        .map(|bytes| (bytes as u64).saturating_sub(FORM_OVERHEAD_BYTES));
                     let upload = self.platform.storage().begin(caller, min_bytes).await;
                     let name = file_name(&field);
                     let upload = write_field(field, upload.map_err(storage::api_error)?).await?;

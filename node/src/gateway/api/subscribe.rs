@@ -102,7 +102,9 @@ impl Api {
                     .check_topic(principal, topic, TopicUse::Listen);
                 allowed.map_err(|_| "the topic is not open any more")
             });
-            let ended = socket.run(bodies, frames, on_messages, access_revoked).await;
+            let ended = socket
+                .run(bodies, frames, on_messages, access_revoked)
+                .await;
             let cleanup = async {
                 if let Some(client) = presence_client {
                     client.leave().await;

@@ -73,7 +73,8 @@ impl SignIn {
     fn redeem(&self, submitted: &str, now: Instant) -> Option<Value> {
         let mut enabled = self.0.lock();
         let enabled = enabled.as_mut()?;
-        let matches_submitted = |code: &str| bool::from(code.as_bytes().ct_eq(submitted.as_bytes()));
+        let matches_submitted =
+            |code: &str| bool::from(code.as_bytes().ct_eq(submitted.as_bytes()));
         enabled
             .code
             .take_if(|(code, expiry)| matches_submitted(code) && now < *expiry)?;

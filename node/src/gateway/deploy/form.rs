@@ -148,13 +148,15 @@ where
         }
     }
     let base64_key = b"\"wasm_base64\"";
-    ApiError::validation(if start.windows(base64_key.len()).any(|w| w == base64_key) {
-        "Base64 WASM upload not supported, use multipart/form-data"
-    } else if is_json || start.is_empty() {
-        "WASM bytecode required: send multipart/form-data with a part 'wasm'"
-    } else {
-        "Failed to parse form: the Content-Type must be multipart/form-data with a part 'wasm'"
-    })
+    ApiError::validation(
+        if start.windows(base64_key.len()).any(|w| w == base64_key) {
+            "Base64 WASM upload not supported, use multipart/form-data"
+        } else if is_json || start.is_empty() {
+            "WASM bytecode required: send multipart/form-data with a part 'wasm'"
+        } else {
+            "Failed to parse form: the Content-Type must be multipart/form-data with a part 'wasm'"
+        },
+    )
 }
 
 /// Reads a part of at most `limit` bytes.

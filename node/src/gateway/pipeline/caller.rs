@@ -65,7 +65,9 @@ impl<B: Backend> Pipeline<B> {
         let namespace = self.named_namespace(request, route);
         let function = self.public_function(request);
         if !function.is_some_and(|function| function.spec.options.own_auth) {
-            return self.identify_confirmed(credentials?, namespace.as_ref()).await;
+            return self
+                .identify_confirmed(credentials?, namespace.as_ref())
+                .await;
         }
         // With `own_auth`, either header may carry the application's own credential, so invalid credentials are
         // skipped.
@@ -135,7 +137,9 @@ impl<B: Backend> Pipeline<B> {
             checked.push((text, confirmed));
         }
         credential::identify(credentials, |text| {
-            let found = checked.iter().find(|(checked_text, _)| *checked_text == text);
+            let found = checked
+                .iter()
+                .find(|(checked_text, _)| *checked_text == text);
             found
                 .map(|(_, principal)| principal.clone())
                 .ok_or_else(|| unauthorized("invalid API key or token"))

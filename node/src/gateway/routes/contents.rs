@@ -16,7 +16,8 @@ pub(crate) fn json<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
 pub(crate) fn form<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
     let schema = schemas.subschema_for::<T>();
     let definition = schemas.definitions_mut().get_mut(&*T::schema_name());
-    let fields = definition.and_then(|definition| definition.get_mut("properties")?.as_object_mut());
+    let fields =
+        definition.and_then(|definition| definition.get_mut("properties")?.as_object_mut());
     for field in fields.into_iter().flat_map(|fields| fields.values_mut()) {
         if let Some(Value::Array(kinds)) = field.get_mut("type") {
             kinds.retain(|kind| kind != "null");

@@ -47,7 +47,11 @@ impl Table {
             count += 1;
         }
         let path_segments = &path_segments[..count];
-        match self.segments.iter().position(|s| matches_pattern(s, path_segments)) {
+        match self
+            .segments
+            .iter()
+            .position(|s| matches_pattern(s, path_segments))
+        {
             Some(first) => self.with_method(method, first, path_segments),
             None => RouteMatch::Nothing,
         }
@@ -72,7 +76,9 @@ impl Table {
                 .filter(|(_, r)| r.pattern == pattern)
         };
         match same_pattern().find(|(_, route)| route.method == wanted) {
-            Some((index, _)) => RouteMatch::Route(index, captures(&self.segments[index], path_segments)),
+            Some((index, _)) => {
+                RouteMatch::Route(index, captures(&self.segments[index], path_segments))
+            }
             None => {
                 let mut allow: Vec<&str> = same_pattern().map(|(_, r)| r.method.as_str()).collect();
                 if allow.contains(&"GET") {
@@ -89,7 +95,9 @@ fn matches_pattern(pattern: &[&str], path_segments: &[&str]) -> bool {
     let (pattern, path_segments) = match pattern.split_last() {
         // The site route is selected by host name, never by path.
         Some((&REST, [])) => return false,
-        Some((&REST, prefix)) if path_segments.len() > prefix.len() => (prefix, &path_segments[..prefix.len()]),
+        Some((&REST, prefix)) if path_segments.len() > prefix.len() => {
+            (prefix, &path_segments[..prefix.len()])
+        }
         _ => (pattern, path_segments),
     };
     pattern.len() == path_segments.len()

@@ -209,7 +209,8 @@ async fn close_code_matches_the_cause() {
     let mut ended = connect_and_read_numbers(addr, "/end").await;
     assert_eq!(close_code(&mut ended).await, Some(1000));
     let long = "x".repeat(LIMIT + 1);
-    let fragment = |code| WsMessage::Frame(Raw::message("x".repeat(600), OpCode::Data(code), false));
+    let fragment =
+        |code| WsMessage::Frame(Raw::message("x".repeat(600), OpCode::Data(code), false));
     let invalid_utf8 = Raw::message(vec![0xff], OpCode::Data(Data::Text), true);
     for (messages, code) in [
         (vec![WsMessage::text(long)], 1009),

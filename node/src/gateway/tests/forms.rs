@@ -168,7 +168,9 @@ async fn truncation_is_detected_when_parts_have_a_content_length() {
 
 #[actix_web::test]
 async fn non_multipart_bodies_get_upstream_error_messages() {
-    let message = async |content_type: &str, body: &str| upload_as(content_type, body.into()).await.error().message;
+    let message = async |content_type: &str, body: &str| {
+        upload_as(content_type, body.into()).await.error().message
+    };
     let json = "application/json";
     assert!(
         message(json, r#"{"name":"x","wasm_base64":"AGFzbQ=="}"#)

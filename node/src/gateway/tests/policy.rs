@@ -100,7 +100,8 @@ async fn every_route_enforces_its_policy() {
 #[test]
 fn end_user_tokens_access_only_the_listed_endpoints() {
     let end_user_routes = ROUTES.iter();
-    let end_user_routes = end_user_routes.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
+    let end_user_routes =
+        end_user_routes.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
     let end_user_routes: Vec<&str> = end_user_routes.map(|route| route.operation).collect();
     let expected = [
         "Publish",

@@ -63,7 +63,8 @@ export const hashBits = (parameters) => Number(hashOf(parameters).slice(4));
  */
 export function keyAlgorithm(params) {
   const name = known(params);
-  if (name.startsWith("EC")) return { name, namedCurve: known(`${required(params, "namedCurve")}`, ["P-256", "P-384"]) };
+  if (name.startsWith("EC"))
+    return { name, namedCurve: known(`${required(params, "namedCurve")}`, ["P-256", "P-384"]) };
   return name in JWA_PREFIXES ? { name, hash: { name: hashOf(params) } } : { name };
 }
 
@@ -95,7 +96,8 @@ export function checkedUsages(name, type, requested) {
   const usages = [...new Set(requested)];
   if (!requested || usages.some((usage) => !USAGES.includes(usage))) throw new TypeError("invalid key usages");
   const otherType = { public: "private", private: "public" }[type];
-  const isAllowed = (usage) => ALGORITHMS[name].includes(usage) && otherType !== (usage === "verify" ? "public" : "private");
+  const isAllowed = (usage) =>
+    ALGORITHMS[name].includes(usage) && otherType !== (usage === "verify" ? "public" : "private");
   if (usages.every(isAllowed) && (usages.length > 0 || type === "public")) return usages;
   throw new DOMException(`Unsupported key usage for ${name}`, "SyntaxError");
 }

@@ -103,7 +103,8 @@ pub fn invoke_async(name: &str, input: impl AsRef<[u8]>) -> Result<()> {
 
 /// The error of the call that has just failed, with a code such as `NOT_FOUND`.
 fn invoke_error(message: &str) -> Error {
-    let last_error = Json::parse(&take_result(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
+    let last_error =
+        Json::parse(&take_result(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
     Error {
         code: last_error["code"].as_str().unwrap_or_default().to_owned(),
         ..Error::new("invoke", format!("{message}; the log has the reason"))

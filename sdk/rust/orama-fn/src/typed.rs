@@ -445,7 +445,10 @@ mod tests {
         let parse_row = |json: &str| Row::new(Json::parse(json.as_bytes()).unwrap());
         assert_eq!(parse_row(r#"{"count(*)":3}"#).to(), Ok(3u8));
         assert_eq!(parse_row(r#"{"max(n)":null}"#).to(), Ok(None::<i64>));
-        assert_eq!(parse_row(r#"{"a":"x","b":0}"#).to(), Ok(("x".to_owned(), false)));
+        assert_eq!(
+            parse_row(r#"{"a":"x","b":0}"#).to(),
+            Ok(("x".to_owned(), false))
+        );
         let mismatch = parse_row(r#"{"a":1,"b":2}"#).to::<i64>().unwrap_err();
         assert!(mismatch.message.contains("2 columns"), "{mismatch}");
     }

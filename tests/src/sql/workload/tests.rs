@@ -57,7 +57,12 @@ fn expected_outcomes_match_plain_sqlite() {
         tally.count(&statement, result.map_err(|e| e.to_string()));
     }
     let unexpected = tally.check(1);
-    assert!(unexpected.is_empty(), "{}\n{}", unexpected.join("\n"), tally.table());
+    assert!(
+        unexpected.is_empty(),
+        "{}\n{}",
+        unexpected.join("\n"),
+        tally.table()
+    );
     for query in LEFTOVER_QUERIES {
         let leftover_rows: i64 = conn.query_row(query, [], |row| row.get(0)).unwrap();
         assert_eq!(leftover_rows, 0, "{query}");

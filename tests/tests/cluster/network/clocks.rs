@@ -28,7 +28,10 @@ async fn schedules_and_sleeps_resume_after_the_clock_is_set_back() {
     start_run(&shop, "long", "1h").await;
     clock.set_ahead(0);
     let ticks = row_count(&shop, "tick").await;
-    until("cron runs again", async || row_count(&shop, "tick").await > ticks + 1).await;
+    until("cron runs again", async || {
+        row_count(&shop, "tick").await > ticks + 1
+    })
+    .await;
     until("the short sleep ends", async || {
         row_count(&shop, "run").await == 1
     })
@@ -70,9 +73,15 @@ async fn leader_with_clock_skew_steps_down_and_wakes_no_run_early() {
             == 200
     };
     until("the publish succeeds", publish).await;
-    until("the event is delivered", async || row_count(&shop, "event").await > 0).await;
+    until("the event is delivered", async || {
+        row_count(&shop, "event").await > 0
+    })
+    .await;
     let ticks = row_count(&shop, "tick").await;
-    until("cron runs again", async || row_count(&shop, "tick").await > ticks).await;
+    until("cron runs again", async || {
+        row_count(&shop, "tick").await > ticks
+    })
+    .await;
     assert_eq!(row_count(&shop, "run").await, 0);
     assert!(
         cluster

@@ -96,7 +96,10 @@ fn calls_and_revocations_are_relayed_around_a_cut_link() {
         }
         cluster.heal();
         let is_healed = |status: &ClusterStatus| {
-            mismatch_unless(!reports_bad_link(status, "n1", "n2"), "the link is healthy again")
+            mismatch_unless(
+                !reports_bad_link(status, "n1", "n2"),
+                "the link is healthy again",
+            )
         };
         cluster.wait_until(2, is_healed).await;
     });
@@ -157,7 +160,10 @@ fn isolated_node_stops_trusting_stale_credentials() {
             let revoke = ["key", "revoke", &key.id, "--namespace", "shop", "--force"];
             let output = operator(cluster.node(1)).ok(&revoke).await;
             assert!(output.contains("Not confirmed by n1"), "{output}");
-            until("the isolated node returns 503", async || status_with(&shop, &key).await == 503).await;
+            until("the isolated node returns 503", async || {
+                status_with(&shop, &key).await == 503
+            })
+            .await;
             assert_eq!(subscriber.next().await, SubscriberEvent::Closed(Some(1013)));
             cluster.status(0).await;
 
@@ -203,7 +209,10 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         ];
         let id = cluster.status(0).await.workers[0].id.clone();
         let expect_message = async |subscriber: &mut Subscriber, text: &str| {
-            assert_eq!(subscriber.next().await, SubscriberEvent::Message(text.into()));
+            assert_eq!(
+                subscriber.next().await,
+                SubscriberEvent::Message(text.into())
+            );
         };
         subscribers[1].send("before").await;
         for subscriber in &mut subscribers {
@@ -211,8 +220,9 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         }
         cluster.isolate(3);
         let texts = ["from the member", "from the worker"];
-        let is_removed =
-            |status: &ClusterStatus| mismatch_unless(status.workers.is_empty(), "the worker is removed");
+        let is_removed = |status: &ClusterStatus| {
+            mismatch_unless(status.workers.is_empty(), "the worker is removed")
+        };
         cluster.wait_until(0, is_removed).await;
         for (subscriber, text) in subscribers.iter_mut().zip(texts) {
             subscriber.send(text).await;

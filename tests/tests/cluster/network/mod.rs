@@ -17,7 +17,10 @@ use serde_json::json;
 pub(crate) async fn until(description: &str, condition: impl AsyncFn() -> bool) {
     let began = Instant::now();
     while !condition().await {
-        assert!(began.elapsed() < PATIENCE, "timed out waiting: {description}");
+        assert!(
+            began.elapsed() < PATIENCE,
+            "timed out waiting: {description}"
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

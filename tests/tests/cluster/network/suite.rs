@@ -104,7 +104,15 @@ impl Trial {
             .skip(1)
             .find(|it| it.voters.contains(&status.nodes[0].id));
         cluster
-            .make_leader(0, if is_voter(&0) { group } else { group_on_n1.unwrap().id }, 0)
+            .make_leader(
+                0,
+                if is_voter(&0) {
+                    group
+                } else {
+                    group_on_n1.unwrap().id
+                },
+                0,
+            )
             .await;
         let key = new_key(cluster.node(0)).await;
         let began = Instant::now();
@@ -182,13 +190,18 @@ impl Trial {
                 .iter()
                 .map(|node| median(&self.load.calls(&[*node], &period), kind));
             let slowest = slowest.max().unwrap();
-            println!("{kind:?}: {baseline_median:.1?} before, {slowest:.1?} through the slowest node");
+            println!(
+                "{kind:?}: {baseline_median:.1?} before, {slowest:.1?} through the slowest node"
+            );
             let deploy_allowance = if kind == Kind::Deploy {
                 secs(3)
             } else {
                 Duration::ZERO
             };
-            assert!(slowest <= 3 * baseline_median + extra + deploy_allowance, "{kind:?} is slow");
+            assert!(
+                slowest <= 3 * baseline_median + extra + deploy_allowance,
+                "{kind:?} is slow"
+            );
         }
     }
 
@@ -375,7 +388,10 @@ fn cluster_stays_available_while_a_clock_is_ahead() {
         let n1_leads_nothing = |status: &ClusterStatus| {
             mismatch_unless(all_leaders_differ_from(status, "n1"), "n1 leads no group")
         };
-        trial.cluster.wait_at_most(secs(5), 4, n1_leads_nothing).await;
+        trial
+            .cluster
+            .wait_at_most(secs(5), 4, n1_leads_nothing)
+            .await;
         sleep_until((began + secs(15)).into()).await;
         trial.clock.set_ahead(0);
         trial.revoke_on(&ALL).await;

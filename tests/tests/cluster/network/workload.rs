@@ -280,7 +280,10 @@ impl Workload {
             until(&format!("every acknowledged {name}"), has_all).await;
         }
         for (file, client) in files.iter().zip(self.clients.iter().cycle()) {
-            until("the file can be downloaded", async || client.download(file).await.is_ok()).await;
+            until("the file can be downloaded", async || {
+                client.download(file).await.is_ok()
+            })
+            .await;
         }
         for Client { node, .. } in &self.clients {
             let received_all = async || {

@@ -38,10 +38,19 @@ async fn the_operator_sees_databases_and_their_hashes() {
             .await
             .expect_error(ErrorCode::Forbidden, &[]);
     }
-    let tenant_databases: Vec<&Value> = all_databases.iter().filter(|d| d["namespace"] == "seen").collect();
+    let tenant_databases: Vec<&Value> = all_databases
+        .iter()
+        .filter(|d| d["namespace"] == "seen")
+        .collect();
     assert_eq!(tenant_databases.len(), 1, "{all_databases:?}");
-    assert!(tenant_databases[0]["applied"].as_u64().unwrap() > 0, "{tenant_databases:?}");
-    assert!(tenant_databases[0]["bytes"].as_u64().unwrap() >= 4096, "{tenant_databases:?}");
+    assert!(
+        tenant_databases[0]["applied"].as_u64().unwrap() > 0,
+        "{tenant_databases:?}"
+    );
+    assert!(
+        tenant_databases[0]["bytes"].as_u64().unwrap() >= 4096,
+        "{tenant_databases:?}"
+    );
     let hash = tenant_databases[0]["hash"].as_str().unwrap();
     assert!(!hash.is_empty() && hash.bytes().all(|b| b.is_ascii_hexdigit()));
     assert!(tenant_databases[0].get("fenced").is_none());

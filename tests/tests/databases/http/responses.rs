@@ -180,7 +180,9 @@ async fn circular_foreign_keys_can_be_deferred_in_a_transaction() {
     let body = send(&[defer, "DELETE FROM a"]).await.expect(409).json();
     assert_eq!(body["code"], "CONSTRAINT_VIOLATION", "{body}");
     let foreign_keys_off = "PRAGMA foreign_keys = OFF";
-    send(&[foreign_keys_off, "INSERT INTO a VALUES(2, 7)"]).await.expect(200);
+    send(&[foreign_keys_off, "INSERT INTO a VALUES(2, 7)"])
+        .await
+        .expect(200);
     let violations = items(&tenant, "PRAGMA foreign_key_check").await;
     assert_eq!(
         (&violations[0]["table"], &violations[0]["rowid"]),

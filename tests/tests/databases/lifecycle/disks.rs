@@ -164,7 +164,10 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     let disk_full_messages = ["No space left on device", "is full"];
     let options = Options {
         small_disks: vec![(2, 256)],
-        allowed: disk_full_messages.iter().map(|text| (*text).to_owned()).collect(),
+        allowed: disk_full_messages
+            .iter()
+            .map(|text| (*text).to_owned())
+            .collect(),
         ..Options::default()
     };
     let mut cluster = three(options).await;
@@ -212,7 +215,10 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
         println!("{stored} rows; n{} sees {replicas:#?}", via + 1);
     }
     let began = Instant::now();
-    while !disk_full_messages.iter().any(|text| cluster.node(2).log().contains(text)) {
+    while !disk_full_messages
+        .iter()
+        .any(|text| cluster.node(2).log().contains(text))
+    {
         assert!(
             began.elapsed() < PATIENCE,
             "the node did not log that its disk is full:\n{}",

@@ -119,7 +119,11 @@ async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica(
     cluster.converged(four).await;
     let group = cluster.group_of(0, "moving").await;
     let (with_replica, without_replica) = holders(&cluster, group).await;
-    assert_eq!((with_replica.len(), without_replica.len()), (3, 1), "{with_replica:?} {without_replica:?}");
+    assert_eq!(
+        (with_replica.len(), without_replica.len()),
+        (3, 1),
+        "{with_replica:?} {without_replica:?}"
+    );
 
     // A node without a replica forwards writes, and reads at every level.
     let non_replica = database_via(&cluster, without_replica[0], &tenant);
@@ -141,7 +145,10 @@ async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica(
     assert!(size >= 8192, "{size}");
 
     // When a node with a replica leaves, the replica moves to the node that had none.
-    let leaver = *with_replica.iter().find(|i| **i != 0).expect("a replica on a node other than n1");
+    let leaver = *with_replica
+        .iter()
+        .find(|i| **i != 0)
+        .expect("a replica on a node other than n1");
     let name = cluster.name(leaver);
     cluster
         .operate(0, &format!("/nodes/{name}/leave"), json!({}))
@@ -158,8 +165,14 @@ async fn node_without_a_replica_forwards_queries_and_takes_over_a_moved_replica(
     node.wait(Duration::from_secs(40)).await;
     cluster.converged(THREE_NODES).await;
     let (with_replica, still_without_replica) = holders(&cluster, group).await;
-    assert!(still_without_replica.is_empty(), "{still_without_replica:?}");
-    assert!(with_replica.contains(&without_replica[0]), "{with_replica:?}");
+    assert!(
+        still_without_replica.is_empty(),
+        "{still_without_replica:?}"
+    );
+    assert!(
+        with_replica.contains(&without_replica[0]),
+        "{with_replica:?}"
+    );
     non_replica
         .exec("UPDATE t SET v = v || 'x' WHERE id % 3 = 0", vec![])
         .await

@@ -184,7 +184,8 @@ async fn newer_uploads_and_queued_events_survive_a_restore() {
     .await;
 
     // The platform's tables are hidden in past states too.
-    let internal_tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '_orama_*'";
+    let internal_tables =
+        "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '_orama_*'";
     let export = shop.get(&format!("{HISTORY}/export?at={at}")).await;
     let path = node.scratch().join("past.db");
     std::fs::write(&path, export.expect(200).body).unwrap();

@@ -52,7 +52,10 @@ async fn restore_during_writes(shop: &Tenant, at: Timestamp, tables: &[&str]) ->
         until("writes run", async || count() > 0).await;
         let undo_at = restore(shop, at, tables).await;
         let count_after_restore = count();
-        until("writes continue", async || count() > count_after_restore + 1).await;
+        until("writes continue", async || {
+            count() > count_after_restore + 1
+        })
+        .await;
         is_done.store(true, Ordering::SeqCst);
         undo_at
     };

@@ -83,7 +83,10 @@ async fn past_states_match_a_model_after_random_writes_and_kills() {
         let op = random_write(&mut rng, &mut model, step);
         let committing = commit(&nodes, rng.fork(), step, op);
         if step % steps_per_round == steps_per_round / 4 {
-            let leader = cluster.leader(0, group).await.filter(|_| step < steps_per_round);
+            let leader = cluster
+                .leader(0, group)
+                .await
+                .filter(|_| step < steps_per_round);
             killed = leader.unwrap_or((killed + 1) % 3);
             let killing = async {
                 tokio::time::sleep(Duration::from_micros(rng.below(5000))).await;

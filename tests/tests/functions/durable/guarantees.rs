@@ -112,7 +112,12 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
     let failed = shop.run("compensated", "failed").await;
     assert_eq!(column(&failed["steps"], "name"), json!(["ship", "refund"]));
     let start_again = ["workflow", "start", "jobs", "--id", "compensated"];
-    assert!(orama.ok(&start_again).await.contains("exists and has failed"));
+    assert!(
+        orama
+            .ok(&start_again)
+            .await
+            .contains("exists and has failed")
+    );
     let search = async || shop.get("/v1/logs?text=compensated&status=error").await;
     until(search, |found| {
         found.to_string().contains(r#"run \"compensated\" failed"#)
@@ -186,7 +191,11 @@ async fn running_steps_are_still_recorded_after_the_result_limit_is_exceeded() {
     assert!(steps.iter().all(|step| step["status"] == "done"));
     assert_eq!(shop.effects("manyResults step").await, steps.len());
     let steps_with_output = steps.iter().filter(|step| step["output"].is_string());
-    assert_eq!(steps_with_output.count(), 11, "only 8 MiB of step outputs are returned");
+    assert_eq!(
+        steps_with_output.count(),
+        11,
+        "only 8 MiB of step outputs are returned"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -132,7 +132,11 @@ fn settled_steps_are_not_repeated(events: &[Event]) -> Result<(), String> {
             "invocation" => failed.clear(),
             "result" if value.starts_with("ok") => drop(settled.insert(name)),
             "result" => failed.push(name),
-            "call" => drop(failures_before_call.entry(name).or_insert_with(|| failed.clone())),
+            "call" => drop(
+                failures_before_call
+                    .entry(name)
+                    .or_insert_with(|| failed.clone()),
+            ),
             "effect" if settled.contains(name) => return Err(format!("{name} was repeated")),
             "effect" => settled.extend(&failures_before_call[name]),
             "retry" => failures_before_call.clear(),

@@ -20,7 +20,11 @@ fn allocated_bytes(path: &Path) -> u64 {
         return entry_bytes;
     }
     let children = entries(path);
-    entry_bytes + children.iter().map(|path| allocated_bytes(path)).sum::<u64>()
+    entry_bytes
+        + children
+            .iter()
+            .map(|path| allocated_bytes(path))
+            .sum::<u64>()
 }
 
 fn script(number: u32) -> Vec<u8> {
@@ -72,7 +76,10 @@ async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
     shop.deploy(Deploy::new("f22", &script(22))).await;
     shop.deploy(Deploy::new("f333", &script(333))).await;
     let per_script = (allocated_bytes(&blobs) - bytes_after_first) / 2;
-    assert!(per_script <= 32 << 10, "{per_script} bytes, first {bytes_after_first}");
+    assert!(
+        per_script <= 32 << 10,
+        "{per_script} bytes, first {bytes_after_first}"
+    );
 
     restart_from_blobs(&mut node).await;
     let shop = node.client_for(&shop);

@@ -36,7 +36,10 @@ pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/async-context.js"));
     tenant.deploy(Deploy::new("context", &module)).await;
     let contexts = tenant.invoke("context", "").await.json();
-    assert_eq!(contexts, json!(["aaaaaaaa-a", "----------", "bbbbbbbb-b", "-"]));
+    assert_eq!(
+        contexts,
+        json!(["aaaaaaaa-a", "----------", "bbbbbbbb-b", "-"])
+    );
 
     let source = "const seeded = Math.random();
         export default () => {

@@ -87,25 +87,43 @@ pub async fn handler_failures_have_clear_errors(tenant: &Tenant) {
             "one of 2 { a: [ 1n, 'b' ], m: Map(1) { 1 => null } }",
         ),
     ] {
-        let record = await_record(tenant, "ends", &invoke_with_ending(ending).await.request_id()).await;
+        let record = await_record(
+            tenant,
+            "ends",
+            &invoke_with_ending(ending).await.request_id(),
+        )
+        .await;
         let mut lines = record.wasm_logs.iter();
         assert!(lines.any(|line| line.message.contains(words)), "{record:?}");
     }
-    let record = await_record(tenant, "ends", &invoke_with_ending("levels").await.request_id()).await;
+    let record = await_record(
+        tenant,
+        "ends",
+        &invoke_with_ending("levels").await.request_id(),
+    )
+    .await;
     let levels: Vec<_> = record.wasm_logs.iter().map(|line| line.level).collect();
     assert_eq!(json!(levels), json!(["info", "info", "warn", "error"]));
     invoke_with_ending("awaited").await.expect(200);
-    assert_eq!(invoke_with_ending("cached").await.json(), json!([null, "done", "done"]));
+    assert_eq!(
+        invoke_with_ending("cached").await.json(),
+        json!([null, "done", "done"])
+    );
 
     let began = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
-    let (first, second) = (invoke_with_ending("fresh").await.json(), invoke_with_ending("fresh").await.json());
+    let (first, second) = (
+        invoke_with_ending("fresh").await.json(),
+        invoke_with_ending("fresh").await.json(),
+    );
     assert_eq!((&first["calls"], &second["calls"]), (&json!(1), &json!(1)));
     assert_ne!(first["random"][0], second["random"][0]);
     assert_ne!(first["random"][1], second["random"][1]);
     assert!(u128::from(first["now"].as_u64().unwrap()) >= began);
 
     tenant.deploy(Deploy::new("ends", &module).timeout(1)).await;
-    invoke_with_ending("loop").await.expect_error(ErrorCode::Timeout, &[]);
+    invoke_with_ending("loop")
+        .await
+        .expect_error(ErrorCode::Timeout, &[]);
 
     let module = guests::script("export default { fetch: async () => ({ a: 1 }) }");
     tenant.deploy(Deploy::new("ends", &module)).await;

@@ -129,7 +129,8 @@ async fn response_precedes_background_work(app: &App, ending: &str, expected_log
     assert_eq!(response.content_length(), Some(5));
     assert_eq!(response.text().await.unwrap(), "early");
     app.held("/background").await.release().await;
-    app.logged(&id, InvocationStatus::Success, &[expected_log]).await;
+    app.logged(&id, InvocationStatus::Success, &[expected_log])
+        .await;
     node
 }
 

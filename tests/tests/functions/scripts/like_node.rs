@@ -79,12 +79,16 @@ pub async fn programs_give_the_same_results_as_in_node(tenant: &Tenant) {
                 reply.text()
             ));
         }
-        *success_counts.entry(program).or_insert(0) += usize::from(expected.starts_with(r#"{"value""#));
+        *success_counts.entry(program).or_insert(0) +=
+            usize::from(expected.starts_with(r#"{"value""#));
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     assert!(success_counts.len() >= 30 && cases.len() == 20 * success_counts.len());
     // Each program must mostly succeed. Otherwise the test would compare only errors.
-    assert!(success_counts.values().all(|count| *count >= 10), "{success_counts:?}");
+    assert!(
+        success_counts.values().all(|count| *count >= 10),
+        "{success_counts:?}"
+    );
 
     // The source map translates the bundle's position to the original line.
     let reply = tenant.invoke("programs", "null").await.expect(500);

@@ -58,7 +58,10 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     let assert_build_fails = async |orama: &Orama, words: &[&str]| {
         let cli_output = orama.run_in(&dir, &["function", "build"]).await;
         let has_words = words.iter().all(|words| cli_output.stderr.contains(words));
-        assert!(cli_output.code != 0 && has_words, "{words:?}: {cli_output:?}");
+        assert!(
+            cli_output.code != 0 && has_words,
+            "{words:?}: {cli_output:?}"
+        );
     };
     write(dir.join("function.yaml"), "name: f");
     write_entry("import 'node:crypto'");
@@ -162,7 +165,9 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     }
 
     write(dir.join("function.yaml"), "name: f\nenv:\n  NODE_ENV: test");
-    write_entry("const { env } = process, mode = env.NODE_ENV;\nenum A {}\nexport default () => [mode]");
+    write_entry(
+        "const { env } = process, mode = env.NODE_ENV;\nenum A {}\nexport default () => [mode]",
+    );
     orama.ok_in(&dir, &["function", "deploy"]).await;
     let mode = tenant.invoke("f", "{}").await.expect(200).json();
     assert_eq!(mode, json!(["test"]));

@@ -70,7 +70,9 @@ pub async fn scripts_can_use_every_platform_service(node: &Node, tenant: &Tenant
     );
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let received = Database::for_tenant(tenant).value(select_messages, Vec::new()).await;
+        let received = Database::for_tenant(tenant)
+            .value(select_messages, Vec::new())
+            .await;
         if received == expected.as_str() {
             break;
         }

@@ -148,7 +148,11 @@ async fn reused_instances_never_mix_up_their_callers() {
     );
     let other = node.tenant("other").await;
     other.deploy(app("workers")).await;
-    assert_eq!(served(&other, "workers").await, 1, "namespaces must not share an instance");
+    assert_eq!(
+        served(&other, "workers").await,
+        1,
+        "namespaces must not share an instance"
+    );
 
     let rejected = tenant.try_deploy(reusing("old", &guests::echo())).await;
     rejected.expect_error(
@@ -181,7 +185,12 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     };
     tenant.deploy(function("app")).await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-    let await_idle_count = async |count: f64| until("the expected number of instances is idle", async || node.metric(IDLE).await == count).await;
+    let await_idle_count = async |count: f64| {
+        until("the expected number of instances is idle", async || {
+            node.metric(IDLE).await == count
+        })
+        .await
+    };
 
     assert_eq!(served(&tenant, "app/io").await, 1);
     assert_eq!(served(&tenant, "app/io").await, 2);
@@ -237,7 +246,11 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     assert_eq!(discarded(&node, "secret").await, 2.0);
 
     tenant.deploy(function("app")).await;
-    assert_eq!(served(&tenant, "app").await, 1, "a new version must get a new instance");
+    assert_eq!(
+        served(&tenant, "app").await,
+        1,
+        "a new version must get a new instance"
+    );
     assert_eq!(served(&tenant, "app@1").await, 3);
     let deleted = tenant.call(Method::DELETE, "/v1/functions/app", "").await;
     deleted.expect(200);

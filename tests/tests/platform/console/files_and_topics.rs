@@ -100,7 +100,8 @@ async fn files_and_messages_render_only_as_text_or_images() {
     page.sees("1,003 received").await;
     page.lacks("order 1000.").await;
     page.press("Resume").await;
-    let visible_messages = "[...document.querySelectorAll('td.wide')].map(cell => cell.innerText).reverse()";
+    let visible_messages =
+        "[...document.querySelectorAll('td.wide')].map(cell => cell.innerText).reverse()";
     page.until(visible_messages, json!(burst[900..])).await;
 
     let address = node.console_url().await.replace("http://", "");

@@ -29,7 +29,8 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
         .await;
     shop.invoke("spin", "{}").await.expect(200);
     page.press("Close").await;
-    let first_row = "[0, 2].map(at => document.querySelector('tbody tr').cells[at].innerText.trim())";
+    let first_row =
+        "[0, 2].map(at => document.querySelector('tbody tr').cells[at].innerText.trim())";
     page.until(first_row, json!(["shop", "100%"])).await;
     page.check().await;
 
@@ -53,7 +54,11 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
     let limits = async || {
         let list = shop.get("/v1/namespace/limits").await.json();
         let limits = list["limits"].as_array().unwrap().iter();
-        let configured = limits.filter(|limit| limit["source"].as_str().is_some_and(|source| source != "node"));
+        let configured = limits.filter(|limit| {
+            limit["source"]
+                .as_str()
+                .is_some_and(|source| source != "node")
+        });
         json!(Vec::from_iter(
             configured.map(|limit| [&limit["value"], &limit["source"]])
         ))

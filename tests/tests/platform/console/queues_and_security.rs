@@ -193,13 +193,17 @@ async fn secrets_and_sign_in_settings_are_changed_and_audited() {
     page.check().await;
 
     // The filter offers every kind of action that the node knows.
-    let filter_options = "[...document.querySelector('[name=action]').options].map(one => one.value)";
+    let filter_options =
+        "[...document.querySelector('[name=action]').options].map(one => one.value)";
     let filter_options = page.value(filter_options).await;
     let error = shop.get("/v1/audit?action=x").await.expect(400).json();
     let (_, known_actions) = error["message"].as_str().unwrap().split_once(": ").unwrap();
     for action in known_actions.split(", ") {
         let subject = json!(action.split('.').next());
-        assert!(filter_options.as_array().unwrap().contains(&subject), "{action}");
+        assert!(
+            filter_options.as_array().unwrap().contains(&subject),
+            "{action}"
+        );
     }
 
     page.sign_in(&credentials[1]).await;

@@ -89,7 +89,8 @@ async fn session_respects_scopes_survives_outages_and_ends_on_revocation() {
     let round_trip = "import('/console/ui.js').then(ui => window.exact = \
         ui.toJson(ui.parseJson('[9007199254740993,-9223372036854775808,0.12345678901234566,\"9007199254740993\"]')))";
     page.value(round_trip).await;
-    let expected = r#"[9007199254740993,-9223372036854775808,0.12345678901234566,"9007199254740993"]"#;
+    let expected =
+        r#"[9007199254740993,-9223372036854775808,0.12345678901234566,"9007199254740993"]"#;
     page.until("window.exact", json!(expected)).await;
     page.check().await;
 

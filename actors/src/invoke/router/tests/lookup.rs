@@ -17,11 +17,18 @@ async fn single_node() -> (Node, Arc<FunctionVersion>) {
 #[actix::test]
 async fn function_deployed_on_another_node_is_found() {
     let (node, function) = single_node().await;
-    node.functions.unconfirmed.lock().push(Arc::clone(&function));
+    node.functions
+        .unconfirmed
+        .lock()
+        .push(Arc::clone(&function));
     let completed = node.invoker.invoke(invoke(&function)).await.unwrap();
     assert_eq!(&completed.output[..], b"0xabc");
     node.invoker.invoke(invoke(&function)).await.unwrap();
-    assert_eq!(node.functions.confirms.load(Ordering::SeqCst), 1, "only the first lookup is confirmed");
+    assert_eq!(
+        node.functions.confirms.load(Ordering::SeqCst),
+        1,
+        "only the first lookup is confirmed"
+    );
 }
 
 #[actix::test]
@@ -35,7 +42,10 @@ async fn function_enabled_on_another_node_is_found() {
     assert!(error.message.ends_with("is disabled"), "{error}");
     assert_eq!(node.functions.confirms.load(Ordering::SeqCst), 1);
     node.functions.known.lock().clear();
-    node.functions.unconfirmed.lock().push(Arc::clone(&function));
+    node.functions
+        .unconfirmed
+        .lock()
+        .push(Arc::clone(&function));
     assert!(node.invoker.invoke(invoke(&function)).await.is_ok());
 }
 

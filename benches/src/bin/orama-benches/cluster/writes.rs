@@ -83,7 +83,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 let etcd_puts = etcd.puts(clients, VALUE_BYTES, duration).await?;
                 if clients >= 64 {
                     let is_faster = measured.per_second > etcd_puts.per_second;
-                    goals += &goal(&format!("faster than etcd with {clients} clients"), is_faster);
+                    goals += &goal(
+                        &format!("faster than etcd with {clients} clients"),
+                        is_faster,
+                    );
                 }
                 writeln!(
                     text,

@@ -58,7 +58,11 @@ pub(crate) async fn generator(
     );
     let stdout = String::from_utf8(output.stdout)?;
     let mut words = stdout.split_whitespace();
-    let mut next = || words.next().context("the output of the generator is incomplete");
+    let mut next = || {
+        words
+            .next()
+            .context("the output of the generator is incomplete")
+    };
     Ok(Run {
         per_second: next()?.parse()?,
         p50: Duration::from_nanos(next()?.parse()?),

@@ -116,7 +116,8 @@ impl Server {
                 Some(_) => writer.forget(),
             }
         }
-        let publisher = publisher.ok_or_else(|| anyhow::anyhow!("at least one subscriber is needed"))?;
+        let publisher =
+            publisher.ok_or_else(|| anyhow::anyhow!("at least one subscriber is needed"))?;
         Ok(Subscribers {
             publisher,
             message: self.message().repeat(BATCH as usize),

@@ -26,7 +26,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             LimitedCluster::start(&[20; 4], &["--rebalance-connections", setting]).await?;
         let echo = Deploy::new("echo", &guests::echo());
         cluster.tenant.deploy(echo).await;
-        let (completed, reconnects) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let (completed, reconnects) =
+            (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let mut clients = JoinSet::<anyhow::Result<()>>::new();
         for _ in 0..32 {
             let (nodes, request) = (cluster.addresses(), invocation(&cluster.tenant, "echo"));

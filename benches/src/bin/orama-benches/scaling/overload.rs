@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::limited_cluster::{LimitedCluster, calibrate};
 use super::throughput::closed_loop;
-use super::{full, duration};
+use super::{duration, full};
 
 const QUOTAS: [u64; 4] = [35; 4];
 

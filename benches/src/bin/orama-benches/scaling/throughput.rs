@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::limited_cluster::{LimitedCluster, Speed, calibrate, invocation};
-use super::{full, duration};
+use super::{duration, full};
 
 /// Name, CPU time in microseconds, waiting time in milliseconds, connections.
 type Function = (&'static str, u64, u64, usize);
@@ -60,7 +60,9 @@ pub(crate) async fn sizes() -> anyhow::Result<String> {
         }
         if let Some(min_ratio) = min_ratio {
             goals += &goal(
-                &format!("every ratio at least {min_ratio} with {count} nodes (lowest: {worst:.2})"),
+                &format!(
+                    "every ratio at least {min_ratio} with {count} nodes (lowest: {worst:.2})"
+                ),
                 worst >= min_ratio,
             );
         }
@@ -176,7 +178,10 @@ async fn backlog(
     };
     cluster.with_fast_member(publish).await?;
     let first = (Instant::now(), handled().await);
-    ensure!(final_count - first.1 > count as f64 / 3.0, "no backlog built up");
+    ensure!(
+        final_count - first.1 > count as f64 / 3.0,
+        "no backlog built up"
+    );
     let (mut connection, echo) = (
         Connection::open(member.addr()).await?,
         invocation(tenant, "echo"),

@@ -107,7 +107,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let index = run(&busy, "CREATE INDEX by_v ON t(v)");
     measure_during(to, &requests, pause(duration / 4)).await?;
     let phases = [
-        ("Idle", measure_during(to, &requests, pause(duration)).await?),
+        (
+            "Idle",
+            measure_during(to, &requests, pause(duration)).await?,
+        ),
         ("UPDATEs", measure_during(to, &requests, updates).await?),
         ("CREATE INDEX", measure_during(to, &requests, index).await?),
     ];

@@ -92,7 +92,12 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
         let mut statement = plain.prepare_cached(&insert)?;
         statement.execute(rusqlite::params_from_iter(batch))?;
     }
-    row("Inserting all documents", "", orama_time, started_at.elapsed())?;
+    row(
+        "Inserting all documents",
+        "",
+        orama_time,
+        started_at.elapsed(),
+    )?;
 
     let mut search = plain.prepare(SEARCH)?;
     for (name, terms) in QUERIES {

@@ -136,15 +136,23 @@ fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
             let mut image = image.clone();
             let file = image.get_mut(&newest).unwrap();
             for sector in (0..sectors).filter(|s| lost_sectors >> s & 1 == 1) {
-                file[last_frame_offset + sector * SECTOR..last_frame_offset + (sector + 1) * SECTOR].fill(0);
+                file[last_frame_offset + sector * SECTOR
+                    ..last_frame_offset + (sector + 1) * SECTOR]
+                    .fill(0);
             }
             (*file != crash_image[&newest] || image == closed).then_some(image)
         };
         // Losing an all-zero sector changes nothing.
-        let Some(torn) = tear(&crash_image) else { continue };
+        let Some(torn) = tear(&crash_image) else {
+            continue;
+        };
         let torn = Backend::from_image(torn);
         let (reopened, mut appender) = engine(&torn, SMALL).unwrap();
-        assert_eq!(contents(&reopened).unwrap(), without_last_frame, "lost {lost_sectors:b}");
+        assert_eq!(
+            contents(&reopened).unwrap(),
+            without_last_frame,
+            "lost {lost_sectors:b}"
+        );
         // The torn frame is erased, and the next frame takes its offset.
         assert_eq!(end_of(&torn.synced()[&newest]), last_frame_offset);
         let next = append_op(GROUPS[0], &[entry(7, 12, 3)]);

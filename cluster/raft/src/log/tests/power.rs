@@ -190,5 +190,8 @@ async fn acknowledged_writes_survive_power_loss_at_any_point() {
         }
     }
     assert!(crashes > 1000, "only {crashes} crashes");
-    assert!(compacted_runs > 5, "only {compacted_runs} runs removed a segment");
+    assert!(
+        compacted_runs > 5,
+        "only {compacted_runs} runs removed a segment"
+    );
 }

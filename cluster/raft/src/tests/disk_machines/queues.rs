@@ -30,7 +30,13 @@ async fn unfinished_entry_limits_snapshots_and_survives_an_apply_failure() {
             .unwrap();
         assert_eq!(follower.file_machine.get("2a"), Some(value));
     }
-    assert!(follower.group.confirm_in(BLOCKED_QUEUE, short_deadline()).await.is_err());
+    assert!(
+        follower
+            .group
+            .confirm_in(BLOCKED_QUEUE, short_deadline())
+            .await
+            .is_err()
+    );
     assert!(follower.group.confirm(short_deadline()).await.is_err());
     assert_eq!(follower.group.behind_in(FREE_QUEUE), 0);
     assert!(follower.group.behind_in(BLOCKED_QUEUE) > 0);
@@ -43,7 +49,10 @@ async fn unfinished_entry_limits_snapshots_and_survives_an_apply_failure() {
         |now| now.snapshot.is_some_and(|at| at.index >= blocked_index - 1),
         "a snapshot",
     );
-    assert_eq!(built.await.unwrap().snapshot.unwrap().index, blocked_index - 1);
+    assert_eq!(
+        built.await.unwrap().snapshot.unwrap().index,
+        blocked_index - 1
+    );
 
     *follower.file_machine.fails.lock() = Some(io::ErrorKind::Other);
     drop(hold);
@@ -83,7 +92,13 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
         .confirm_in(FREE_QUEUE, deadline_in(10))
         .await
         .unwrap();
-    assert!(successor.group.confirm_in(BLOCKED_QUEUE, short_deadline()).await.is_err());
+    assert!(
+        successor
+            .group
+            .confirm_in(BLOCKED_QUEUE, short_deadline())
+            .await
+            .is_err()
+    );
     // The read is polled first, so it already waits when the entry finishes.
     let waiting = successor.group.confirm_in(BLOCKED_QUEUE, deadline_in(10));
     let (confirmed, ()) = futures::future::join(waiting, async move { drop(hold) }).await;
@@ -98,7 +113,10 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
     let group = successor.group.clone();
     let write = tokio::spawn(async move { group.propose(command("1a", "own")).await });
     let queues = &successor.group.inner.published.queues;
-    queues.until(|state| !state.is_idle(BLOCKED_QUEUE)).await.unwrap();
+    queues
+        .until(|state| !state.is_idle(BLOCKED_QUEUE))
+        .await
+        .unwrap();
     successor
         .group
         .confirm_in(BLOCKED_QUEUE, deadline_in(10))
@@ -136,7 +154,12 @@ async fn queues_are_bounded_and_slow_queues_use_separate_threads() {
     let last = leader.set("2a", "2").await.unwrap().index;
     let queues = &published.queues;
     queues.until(|state| !state.has_room()).await.unwrap();
-    assert!(!follower.group.wait_applied_in(FREE_QUEUE, last, short_deadline()).await);
+    assert!(
+        !follower
+            .group
+            .wait_applied_in(FREE_QUEUE, last, short_deadline())
+            .await
+    );
     assert_eq!(queues.inspect(State::unfinished), capacity);
     drop(slow_threads);
     assert_converged(&nodes).await;

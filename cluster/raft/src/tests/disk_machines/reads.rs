@@ -11,7 +11,11 @@ async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
         assert!(node.group.weak_index(deadline_in(5)).await.unwrap() >= committed.index);
         assert_eq!(node.file_machine.get("a").as_deref(), Some("1"));
         assert_eq!(node.group.behind(), 0);
-        assert!(node.group.wait_applied(committed.index, deadline_in(1)).await);
+        assert!(
+            node.group
+                .wait_applied(committed.index, deadline_in(1))
+                .await
+        );
     }
     assert!(
         !nodes[0]
@@ -35,7 +39,10 @@ async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
         .group
         .weak_index(Instant::now() + Duration::from_millis(300))
         .await;
-    assert!(matches!(isolated_read, Err(ReadFault::NoLeader)), "{isolated_read:?}");
+    assert!(
+        matches!(isolated_read, Err(ReadFault::NoLeader)),
+        "{isolated_read:?}"
+    );
     let leader_contact = nodes[0].group.since_leader_contact();
     assert!(
         leader_contact.is_none_or(|t| t > Duration::from_millis(700)),

@@ -293,7 +293,9 @@ impl Units {
                 }
             }
         }
-        let parts = unit_shapes[id].as_ref().map_or(1, |shape| shape.parts.max(1));
+        let parts = unit_shapes[id]
+            .as_ref()
+            .map_or(1, |shape| shape.parts.max(1));
         Some(sum.saturating_mul(parts))
     }
     /// The size of an item with all referenced columns expanded. If a subquery's references cannot be counted, each of

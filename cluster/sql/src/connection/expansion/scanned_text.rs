@@ -88,7 +88,9 @@ impl ScannedText {
                 Token::Word(name) | Token::Quoted(name) if is_table || context.is_table(before) => {
                     text.count(&mut open_definitions, name);
                 }
-                Token::Text(name) if context.is_table(before) => text.count(&mut open_definitions, name),
+                Token::Text(name) if context.is_table(before) => {
+                    text.count(&mut open_definitions, name)
+                }
                 _ => (),
             }
         }
@@ -191,7 +193,9 @@ impl<'a> ExpandedSizes<'a> {
             if !has_pending_dependency {
                 // A reference may also mean the view that this definition shadows.
                 let shadowed_size = self.outer.get(top).copied().unwrap_or(0);
-                let weight = text.expanded(&referenced_sizes).saturating_add(shadowed_size);
+                let weight = text
+                    .expanded(&referenced_sizes)
+                    .saturating_add(shadowed_size);
                 self.known.insert(top, Some(weight));
                 stack.pop();
             }

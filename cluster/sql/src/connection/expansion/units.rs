@@ -110,7 +110,9 @@ impl Units {
         for (at, token) in tokens.iter().enumerate() {
             match token {
                 Token::Other(b'(') => open.push(at),
-                Token::Other(b')') => drop(open.pop().map(|from| opening_positions.insert(at, from))),
+                Token::Other(b')') => {
+                    drop(open.pop().map(|from| opening_positions.insert(at, from)))
+                }
                 _ => (),
             }
         }
@@ -169,7 +171,9 @@ impl Units {
                     item.add_token(token, before, None);
                 }
                 brackets.push((current_unit, level, context));
-                parsed.units.push(Unit::new(Some(current_unit), depth, named, at));
+                parsed
+                    .units
+                    .push(Unit::new(Some(current_unit), depth, named, at));
                 (current_unit, level, context) = (id, 0, context.inside(before));
                 continue;
             }

@@ -146,7 +146,12 @@ fn statements_share_the_budget_and_each_entry_has_its_own() {
     let conn = db.writer();
     entry(&conn, 1, "CREATE TABLE t (id INTEGER PRIMARY KEY, a)").unwrap();
     let ticks_of_one = ticks(&conn, 2, COUNT);
-    let outcome = entry_with(&conn, 3, &with_ticks(ticks_of_one), &[(COUNT, &[]), (COUNT, &[])]);
+    let outcome = entry_with(
+        &conn,
+        3,
+        &with_ticks(ticks_of_one),
+        &[(COUNT, &[]), (COUNT, &[])],
+    );
     assert_eq!(code(outcome), SqlCode::DeadlineExceeded);
     entry_with(&conn, 4, &with_ticks(ticks_of_one), &[(COUNT, &[])]).unwrap();
 }

@@ -7,7 +7,8 @@ use crate::raw::{fail_writes, stop_failing};
 
 const ENOSPC: i32 = 28;
 const EIO: i32 = 5;
-const LARGE_INSERT: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 3000)
+const LARGE_INSERT: &str =
+    "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 3000)
      INSERT INTO t (a) SELECT hex(zeroblob(1000)) FROM c";
 
 #[test]

@@ -181,10 +181,22 @@ fn memory_limit_is_equal_on_fresh_and_warm_connections() {
         }
         run_on_both(sql, MEMORY_WRITE_MAX, LIMITS.steps);
     }
-    assert!(outcomes.len() > 80, "only {} distinct outcomes", outcomes.len());
+    assert!(
+        outcomes.len() > 80,
+        "only {} distinct outcomes",
+        outcomes.len()
+    );
     assert_eq!(
-        read(&warm_file.reader(), "SELECT count(*), sum(length(a)) FROM t").unwrap(),
-        read(&fresh_file.reader(), "SELECT count(*), sum(length(a)) FROM t").unwrap(),
+        read(
+            &warm_file.reader(),
+            "SELECT count(*), sum(length(a)) FROM t"
+        )
+        .unwrap(),
+        read(
+            &fresh_file.reader(),
+            "SELECT count(*), sum(length(a)) FROM t"
+        )
+        .unwrap(),
     );
 }
 
@@ -261,7 +273,10 @@ fn host_out_of_memory_is_a_replica_fault() {
     );
     // No allocation failed, so this is SQLite's own limit.
     let sqlite_limit = conn.failure(no_memory());
-    assert!(matches!(sqlite_limit, Failure::Statement(_)), "{sqlite_limit:?}");
+    assert!(
+        matches!(sqlite_limit, Failure::Statement(_)),
+        "{sqlite_limit:?}"
+    );
     conn.denied.set(Some(raw::Denied::Statement));
     let rejected = conn.failure(no_memory());
     assert!(matches!(rejected, Failure::Statement(_)), "{rejected:?}");

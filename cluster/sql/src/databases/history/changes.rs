@@ -86,7 +86,8 @@ impl Changes {
             return false;
         }
         let has_same_text = |old: &ListedChange| old.change.statement == new.change.statement;
-        let is_at_repeat_limit = self.0.iter().filter(|old| has_same_text(old)).count() >= REPEATS_MAX;
+        let is_at_repeat_limit =
+            self.0.iter().filter(|old| has_same_text(old)).count() >= REPEATS_MAX;
         if is_at_repeat_limit || self.0.len() >= CHANGES_MAX {
             let candidates = self.0.iter().enumerate();
             // A tie evicts the oldest change.

@@ -243,7 +243,9 @@ impl Histories<'_> {
             let space = &self.state.space;
             let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&temp_path));
             let written = written.map(|(bytes, sum)| {
-                self.with_store(slot, |store| store.place_base(index, &temp_path, bytes, sum));
+                self.with_store(slot, |store| {
+                    store.place_base(index, &temp_path, bytes, sum)
+                });
             });
             files::remove(&temp_path)?;
             written?;

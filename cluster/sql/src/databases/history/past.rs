@@ -174,7 +174,9 @@ impl Histories<'_> {
                     return Err(PastError::Cancelled);
                 }
                 match batch {
-                    [restore] if !is_replayable(restore) => writer = skip_failed(writer, restore, to)?,
+                    [restore] if !is_replayable(restore) => {
+                        writer = skip_failed(writer, restore, to)?
+                    }
                     _ => apply_checked(&mut writer, batch)?,
                 }
                 if files::sizes(to).1 >= LOG_BYTES {

@@ -79,7 +79,11 @@ fn evicting_writers_during_reads_loses_no_writes() {
         &metrics.databases,
         &metrics.bytes,
     ];
-    assert_eq!(gauges.map(prometheus::IntGauge::get), [0; 4], "gauges are reset on close");
+    assert_eq!(
+        gauges.map(prometheus::IntGauge::get),
+        [0; 4],
+        "gauges are reset on close"
+    );
 }
 
 #[test]

@@ -26,10 +26,17 @@ fn closing_the_last_connection_does_not_checkpoint() {
     databases.raise_floor(&floor(2)).unwrap();
     assert!(!wal.exists());
     let path = databases.table.get(&other).unwrap().path.clone();
-    assert!(files::sidecar(&path, "-wal").exists(), "an open database keeps its WAL");
+    assert!(
+        files::sidecar(&path, "-wal").exists(),
+        "an open database keeps its WAL"
+    );
     databases.close();
     let file_names = layout::names(&layout::live(&dir.path().join("g"))).unwrap();
-    assert_eq!(file_names.len(), 2, "a clean shutdown leaves no WAL files: {file_names:?}");
+    assert_eq!(
+        file_names.len(),
+        2,
+        "a clean shutdown leaves no WAL files: {file_names:?}"
+    );
     assert!(!dir.path().join("g/group.db-wal").exists());
 }
 

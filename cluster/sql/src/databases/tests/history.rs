@@ -152,7 +152,8 @@ impl Fixture {
     }
 
     fn mentions(&self, text: &str) -> bool {
-        let contains_text = |path| memchr::memmem::find(&fs::read(path).unwrap(), text.as_bytes()).is_some();
+        let contains_text =
+            |path| memchr::memmem::find(&fs::read(path).unwrap(), text.as_bytes()).is_some();
         self.files("").into_iter().any(contains_text)
     }
 

@@ -125,7 +125,10 @@ fn power_loss_loses_only_entries_after_the_floor() {
             size(&synced.join("group.db-wal")),
             cut.wrapping_mul(7919),
         );
-        for (n, path) in files_ending(&crashed_dir.join("live"), "").into_iter().enumerate() {
+        for (n, path) in files_ending(&crashed_dir.join("live"), "")
+            .into_iter()
+            .enumerate()
+        {
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             let before = synced.join("live").join(&name);
             let pick = (cut + 3).wrapping_mul(104_729 + n as u64 * 31);
@@ -145,11 +148,11 @@ fn power_loss_loses_only_entries_after_the_floor() {
                 fs::copy(&path, revived).unwrap();
             }
         }
-        let databases = match Databases::open(&crashed_dir, GROUP, DatabasesOptions::default(), &metrics())
-        {
-            Ok(Ok(databases)) => databases,
-            other => panic!("cut {cut}: {:?}", other.map(|o| o.err())),
-        };
+        let databases =
+            match Databases::open(&crashed_dir, GROUP, DatabasesOptions::default(), &metrics()) {
+                Ok(Ok(databases)) => databases,
+                other => panic!("cut {cut}: {:?}", other.map(|o| o.err())),
+            };
         // Databases that were dropped after the floor may be missing; the log drops them again.
         for index in 31..=60 {
             match &log[index as usize - 1] {

@@ -103,7 +103,10 @@ fn write(
 
 fn write_ok(databases: &Databases, id: &DatabaseId, index: u64, sql: &[&str]) {
     let applied = write(databases, id, index, sql).unwrap().unwrap();
-    assert!(applied[0].outcome.is_some(), "the entry was already applied");
+    assert!(
+        applied[0].outcome.is_some(),
+        "the entry was already applied"
+    );
 }
 
 fn run_read(databases: &Databases, id: &DatabaseId, sql: &str) -> Result<String, String> {

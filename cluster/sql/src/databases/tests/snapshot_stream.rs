@@ -109,7 +109,11 @@ fn a_damaged_backup_is_named_and_not_sent() {
         .write_body(&manifest, &mut Vec::new())
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
-    assert_eq!(databases.list().len(), 2, "the live databases are unaffected");
+    assert_eq!(
+        databases.list().len(),
+        2,
+        "the live databases are unaffected"
+    );
     assert!(run_read(&databases, &id("bb"), "SELECT * FROM t").is_ok());
 }
 

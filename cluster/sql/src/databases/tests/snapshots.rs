@@ -202,7 +202,10 @@ fn reads_use_the_new_files_once_a_reset_commits() {
     points::watch(move |name| {
         if name == "copies named" {
             assert!(old.retired());
-            assert_eq!(run_read(&hook_databases, &id("aa"), sql).unwrap(), "[{\"n\":1}]");
+            assert_eq!(
+                run_read(&hook_databases, &id("aa"), sql).unwrap(),
+                "[{\"n\":1}]"
+            );
             hook_flag.store(true, Ordering::Relaxed);
         }
     });

@@ -184,7 +184,10 @@ fn assert_round_trips(conn: Connection, path: &Path) {
 }
 
 /// Asserts equality, and reports only the part that differs.
-fn assert_same_contents(after: &BTreeMap<String, Vec<String>>, before: &BTreeMap<String, Vec<String>>) {
+fn assert_same_contents(
+    after: &BTreeMap<String, Vec<String>>,
+    before: &BTreeMap<String, Vec<String>>,
+) {
     assert!(after.keys().eq(before.keys()));
     for (section, rows) in before {
         assert_eq!(after[section], *rows, "{section}");

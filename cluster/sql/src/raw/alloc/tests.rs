@@ -97,7 +97,10 @@ fn allocation_beyond_the_step_budget_is_denied() {
         ..WRITE
     };
     let (block, denied) = watched(read, || malloc(20 * KIB));
-    assert!(!block.is_null() && denied.is_none(), "a read has no step budget");
+    assert!(
+        !block.is_null() && denied.is_none(),
+        "a read has no step budget"
+    );
     free(block);
 }
 

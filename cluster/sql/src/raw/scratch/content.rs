@@ -49,7 +49,10 @@ impl Content {
 
     /// Grows the file to at least `end` bytes, within the limits. The error is an SQLite code.
     pub(super) fn grow(&mut self, end: u64) -> Result<(), c_int> {
-        let Some(extra_bytes) = end.checked_sub(self.len()).filter(|extra_bytes| *extra_bytes > 0) else {
+        let Some(extra_bytes) = end
+            .checked_sub(self.len())
+            .filter(|extra_bytes| *extra_bytes > 0)
+        else {
             return Ok(());
         };
         // Check a journal against the current entry's journal limit. Each entry reuses the file from the start, so

@@ -185,7 +185,8 @@ fn event_counts_include_rows_of_earlier_releases() {
     };
     assert_eq!(counts(vec![]), rows(1, 259, 1, 259));
     assert_eq!(counts(vec![add("d")]), rows(2, 516, 1, 259));
-    let deletes = ["_orama_events", "_orama_dead_letters"].map(|table| own(&format!("DELETE FROM {table}")));
+    let deletes =
+        ["_orama_events", "_orama_dead_letters"].map(|table| own(&format!("DELETE FROM {table}")));
     assert_eq!(counts(deletes.into()), rows(0, 0, 0, 0));
 }
 
@@ -218,7 +219,8 @@ fn usage_of_asynchronous_invocations_includes_rows_of_earlier_releases() {
     assert_eq!(usage(vec![mark, call("new")]), r#"[{"bytes":"258 515"}]"#);
     let failed = own("UPDATE _orama_calls SET output = NULL, error = 'abc'");
     assert_eq!(usage(vec![failed]), r#"[{"bytes":"259 516"}]"#);
-    let deletes = ["_orama_calls", "_orama_dead_letters"].map(|table| own(&format!("DELETE FROM {table}")));
+    let deletes =
+        ["_orama_calls", "_orama_dead_letters"].map(|table| own(&format!("DELETE FROM {table}")));
     assert_eq!(usage(deletes.into()), r#"[{"bytes":"0 0"}]"#);
 }
 

@@ -296,7 +296,9 @@ fn a_dump_can_be_applied() {
 fn random_column_names_are_rejected() {
     let mut db = Db::new();
     let duplicate_columns = "SELECT 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a, 1 a";
-    let (failed, error) = db.fails(vec![exec(&format!("CREATE TABLE t AS {duplicate_columns}"))]);
+    let (failed, error) = db.fails(vec![exec(&format!(
+        "CREATE TABLE t AS {duplicate_columns}"
+    ))]);
     assert!(failed == 0 && error.message.contains("AS"), "{error}");
     let (_, error) = db.fails(vec![query(&format!("SELECT * FROM ({duplicate_columns})"))]);
     assert!(error.message.contains("AS"), "{error}");

@@ -97,7 +97,9 @@ async fn transfer_from_the_only_holder_resumes_after_a_broken_link() {
     let cid = b.put(&bytes).await;
     let mut fail_once = true;
     cluster.rule(move |_, request| match request {
-        BlobRequest::Read { offset, .. } if *offset == 2 << 20 && std::mem::take(&mut fail_once) => {
+        BlobRequest::Read { offset, .. }
+            if *offset == 2 << 20 && std::mem::take(&mut fail_once) =>
+        {
             CallOutcome::Lost
         }
         _ => CallOutcome::Arrives,
@@ -259,7 +261,11 @@ async fn shared_transfer_outlives_its_callers() {
     let bytes = content(3 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
     let results = futures::future::join_all((0..20).map(|_| a.net.get(cid))).await;
-    assert!(results.iter().all(|fetched| fetched.as_ref().unwrap() == &bytes));
+    assert!(
+        results
+            .iter()
+            .all(|fetched| fetched.as_ref().unwrap() == &bytes)
+    );
     assert_eq!(cluster.reads().len(), 3);
 
     let other = content(BLOB_CHUNK_BYTES + 1);

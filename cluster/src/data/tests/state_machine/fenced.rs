@@ -11,7 +11,11 @@ fn snapshots_wait_for_fenced_databases_but_not_for_ever() {
     fixture.apply(&[sql(&one, "CREATE TABLE t (n)")]);
     let machine = &fixture.machine;
     machine.fence(&one, "for a test").unwrap();
-    assert_eq!(machine.postponed_for(), Duration::ZERO, "no snapshot is due yet");
+    assert_eq!(
+        machine.postponed_for(),
+        Duration::ZERO,
+        "no snapshot is due yet"
+    );
     assert!(
         !machine.is_snapshot_due(99, 0, 0)
             && !machine.is_snapshot_due(100, 0, 0)

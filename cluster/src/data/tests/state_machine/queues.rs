@@ -47,7 +47,10 @@ fn out_of_order_entries_survive_a_rebuild_and_a_restart() {
     drop(fixture);
 
     let mut restarted = Fixture::open(dir.path(), &log);
-    assert_eq!(restarted.next, 3, "the floor is before the unfinished entry");
+    assert_eq!(
+        restarted.next, 3,
+        "the floor is before the unfinished entry"
+    );
     restarted.replay();
     assert_eq!(restarted.count(&one), r#"[{"c":1}]"#);
     assert_eq!(restarted.count(&two), r#"[{"c":2}]"#);
@@ -63,7 +66,10 @@ fn only_transactions_of_live_databases_are_routed_to_concurrent_queues() {
     let route = |command: Command| fixture.machine.route(&command.encode().unwrap());
     let (database_queue, group) = (fixture.machine.queue_of(&one), QueueKey::GROUP);
     assert_eq!(route(sql(&one, "SELECT 1")), Route::Queue(database_queue));
-    assert_eq!(route(Command::Drop(one.clone())), Route::Exclusive(database_queue));
+    assert_eq!(
+        route(Command::Drop(one.clone())),
+        Route::Exclusive(database_queue)
+    );
     assert_eq!(route(sql(&two, "SELECT 1")), Route::Queue(group));
     let set = register("k", "1", Expect::Anything);
     assert_eq!(route(set), Route::Queue(group));

@@ -47,7 +47,8 @@ pub(super) fn choose(
         .filter(|other| **other != name)
         .filter_map(|other| {
             let manifest = store.manifest(other).ok()?;
-            (is_candidate(&manifest) && !manifest.namespaces.is_empty()).then_some((other, manifest))
+            (is_candidate(&manifest) && !manifest.namespaces.is_empty())
+                .then_some((other, manifest))
         })
         .peekable();
     if manifest.namespaces.is_empty() {
@@ -66,7 +67,9 @@ pub(super) fn choose(
     }
     if let Some((previous, earlier)) = others.peek().filter(|_| only.is_none()) {
         let earlier_names = earlier.namespaces.iter().map(|(name, _)| name.as_str());
-        let missing: Vec<&str> = earlier_names.filter(|name| !contains(&manifest, name)).collect();
+        let missing: Vec<&str> = earlier_names
+            .filter(|name| !contains(&manifest, name))
+            .collect();
         if !missing.is_empty() {
             app.out.warn(format_args!(
                 "the backup {name} lacks namespaces that the previous backup {previous} has: {}",

@@ -71,7 +71,9 @@ impl DatabaseFile {
         }
         let owner = &self.owner;
         let failed = |error: String| CliError::Failed(format!("{owner} cannot be read: {error}"));
-        let read = reader_task.await.map_err(|error| failed(error.to_string()))?;
+        let read = reader_task
+            .await
+            .map_err(|error| failed(error.to_string()))?;
         read.map_err(|error| failed(error.to_string()))
     }
 }

@@ -89,7 +89,8 @@ impl Column {
 
     /// Enables thousands separators if the column's cells use them.
     pub(super) fn with_thousands(self, thousands: &Thousands) -> Self {
-        let grouped_decimal_mark = thousands.mark(matches!(self.rule, Rule::Integer | Rule::Number));
+        let grouped_decimal_mark =
+            thousands.mark(matches!(self.rule, Rule::Integer | Rule::Number));
         Self {
             grouped_decimal_mark,
             ..self
@@ -117,8 +118,10 @@ impl Column {
         let ungrouped = self
             .grouped_decimal_mark
             .and_then(|mark| thousands::plain(text.trim(), mark));
-        let number =
-            ungrouped.map_or_else(|| with_decimal_point(text.trim(), self.has_decimal_commas), Cow::Owned);
+        let number = ungrouped.map_or_else(
+            || with_decimal_point(text.trim(), self.has_decimal_commas),
+            Cow::Owned,
+        );
         let number = number.as_ref();
         let as_text = || Ok(SqlValue::Text(text.to_owned()));
         // Numbers are sent as text, which SQLite converts as exactly as the column allows.

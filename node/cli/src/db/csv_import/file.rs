@@ -259,7 +259,11 @@ impl CsvFile {
     /// # Errors
     /// When there is no such column, or a cell does not fit its type.
     pub(super) fn infer_columns(&self, types: &[ColumnType]) -> Result<Vec<Column>, CsvError> {
-        let has_column = |name: &str| self.names.iter().any(|header| header.eq_ignore_ascii_case(name));
+        let has_column = |name: &str| {
+            self.names
+                .iter()
+                .any(|header| header.eq_ignore_ascii_case(name))
+        };
         if let Some(unknown) = types.iter().find(|given| !has_column(&given.name)) {
             return Err(CsvError::NoColumn {
                 line: self.header_line,
@@ -270,10 +274,14 @@ impl CsvFile {
         let column = |(name, stats): (&String, &CellSummary)| {
             let mut types = types.iter();
             match types.find(|given| given.name.eq_ignore_ascii_case(name)) {
-                Some(ColumnType { declared, .. }) => {
-                    Column::with_type(name, declared, false, self.keeps_empty_strings, stats.has_commas())
-                        .with_thousands(&stats.thousands)
-                }
+                Some(ColumnType { declared, .. }) => Column::with_type(
+                    name,
+                    declared,
+                    false,
+                    self.keeps_empty_strings,
+                    stats.has_commas(),
+                )
+                .with_thousands(&stats.thousands),
                 None => stats.column(name, self.keeps_empty_strings),
             }
         };

@@ -79,15 +79,23 @@ impl CellSummary {
     /// Infers a column type that accepts all cells. `keeps_empty_strings` says whether `""` is a string.
     pub(super) fn column(&self, name: &str, keeps_empty_strings: bool) -> Column {
         let has_mixed_marks = self.saw_comma && self.saw_point;
-        let has_text = self.text_count > 0 || has_mixed_marks || (self.has_quoted_empty && keeps_empty_strings);
+        let has_text = self.text_count > 0
+            || has_mixed_marks
+            || (self.has_quoted_empty && keeps_empty_strings);
         let declared = match (has_text, self.integer_count > 0, self.real_count > 0) {
             _ if self.is_grouped() && !(self.has_quoted_empty && keeps_empty_strings) => "REAL",
             (false, _, true) if !self.has_large_integer => "REAL",
             (false, true, false) => "INTEGER",
             _ => "TEXT",
         };
-        Column::with_type(name, declared, false, keeps_empty_strings, self.has_commas())
-            .with_thousands(&self.thousands)
+        Column::with_type(
+            name,
+            declared,
+            false,
+            keeps_empty_strings,
+            self.has_commas(),
+        )
+        .with_thousands(&self.thousands)
     }
 
     /// Whether its numbers are read with thousands separators.

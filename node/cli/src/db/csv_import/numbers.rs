@@ -41,8 +41,11 @@ pub(super) fn with_decimal_point(text: &str, allows_comma: bool) -> Cow<'_, str>
 pub(super) fn is_number(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
     let has_leading_zero = matches!(digits, [b'0', b'0'..=b'9', ..]);
-    let ends_are_digits = [digits.first(), digits.last()].map(|end| end.is_some_and(u8::is_ascii_digit));
-    ends_are_digits == [true, true] && !has_leading_zero && text.parse::<f64>().is_ok_and(f64::is_finite)
+    let ends_are_digits =
+        [digits.first(), digits.last()].map(|end| end.is_some_and(u8::is_ascii_digit));
+    ends_are_digits == [true, true]
+        && !has_leading_zero
+        && text.parse::<f64>().is_ok_and(f64::is_finite)
 }
 
 /// Whether a string is an integer. This includes 5.0, which some programs write in integer columns that have missing

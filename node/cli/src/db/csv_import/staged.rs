@@ -168,7 +168,9 @@ impl<'a> Transfer<'a> {
                 line: Some(line),
             };
             if let Some(full_batch) = batch.push_or_rotate(&SqlOp { kind, sql, args }, position) {
-                sent += self.send_chunk(full_batch, interrupt, &mut is_interrupted).await?;
+                sent += self
+                    .send_chunk(full_batch, interrupt, &mut is_interrupted)
+                    .await?;
                 if is_interrupted {
                     return Err(CliError::Interrupted(format!(
                         "interrupted; the rows before line {line} are committed: resume with --from {line}"
@@ -179,7 +181,10 @@ impl<'a> Transfer<'a> {
         }
         match batch.positions.is_empty() {
             true => Ok(()),
-            false => self.send_chunk(batch, interrupt, &mut is_interrupted).await.map(drop),
+            false => self
+                .send_chunk(batch, interrupt, &mut is_interrupted)
+                .await
+                .map(drop),
         }
     }
 

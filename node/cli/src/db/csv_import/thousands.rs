@@ -52,14 +52,17 @@ impl Thousands {
                 Some(_) => {
                     interpretation.is_certain |= text.contains(mark);
                     let integer_part = text.split(mark).next().unwrap_or(text);
-                    interpretation.has_several_separators |= integer_part.matches(SEPARATORS).count() > 1;
+                    interpretation.has_several_separators |=
+                        integer_part.matches(SEPARATORS).count() > 1;
                     interpretation
                         .first_grouped
                         .get_or_insert_with(|| (line, excerpt()));
                 }
                 None => {
                     interpretation.failures += 1;
-                    interpretation.first_failure.get_or_insert_with(|| (line, excerpt()));
+                    interpretation
+                        .first_failure
+                        .get_or_insert_with(|| (line, excerpt()));
                 }
             }
         }
@@ -69,7 +72,8 @@ impl Thousands {
     /// declared with a numeric type.
     pub(super) fn mark(&self, is_numeric: bool) -> Option<char> {
         let fits = |candidate: &Interpretation| {
-            candidate.failures == 0 && (candidate.is_certain || is_numeric && candidate.has_several_separators)
+            candidate.failures == 0
+                && (candidate.is_certain || is_numeric && candidate.has_several_separators)
         };
         let mut interpretations = self.0.iter().zip(MARKS);
         interpretations.find_map(|(candidate, mark)| fits(candidate).then_some(mark))
@@ -77,13 +81,14 @@ impl Thousands {
 
     /// The cell that prevents parsing the column as grouped numbers, and whether it is merely ambiguous.
     pub(super) fn obstacle(&self, failures_max: usize) -> Option<(&(usize, String), bool)> {
-        let interpretations = self
-            .0
-            .iter()
-            .filter(|candidate| candidate.first_grouped.is_some() && candidate.failures <= failures_max);
+        let interpretations = self.0.iter().filter(|candidate| {
+            candidate.first_grouped.is_some() && candidate.failures <= failures_max
+        });
         let best = interpretations.min_by_key(|candidate| candidate.failures)?;
         Some((
-            best.first_failure.as_ref().or(best.first_grouped.as_ref())?,
+            best.first_failure
+                .as_ref()
+                .or(best.first_grouped.as_ref())?,
             best.failures == 0,
         ))
     }

@@ -46,7 +46,8 @@ pub(super) async fn run(
         Ok((swap, _)) => match swap.send(client).await {
             Ok(()) => return Ok(transactions),
             Err(error) => {
-                let is_rolled_back = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
+                let is_rolled_back =
+                    matches!(&error, CliError::Api(failure) if failure.changed_nothing());
                 (error, !is_rolled_back)
             }
         },

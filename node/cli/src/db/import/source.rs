@@ -125,7 +125,8 @@ impl Source {
     ) -> Result<Self, CliError> {
         let kind = Kind::from_extension(file)?;
         let meta = std::fs::metadata(file).map_err(CliError::file("cannot read", file))?;
-        let rejected = |reason: String| Err(CliError::Failed(format!("{}: {reason}", file.display())));
+        let rejected =
+            |reason: String| Err(CliError::Failed(format!("{}: {reason}", file.display())));
         if meta.is_dir() {
             return rejected("it is a directory".into());
         }
@@ -227,7 +228,9 @@ impl Source {
             // In a dump, each index build gets its own transaction, where the step limit is higher. Hand-written
             // scripts are not split this way.
             let needs_own_transaction = self.is_dump() && builds_index(&op.sql);
-            if !batch.has_room_for(&json, bytes) || (needs_own_transaction && !batch.positions.is_empty()) {
+            if !batch.has_room_for(&json, bytes)
+                || (needs_own_transaction && !batch.positions.is_empty())
+            {
                 flush(&mut batch, keys)?;
             }
             batch.push(&json, bytes, position);
@@ -249,7 +252,9 @@ impl Source {
         self.each(|part| {
             match part {
                 FilePart::Statement(..) => saw_statement = true,
-                FilePart::ForeignKeys(pragma) if !saw_statement || pragma == KeyPragma::Enforce(false) => {
+                FilePart::ForeignKeys(pragma)
+                    if !saw_statement || pragma == KeyPragma::Enforce(false) =>
+                {
                     keys.apply_pragma(pragma);
                 }
                 FilePart::ForeignKeys(_) => {}

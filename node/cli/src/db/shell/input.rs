@@ -54,8 +54,8 @@ impl Input {
                     false => match text::lines(stdin, SCRIPT_MAX_BYTES) {
                         Ok(lines) => lines,
                         Err(e) => {
-                            let _ =
-                                sender.blocking_send(Err(CliError::file("cannot read", "stdin")(e)));
+                            let _ = sender
+                                .blocking_send(Err(CliError::file("cannot read", "stdin")(e)));
                             return;
                         }
                     },

@@ -281,7 +281,10 @@ mod tests {
         let shared = root.join("target");
         for outside in ["../target", "link/target"] {
             let target_of_b = own_target_dir(&b.join(outside), &b);
-            assert!(target_of_b.starts_with(&shared) && target_of_b != shared, "{target_of_b:?}");
+            assert!(
+                target_of_b.starts_with(&shared) && target_of_b != shared,
+                "{target_of_b:?}"
+            );
             assert_eq!(target_of_b, own_target_dir(&shared, &b));
             assert_ne!(target_of_b, own_target_dir(&shared, &a));
         }

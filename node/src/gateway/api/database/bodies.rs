@@ -217,8 +217,9 @@ fn exec_op(sql: String) -> SqlOp {
 
 fn options<'a>(fields: &Fields<'a>) -> Result<Options<'a>, SqlError> {
     let texts = |name| fields.texts(name, LIST_MAX);
-    let nested =
-        |raw, path, known_fields| Fields::from_object(raw, path, &[known_fields], UnknownFields::Rejected);
+    let nested = |raw, path, known_fields| {
+        Fields::from_object(raw, path, &[known_fields], UnknownFields::Rejected)
+    };
     let joins = fields.list("joins", LIST_MAX, |raw, path| {
         let fields = nested(raw, path, &["kind", "table", "on"])?;
         Ok(Join {

@@ -106,7 +106,10 @@ fn push_rows(body: &mut Vec<u8>, rows: Option<Rows>) {
 }
 
 /// `{"status":"ok","results":[…]}`. An `exec` has the fields of [`executed`], a `query` its rows.
-pub(super) fn committed(op_results: Vec<OpDone>, return_results: bool) -> Result<HttpResponse, ApiError> {
+pub(super) fn committed(
+    op_results: Vec<OpDone>,
+    return_results: bool,
+) -> Result<HttpResponse, ApiError> {
     if !return_results {
         return respond::ok(&serde_json::json!({"status": "ok"}));
     }

@@ -42,7 +42,11 @@ fn change(sql: &str) -> Option<(String, &str)> {
         "" => sql_statements(sql).next()?.sql,
         _ => sql,
     };
-    let is_any_of = |word: &str, keywords: &[&str]| keywords.iter().any(|keyword| keyword.eq_ignore_ascii_case(word));
+    let is_any_of = |word: &str, keywords: &[&str]| {
+        keywords
+            .iter()
+            .any(|keyword| keyword.eq_ignore_ascii_case(word))
+    };
     let verb = take_word(&mut rest);
     if !is_any_of(verb, &["CREATE", "ALTER", "DROP"]) {
         return None;

@@ -222,7 +222,9 @@ impl<'a> Table<'a> {
         let text = non_empty(text, field)?;
         let words: Vec<&str> = text.split_whitespace().collect();
         let (name, alias) = match (words.as_slice(), alias) {
-            ([name, inline_alias], None) if is_bare_identifier(name) && is_bare_identifier(inline_alias) => {
+            ([name, inline_alias], None)
+                if is_bare_identifier(name) && is_bare_identifier(inline_alias) =>
+            {
                 (*name, Some(*inline_alias))
             }
             ([name, word, inline_alias], None)

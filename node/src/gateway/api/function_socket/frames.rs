@@ -122,7 +122,8 @@ mod tests {
     fn response_frame_embeds_output_as_json_or_text() {
         let success = |extra_fields: Value| {
             let mut frame = json!({ "request_id": "r", "status": "success", "duration_ms": 3 });
-            frame.as_object_mut()
+            frame
+                .as_object_mut()
                 .unwrap()
                 .extend(extra_fields.as_object().unwrap().clone());
             frame

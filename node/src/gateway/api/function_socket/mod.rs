@@ -216,7 +216,11 @@ async fn enqueue(queue: &mpsc::Sender<ClientFrame>, frame: ClientFrame) -> Resul
 
 impl Session {
     /// Passes frames to the function, one after the other, until there are no more.
-    async fn handle_frames(self, frames: mpsc::Receiver<ClientFrame>, is_stopping: impl Fn() -> bool) {
+    async fn handle_frames(
+        self,
+        frames: mpsc::Receiver<ClientFrame>,
+        is_stopping: impl Fn() -> bool,
+    ) {
         match self.function.spec.options.ws_persistent {
             true => Box::pin(self.run_persistent(frames, is_stopping)).await,
             false => self.invoke_each(frames, is_stopping).await,
@@ -363,7 +367,8 @@ impl Session {
             let current =
                 meta.resolve(&self.namespace, name, version.filter(|number| *number != 0));
             if current.is_some_and(|current| current.version != self.function.version) {
-                let fraction = f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);
+                let fraction =
+                    f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);
                 return sleep(REPLACEMENT_SPREAD.mul_f64(fraction)).await;
             }
             if changes.changed().await.is_err() {

@@ -160,5 +160,8 @@ fn no_name_that_sqlite_sees_is_missed() {
             assert!(view_references(&sql) >= 1, "{sql}");
         }
     }
-    assert!(with_reference > 5_000, "only {with_reference} statements reference the view");
+    assert!(
+        with_reference > 5_000,
+        "only {with_reference} statements reference the view"
+    );
 }
