@@ -141,6 +141,8 @@ impl Release {
     pub const ADDED_GROUPS: Self = Self(0, 2, 17);
     /// Carries `last_insert_rowid()` and `changes()` from one SQL call of an invocation to the next.
     pub const SQL_SESSIONS: Self = Self(0, 2, 17);
+    /// Introduced the bindings and settings of Wrangler projects.
+    pub const BINDINGS: Self = Self(0, 2, 18);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn from_version(version: &str) -> Self {
