@@ -1,0 +1,1 @@
+//! Static assets of Wrangler projects.

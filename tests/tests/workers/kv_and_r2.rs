@@ -1,0 +1,1 @@
+//! The KV and R2 bindings and their commands.

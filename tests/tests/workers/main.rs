@@ -1,0 +1,12 @@
+//! Black-box tests of Wrangler projects: their configuration, bindings and runtime APIs.
+
+mod assets;
+mod caches;
+mod frameworks;
+mod kv_and_r2;
+mod miniflare;
+mod object_durability;
+mod projects;
+mod queues;
+mod runtime;
+mod sockets;

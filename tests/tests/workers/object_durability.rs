@@ -1,0 +1,1 @@
+//! KV and R2 across failures and backups.

@@ -1,0 +1,1 @@
+//! Deploys from Wrangler's configuration.

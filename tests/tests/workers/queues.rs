@@ -1,0 +1,1 @@
+//! Queue producers and consumers.

@@ -1,0 +1,1 @@
+//! Runtime APIs and bundler settings of Wrangler projects.

@@ -1,0 +1,1 @@
+//! Outbound TCP sockets and Hyperdrive.
