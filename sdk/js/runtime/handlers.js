@@ -2,7 +2,7 @@
 import { environment } from "./environment.js";
 import { waitUntil } from "./loop.js";
 
-const NAMES = ["fetch", "message", "scheduled", "workflow", "open", "frame", "close"];
+const NAMES = ["fetch", "message", "scheduled", "queue", "workflow", "open", "frame", "close"];
 
 function passThroughOnException() {}
 
@@ -44,10 +44,10 @@ export function handlersOf(script) {
     else handlers[name] = (first) => handler.call(self(), first, environment, context());
   }
   if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context());
-  if (!["json", "fetch", "message", "scheduled", "workflow", "frame"].some((name) => handlers[name])) {
+  if (!["json", "fetch", "message", "scheduled", "queue", "workflow", "frame"].some((name) => handlers[name])) {
     throw new TypeError(
       "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled`, " +
-        "`workflow` or `frame`",
+        "`queue`, `workflow` or `frame`",
     );
   }
   return handlers;

@@ -88,7 +88,7 @@ function nodeModules(unenv, aliases) {
       return { path: unenvFile(aliases[name]) };
     }
 
-    if (UNAVAILABLE.test(name) || name === "cloudflare:sockets") {
+    if (UNAVAILABLE.test(name) || (name === "cloudflare:sockets" && !builtins.includes(name))) {
       const original = aliases[name] ? `require("${aliases[name]}").default` : "{ connect() {} }";
       const names = JSON.stringify([name, ownerOf(importer)]);
       return generated(
