@@ -49,3 +49,15 @@ export async function fingerprint(content) {
   const bytes = content instanceof ReadableStream ? await new Response(content).arrayBuffer() : content;
   return `${bytes.byteLength} ${new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toHex().slice(0, 16)}`;
 }
+
+/** A stream that fails after these bytes. @param {Uint8Array} bytes */
+export function failing(bytes) {
+  const source = { start: (controller) => controller.enqueue(bytes), pull: () => Promise.reject(new Error("broken")) };
+  return new ReadableStream(source, { highWaterMark: 0 }).pipeThrough(new FixedLengthStream(bytes.length + 1));
+}
+
+/** Like `outcome`, for errors whose wording differs. @param {() => unknown} call */
+export const errorClass = (call) => Promise.try(call).catch((error) => error.name);
+
+/** Pieces of keys: SQL wildcards, and characters whose order differs between UTF-8 and UTF-16. */
+export const KEY_PIECES = ["a", "a", "A", "/", "/", "%", "_", "é", "\uff5e", "😀", "\u{10ffff}"];

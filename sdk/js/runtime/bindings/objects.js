@@ -1,0 +1,88 @@
+// The host's object stores, on which KV and R2 are built.
+import { host } from "orama:native";
+import { eachChunk } from "../body.js";
+import { bytesOf, concat, decode, encode } from "../bytes.js";
+import { Operation } from "../operations.js";
+import { ReadableStream, streamOf } from "../streams/readable.js";
+
+const CHUNK_BYTES = 512 * 1024;
+/** The most that one call can carry. */
+const CALL_MAX_BYTES = 32 * 1024 * 1024;
+
+/**
+ * @typedef {{ key: string, version: string, size: number, etag: string, uploaded: number, expires: number | null,
+ *   metadata: string, content?: Uint8Array<ArrayBuffer> }} Info Only a `get` of a small value has `content`.
+ */
+
+/** @param {unknown} value */
+export const text = (value) => `${value}`.toWellFormed();
+
+/** @param {object} request @param {string | Uint8Array} data */
+const start = (request, data = "") => new Operation(host.object_start(JSON.stringify(request), data));
+
+/** @param {Operation} operation */
+async function resultOf(operation) {
+  let result;
+  for (let frame; (frame = await operation.next()); )
+    if (result) result.content = frame.data;
+    else result = JSON.parse(decode(frame.data));
+  return result;
+}
+
+/** @param {object} request @param {Uint8Array} [data] */
+export const call = (request, data) => resultOf(start(request, data));
+
+/** A value as a stream. Nothing is opened until it is read, so it can be ignored. @param {Info} info */
+export function bodyOf({ content, version, size }, offset = 0, length = size) {
+  if (content || length === 0) return streamOf(content?.slice(offset, offset + length) ?? new Uint8Array());
+  let operation;
+  /** @param {any} controller */
+  async function pull(controller) {
+    const frame = await (operation ??= start({ op: "read", version, offset, length })).next();
+    if (frame) return controller.enqueue(frame.data);
+    controller.close();
+    controller.byobRequest?.respond(0);
+  }
+  return new ReadableStream({ type: "bytes", pull, cancel: () => operation?.cancel() });
+}
+
+/** Needs half the memory of `Response.bytes`. @param {ReadableStream} body @param {number} length */
+export async function readAll(body, length) {
+  const bytes = new Uint8Array(length);
+  let at = 0;
+  await eachChunk(body, (chunk) => (bytes.set(chunk, at), (at += chunk.length)));
+  return bytes;
+}
+
+/**
+ * Stores a string, bytes or a stream. If the stream fails or `checkSize` throws, nothing is stored.
+ * @param {object} request @param {any} value @param {(size: number) => void} [checkSize]
+ */
+export async function upload(request, value, checkSize) {
+  if (!(value instanceof ReadableStream)) {
+    const bytes = typeof value === "string" ? encode(value) : bytesOf(value);
+    checkSize?.(bytes.length);
+    if (bytes.length <= CALL_MAX_BYTES) return call(request, bytes);
+    value = [bytes];
+  }
+  const pending = [];
+  let [size, sent] = [0, 0];
+  let operation;
+  const write = (last = false) => call({ op: "write", to: operation.descriptor, last }, concat(pending.splice(0)));
+  try {
+    for await (const chunk of value)
+      for (let rest = bytesOf(chunk); rest.length > 0; rest = rest.subarray(CHUNK_BYTES)) {
+        pending.push(rest.slice(0, CHUNK_BYTES));
+        size += Math.min(rest.length, CHUNK_BYTES);
+        checkSize?.(size);
+        if (size - sent < CHUNK_BYTES) continue;
+        sent = size;
+        operation ??= start({ ...request, stream: true });
+        if (!(await write())) return await resultOf(operation);
+      }
+    if (operation) await write(true);
+    return await resultOf(operation ?? start(request, concat(pending)));
+  } finally {
+    operation?.cancel();
+  }
+}
