@@ -38,7 +38,8 @@ pub use orama_sql::HistoryOptions;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};
 pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SQL_STACK_BYTES, SessionUse, SqlLines,
-    SqlSpan, SqlStatement, SqlTooLong, builds_index, first_word, pragma_rejection, restore_row_op,
-    split_sql, sql_statements, turns_foreign_keys_off, with_arguments,
+    SqlSpan, SqlStatement, SqlTooLong, builds_index, explain_limit_failure, first_word,
+    pragma_rejection, restore_row_op, rewrite_limit, split_sql, sql_statements,
+    turns_foreign_keys_off, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

@@ -22,10 +22,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
+use orama_cluster::{explain_limit_failure, rewrite_limit};
 use orama_proto::invocation::Fence;
 use orama_proto::limits::{SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
-    DatabaseId, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome,
+    DatabaseId, OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome,
     SqlTransaction,
 };
 use orama_proto::{Namespace, RequestId};
@@ -182,6 +183,10 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
+        let mut has_limit = false;
+        for op in ops.iter_mut().filter(|op| op.kind != OpKind::Own) {
+            has_limit |= rewrite_limit(&mut op.sql)?;
+        }
         let session_uses = self.prepare_writes(caller, &mut ops)?;
         set_row_format(format, ops.iter_mut().map(|op| &mut op.sql));
         let count = ops.len();
@@ -195,6 +200,9 @@ impl Sql {
         let mut result = self.commit(transaction, deadline).await;
         if caller.fence.is_some() {
             result = result.and_then(|written| fence::without_check(written, count));
+        }
+        if has_limit && let Ok(written) = &mut result {
+            explain_limit_failure(&mut written.outcome);
         }
         if let (Some(session), Ok(written)) = (caller.session, &result) {
             session.record(&session_uses, &written.outcome);
@@ -268,6 +276,10 @@ impl Sql {
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
         check::statements(queries.iter().map(Statement::from))?;
+        for query in &mut queries {
+            // A write that begins with WITH is first tried as a read, and must not fail with a syntax error.
+            rewrite_limit(&mut query.sql)?;
+        }
         self.prepare_reads(caller, &mut queries)?;
         set_row_format(format, queries.iter_mut().map(|query| &mut query.sql));
         let database = self.database(caller.namespace, deadline).await?;

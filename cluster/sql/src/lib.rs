@@ -27,6 +27,7 @@ mod scrub;
 mod session_use;
 mod statements;
 mod tokens;
+mod write_limit;
 mod writer;
 
 pub use authorizer::{needs_search_rules, pragma_rejection};
@@ -48,6 +49,7 @@ pub use reader::{Query, query_file};
 pub use restore::{Restore, RestoreError, RestoreFile, read_copy, restores};
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
+pub use write_limit::{explain_limit_failure, rewrite_limit};
 pub use writer::{Applied, Item, Mark};
 
 use reader::Reader;

@@ -67,6 +67,22 @@ impl<'a> Tokens<'a> {
         let length = self.0.iter().position(|byte| !predicate(*byte));
         self.take(length.unwrap_or(self.0.len()))
     }
+    /// Skips whitespace and comments.
+    pub(super) fn skip_space(&mut self) {
+        loop {
+            self.take_while(is_space);
+            if self.0.starts_with(b"--") {
+                self.take_while(|byte| byte != b'\n');
+            } else if self.0.starts_with(b"/*") {
+                let end = memchr::memmem::find(&self.0[2..], b"*/");
+                self.take(end.map_or(self.0.len(), |end| end + 4));
+            } else if self.0.starts_with(BYTE_ORDER_MARK) {
+                self.take(BYTE_ORDER_MARK.len());
+            } else {
+                break;
+            }
+        }
+    }
     /// A quoted name or string. A doubled quote is an escape.
     fn quoted(&mut self, end: u8) -> Cow<'a, [u8]> {
         self.take(1);
@@ -115,19 +131,7 @@ impl<'a> Iterator for Tokens<'a> {
     type Item = Token<'a>;
 
     fn next(&mut self) -> Option<Token<'a>> {
-        loop {
-            self.take_while(is_space);
-            if self.0.starts_with(b"--") {
-                self.take_while(|byte| byte != b'\n');
-            } else if self.0.starts_with(b"/*") {
-                let end = memchr::memmem::find(self.0.get(2..)?, b"*/");
-                self.take(end.map_or(self.0.len(), |end| end + 4));
-            } else if self.0.starts_with(BYTE_ORDER_MARK) {
-                self.take(BYTE_ORDER_MARK.len());
-            } else {
-                break;
-            }
-        }
+        self.skip_space();
         let first = *self.0.first()?;
         Some(match first {
             // A blob. SQLite rejects invalid digits.
