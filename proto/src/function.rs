@@ -1,5 +1,6 @@
 //! A function and its versions, as they are stored and as the API shows them.
 
+mod queue_consumer;
 pub(crate) mod settings;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use crate::journal::FunctionCalls;
 use crate::limits::{self, MIB};
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
+pub use queue_consumer::QueueConsumer;
 use settings::Range;
 pub use settings::{Compatibility, KnownOptions};
 

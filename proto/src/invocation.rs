@@ -33,6 +33,8 @@ pub enum Trigger {
     Function,
     /// A workflow run.
     Workflow,
+    /// A batch of messages from a queue.
+    Queue,
 }
 
 impl Trigger {
@@ -45,6 +47,7 @@ impl Trigger {
             Self::Cron => "cron",
             Self::Function => "function",
             Self::Workflow => "workflow",
+            Self::Queue => "queue",
         }
     }
 }

@@ -193,6 +193,12 @@ pub const EVENTS_WAITING_DAYS: u64 = 30;
 pub const EVENTS_RETURNING_PER_SEC: u32 = 200;
 /// The largest `concurrency` of a function.
 pub const EVENT_CONCURRENCY_MAX: u32 = 10_000;
+/// Most queues that a function consumes.
+pub const QUEUE_CONSUMERS_MAX: u32 = 32;
+/// Most messages that are sent to a queue, or delivered from it, at once.
+pub const QUEUE_BATCH_MAX: u32 = 100;
+/// The longest delay of a message in a queue, or of its retry.
+pub const QUEUE_DELAY_MAX_SECS: u32 = 86_400;
 /// Largest input and largest output of an asynchronous call.
 pub const ASYNC_CALL_MAX_BYTES: usize = 900 * KIB;
 /// Hours for which the result of an asynchronous call is kept.

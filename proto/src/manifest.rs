@@ -5,7 +5,7 @@
 
 use crate::api::DeployMetadata;
 use crate::function::settings::{NOT_OFFERED, Range};
-use crate::function::{Compatibility, FunctionSpec, KnownOptions};
+use crate::function::{Compatibility, FunctionSpec, KnownOptions, QueueConsumer};
 use crate::rate_limit::{self, RateLimit, RateLimitRule};
 use crate::trigger::TriggerSource;
 use crate::yaml::{self, Mapping, Yaml};
@@ -369,6 +369,30 @@ impl FromYaml for Vec<String> {
             Yaml::List(names) => names.iter().map(name).collect(),
             single => Ok(vec![name(single)?]),
         }
+    }
+}
+
+impl FromYaml for Vec<QueueConsumer> {
+    fn from_yaml(key: &str, value: &Yaml, range: Range) -> Result<Self, ManifestError> {
+        let Yaml::List(entries) = value else {
+            return Err(invalid(key, format!("must be a list (got {value})")));
+        };
+        let consumer = |entry: &Yaml| {
+            let (map, mut it) = (mapping(key, entry)?, QueueConsumer::default());
+            for name in map.keys() {
+                match name.as_str() {
+                    "queue" => it.queue = setting(map, name, range)?,
+                    "max_batch_size" => it.max_batch_size = setting(map, name, range)?,
+                    "max_batch_timeout" => it.max_batch_timeout = setting(map, name, range)?,
+                    "max_retries" => it.max_retries = setting(map, name, range)?,
+                    "retry_delay" => it.retry_delay = setting(map, name, range)?,
+                    "dead_letter_queue" => it.dead_letter_queue = setting(map, name, range)?,
+                    _ => return Err(invalid(key, format!("has the unknown key {name:?}"))),
+                }
+            }
+            Ok(it)
+        };
+        entries.iter().map(consumer).collect()
     }
 }
 

@@ -221,7 +221,9 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""invocable_by":["router"],"#,
         r#""spa":true,"asset_rules":true,"#,
         r#""rate_limit":{"per_caller":{"requests":5,"window_seconds":60},"per_ip":{"requests":2,"window_seconds":1}},"#,
-        r#""compatibility":"workers","own_auth":true,"reuse":true}"#
+        r#""compatibility":"workers","own_auth":true,"reuse":true,"#,
+        r#""queue_consumers":[{"queue":"jobs","max_batch_size":1,"max_batch_timeout":2,"max_retries":4,"#,
+        r#""retry_delay":5,"dead_letter_queue":"failed"}]}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();

@@ -165,6 +165,8 @@ impl Deployer {
             ..
         } = function;
         self.check_top_level(namespace, &spec, &wasm_cid)?;
+        let queue = self.events.queue();
+        queue.check_consumers(namespace, &name, &spec.options.queue_consumers)?;
         let mut origin = self.origin(namespace, &name, principal, &triggers);
         let module = self.runtime.loaded(&wasm_cid);
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));

@@ -4,6 +4,7 @@
 mod dispatcher;
 pub(crate) mod host;
 mod invocations;
+mod messages;
 mod metrics;
 mod options;
 mod publish;

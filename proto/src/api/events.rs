@@ -208,7 +208,7 @@ pub struct DeadLetter {
     pub event_id: String,
     /// The function's name.
     pub function: String,
-    /// `pubsub`, `cron`, or `function` for an asynchronous call.
+    /// `pubsub`, `cron`, `queue`, or `function` for an asynchronous call.
     pub kind: String,
     /// The topic of the message.
     #[serde(default, skip_serializing_if = "Option::is_none")]

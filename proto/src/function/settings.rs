@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
-use super::Origin;
+use super::{Origin, QueueConsumer};
 use crate::asset_archive::AssetArchive;
 use crate::manifest::{self, ManifestError};
 use crate::rate_limit::RateLimit;
@@ -150,6 +150,7 @@ macro_rules! settings {
             pub fn validate(&self) -> Result<(), ApiError> {
                 $($($range.check(stringify!($key), self.$key)?;)?)+
                 self.rate_limit.validate()?;
+                QueueConsumer::validate_all(&self.queue_consumers)?;
                 self.validate_names()
             }
         }
@@ -222,6 +223,8 @@ settings! {
     own_auth: bool, since OWN_AUTH;
     /// Whether an instance serves one invocation after another, and keeps its global variables between them.
     reuse: bool, since REUSE;
+    /// The queues whose messages invoke the function. The CLI takes them from the configuration of a Wrangler project.
+    queue_consumers: Vec<QueueConsumer>, since BINDINGS;
 }
 
 /// The rules that a JavaScript function follows for I/O and for the end of an invocation.

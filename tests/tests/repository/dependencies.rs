@@ -134,6 +134,7 @@ const EVENTS: &str = "
     time:
     options: time
     queue: metrics
+    messages: options queue
     publish: metrics queue
     schedules: metrics queue time
     triggers: queue schedules

@@ -1,5 +1,6 @@
 //! Delivers the queued events of the databases that this node leads, and records their results.
 
+mod batches;
 mod concurrency;
 mod leadership;
 mod ordering;

@@ -49,7 +49,7 @@ impl Dispatcher {
         database: DatabaseId,
         handled: Vec<HandledEvent>,
     ) -> Vec<i64> {
-        let ids = handled.iter().map(|h| h.event.id).collect();
+        let ids = row_ids(&handled);
         if self.stopped.load(Ordering::Relaxed) && handled.iter().any(|h| h.result.is_none()) {
             // The node is stopping, and another node will deliver these events.
             return ids;
@@ -81,18 +81,17 @@ impl Dispatcher {
         let mut dead = Vec::new();
         // A trigger shows only its last run.
         let mut last_runs = BTreeMap::new();
-        for HandledEvent {
-            event,
-            result,
-            was_tried,
-            ..
-        } in &handled
-        {
+        for ended in &handled {
+            let (event, result) = (&ended.event, &ended.result);
+            if event.kind == Trigger::Queue {
+                ops.extend(self.batch_outcome(database, ended, now).await);
+                continue;
+            }
             if event.is_cancelled() {
                 to_delete.push((event.id, event.event.as_str()));
                 continue;
             }
-            let attempts = event.attempts + u32::from(*was_tried);
+            let attempts = event.attempts + u32::from(ended.was_tried);
             let step = self.next_step(database, event, result.as_ref());
             self.metrics.ended(step.counted_as());
             if event.kind == Trigger::Workflow {
@@ -161,7 +160,7 @@ impl Dispatcher {
         }
     }
 
-    fn next_step(
+    pub(super) fn next_step(
         &self,
         database: &DatabaseId,
         event: &Event,
@@ -312,6 +311,11 @@ impl Dispatcher {
             tracing::warn!(%namespace, function = %event.function, %error, "a dead letter could not be published on its topic");
         }
     }
+}
+
+fn row_ids(handled: &[HandledEvent]) -> Vec<i64> {
+    let events = handled.iter().flat_map(|it| it.event.with_batch());
+    events.map(|event| event.id).collect()
 }
 
 /// The statement that stores a result: as a trigger's last run, or as the result of an asynchronous invocation.

@@ -1,16 +1,18 @@
 //! Scans the event queue of a database: picks the events to deliver now, and expires those that have waited too
 //! long. Dead letters beyond the size limit are deleted, and counted.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use orama_proto::limits::{EVENTS_WAITING_DAYS, EVENTS_WAITING_MAX};
+use orama_proto::invocation::Trigger;
+use orama_proto::limits::{EVENTS_WAITING_DAYS, EVENTS_WAITING_MAX, QUEUE_BATCH_MAX};
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
 
 use super::Dispatcher;
+use super::batches::NO_CONSUMER;
 use super::concurrency::Running;
 use super::state::{DatabaseServer, HandledEvent};
 use super::throttle::Throttles;
@@ -24,6 +26,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of a function's events that one scan expires.
 const EXPIRY_BATCH_MAX: usize = 20;
+/// A scan ends early when it has read this many bytes of messages to fill batches.
+const SCAN_BATCHES_MAX_BYTES: usize = 8 << 20;
 
 /// The events to start and to expire.
 #[derive(Default)]
@@ -72,7 +76,7 @@ impl Dispatcher {
             self.check_timers(database, due.dispatch.next_timer, now)
                 .await,
         ];
-        let mut oldest: Vec<u64> = due.events.iter().map(|event| event.at).collect();
+        let mut oldest: Vec<u64> = due.events.iter().map(Event::waiting_since).collect();
         let mut held_events = 0;
         for backlog in &due.functions {
             let is_paused = paused.contains(&backlog.function);
@@ -110,20 +114,44 @@ impl Dispatcher {
         // Nothing below may fail, because the selected events already count as running.
         let (read_count, limited) = (due.events.len(), running.limited().len());
         let mut limits = HashMap::new();
-        for event in due.events {
+        let mut taken: HashSet<i64> = result.expired.iter().map(|it| it.event.id).collect();
+        let mut batched_bytes = 0;
+        for mut event in due.events {
             let function = &event.function;
-            let is_expired = result
-                .expired
-                .iter()
-                .any(|expired| expired.event.id == event.id);
             let limit = limits
                 .entry(function.clone())
                 .or_insert_with(|| self.limit(namespace, function));
-            if !is_expired
-                && running.has_room(function, *limit)
-                && throttles.may_start(&event, changed_at(function), now)
+            if taken.contains(&event.id)
+                || batched_bytes > SCAN_BATCHES_MAX_BYTES
+                || !running.has_room(function, *limit)
             {
-                running.started(function);
+                continue;
+            }
+            let is_message = event.kind == Trigger::Queue;
+            let consumer = is_message.then(|| self.queue.consumer(namespace, &event.topic));
+            let consumer = consumer.flatten().filter(|(name, _)| name == function);
+            // The message waits at a function that does not consume its queue.
+            let is_stray = is_message && consumer.is_none();
+            if !is_stray && !throttles.may_start(&event, changed_at(function), now) {
+                continue;
+            }
+            if is_message {
+                let size = consumer.map_or(QUEUE_BATCH_MAX, |(_, it)| it.max_batch_size);
+                taken.insert(event.id);
+                let ids = in_flight.keys().chain(&taken).copied().collect();
+                self.queue
+                    .fill_batch(namespace, &mut event, size, ids)
+                    .await;
+                for message in &event.batch {
+                    taken.insert(message.id);
+                    batched_bytes += message.input.len();
+                }
+            }
+            if is_stray {
+                let stray = HandledEvent::expired(event, ApiError::not_found(NO_CONSUMER), self);
+                result.expired.push(stray);
+            } else {
+                running.started(&event.function);
                 result.start.push(event);
             }
         }
@@ -131,6 +159,7 @@ impl Dispatcher {
         // Also rescan if a function has just reached its limit: the next read skips it and finds other functions'
         // events.
         result.more = due.more && (!result.start.is_empty() || running.limited().len() > limited);
+        result.more |= batched_bytes > SCAN_BATCHES_MAX_BYTES;
         wake_times.push(throttles.next(now));
         result.next = wake_times.into_iter().flatten().min();
         let oldest = oldest.into_iter().min().map(Timestamp);

@@ -3,7 +3,7 @@
 //! An event is in flight from the moment it is read until its result is recorded. It is not read again meanwhile, so a
 //! function gets an event once, unless the leader changes in between.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,8 @@ use crate::events::time::after;
 
 /// The maximum size of a namespace's in-flight events.
 const IN_FLIGHT_MAX_BYTES: usize = 32 << 20;
+/// Added to the size of a batched message, to bound the list of in-flight rows that every scan excludes.
+const MESSAGE_OVERHEAD: usize = 1024;
 /// The maximum number of results in one transaction.
 const RESULT_BATCH_MAX: usize = 100;
 /// During a backlog, results are batched for up to this long to save the leader's CPU. Concurrency limits are rechecked
@@ -60,6 +62,8 @@ pub(super) async fn run(
     // The channel is bounded by the number of in-flight events.
     let (report, mut reports) = mpsc::unbounded_channel();
     let mut in_flight: HashMap<i64, usize> = HashMap::new();
+    // The in-flight messages that have joined a batch, and so use no concurrency slot.
+    let mut batched: HashSet<i64> = HashSet::new();
     let mut handled: Vec<HandledEvent> = Vec::new();
     let mut recording: Option<BoxFuture<'static, Vec<i64>>> = None;
     let mut next_scan_at: Option<Timestamp> = None;
@@ -73,7 +77,7 @@ pub(super) async fn run(
         let had_backlog = !running.limited().is_empty();
         should_scan |= running.release(|function| dispatcher.limit(&database.namespace, function));
         let is_served = dispatcher.serves(&database);
-        let room = dispatcher.max_running.saturating_sub(in_flight.len());
+        let room = (dispatcher.max_running + batched.len()).saturating_sub(in_flight.len());
         let has_room = room > 0 && in_flight.values().sum::<usize>() < IN_FLIGHT_MAX_BYTES;
         let namespace = database.namespace.as_str();
         let room = room.min(
@@ -97,14 +101,18 @@ pub(super) async fn run(
                 Ok(selection) => {
                     should_scan = selection.more;
                     next_scan_at = selection.next;
-                    for event in selection.start {
+                    let expired = selection.expired.iter().map(|expired| &expired.event);
+                    for event in selection.start.iter().chain(expired) {
                         in_flight.insert(event.id, event.input.len());
+                        for message in &event.batch {
+                            in_flight.insert(message.id, message.input.len() + MESSAGE_OVERHEAD);
+                            batched.insert(message.id);
+                        }
+                    }
+                    for event in selection.start {
                         dispatcher.start_event(&database, event, &report);
                     }
-                    for expired in selection.expired {
-                        in_flight.insert(expired.event.id, expired.event.input.len());
-                        handled.push(expired);
-                    }
+                    handled.extend(selection.expired);
                     if should_scan {
                         continue;
                     }
@@ -160,6 +168,7 @@ pub(super) async fn run(
             recorded_ids = recorded(&mut recording) => {
                 for id in recorded_ids {
                     in_flight.remove(&id);
+                    batched.remove(&id);
                 }
                 should_scan = true;
             }
@@ -200,7 +209,7 @@ impl Dispatcher {
         let (id, due) = (invoke.request_id, Timestamp(event.due.max(event.at)));
         let topic = if event.is_ordered() { "" } else { &event.topic };
         invoke.request_id = (self.telemetry).dequeued(id, &event.function, topic, due);
-        let waited_micros = Timestamp::now().0.saturating_sub(event.at);
+        let waited_micros = Timestamp::now().0.saturating_sub(event.waiting_since());
         if event.attempts == 0 {
             self.metrics.delay.observe(waited_micros as f64 / 1e6);
         }

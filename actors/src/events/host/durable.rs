@@ -60,6 +60,10 @@ enum Request {
     Cancel {
         id: String,
     },
+    Send {
+        queue: String,
+        messages: Vec<(String, u32)>,
+    },
 }
 
 fn arguments(
@@ -142,6 +146,11 @@ async fn serve(
                     .signal_run(namespace, &id, &name, &payload)
                     .await?
             )
+        }
+        Request::Send { queue, messages } => {
+            events.await_messages(context, messages.len()).await?;
+            events.queue().send(context, &queue, &messages).await?;
+            Value::Null
         }
         Request::Get { id } => json!(events.workflows().run_details(namespace, &id).await?),
         Request::Cancel { id } => json!(events.workflows().cancel_run(namespace, &id).await?),

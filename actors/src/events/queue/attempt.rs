@@ -12,7 +12,7 @@ pub(crate) fn truncate_error(error: &str) -> String {
 }
 
 /// The next step for an event whose attempt has ended.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NextStep {
     Done,
     /// No attempt was used, because the function had no concurrency slot or its module was unavailable.

@@ -51,6 +51,16 @@ const BY_TIME: &str = events_where!(
 const OLDEST: &str = events_where!(
     "function = ?1 AND due <= ?2 AND id NOT IN (SELECT value FROM json_each(?3)) ORDER BY due, id LIMIT ?4"
 );
+/// Up to `?5` messages of queue `?2` that are due or wait for a batch, which takes at most a minute. The inner LIMIT
+/// bounds the cost of a backlog in another queue of the function.
+const BATCH: &str = events_where!(
+    "id IN (SELECT id FROM (SELECT id, kind, source, topic, due, attempts FROM _orama_events \
+     WHERE function = ?1 AND due <= ?3 + 60000000 AND id NOT IN (SELECT value FROM json_each(?4)) \
+     ORDER BY due, id LIMIT 1000) WHERE kind = 'queue' AND topic = ?2 \
+     AND (due <= ?3 OR source = 'batching' AND attempts = 0) ORDER BY due, id LIMIT ?5) ORDER BY due, id"
+);
+/// The maximum size of the messages that join a batch.
+const BATCH_MAX_BYTES: usize = 4 << 20;
 const COUNTS: &str = "SELECT function, waiting, waiting_bytes, dead_bytes, \
      (SELECT due FROM _orama_events AS e WHERE e.function = c.function ORDER BY due LIMIT 1) AS oldest, \
      (SELECT due FROM _orama_events AS e WHERE e.function = c.function AND due > ?1 ORDER BY due LIMIT 1) AS next \
@@ -188,6 +198,31 @@ impl Queue {
             due.next = read_rows::<Next>(next)?.first().map(|n| Timestamp(n.due));
         }
         Ok(())
+    }
+
+    /// Adds messages other than the rows `taken` to the batch of `first`. If the read fails, `first` is delivered alone.
+    pub(crate) async fn fill_batch(
+        &self,
+        namespace: &Namespace,
+        first: &mut Event,
+        size: u32,
+        taken: Vec<i64>,
+    ) {
+        let args = vec![
+            text(first.function.as_str()),
+            text(&first.topic),
+            integer(Timestamp::now().0),
+            text(&json!(taken).to_string()),
+            integer(size.saturating_sub(1).into()),
+        ];
+        let read = self.read(namespace, vec![(BATCH, args)], ReadLevel::None);
+        let rows = read.await.ok().and_then(|it| read_rows(it.first()?).ok());
+        first.batch = rows.unwrap_or_default();
+        let mut bytes = 0;
+        first.batch.retain(|message| {
+            bytes += message.input.len();
+            bytes <= BATCH_MAX_BYTES
+        });
     }
 
     /// Reads the oldest events of a function that were due by `due`.

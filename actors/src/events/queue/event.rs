@@ -31,7 +31,7 @@ pub(crate) struct Event {
     pub(crate) kind: Trigger,
     /// The trigger's id. For a call it is empty or [`ORDERED`].
     pub(crate) source: String,
-    /// The topic of a message, or the key of an ordered event.
+    /// The topic or queue of a message, or the key of an ordered event.
     pub(crate) topic: String,
     pub(crate) depth: u8,
     pub(crate) calls: u8,
@@ -51,6 +51,9 @@ pub(crate) struct Event {
     /// The epoch in which an ordered event was read to be started.
     #[serde(skip)]
     pub(crate) epoch: Option<u64>,
+    /// For a message of a named queue, the other messages that are delivered with it.
+    #[serde(skip)]
+    pub(crate) batch: Vec<Event>,
 }
 
 /// Decodes a BLOB, which is base64 in a row.
@@ -82,6 +85,19 @@ pub(crate) fn caller_text(
 impl Event {
     pub(crate) fn is_ordered(&self) -> bool {
         self.source == ORDERED
+    }
+
+    /// This event, and the others of its batch.
+    pub(crate) fn with_batch(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.batch)
+    }
+
+    /// Since when the event has waited, without the delay that its sender asked for.
+    pub(crate) fn waiting_since(&self) -> u64 {
+        match self.kind {
+            Trigger::Queue => self.due,
+            _ => self.at,
+        }
     }
 
     /// Whether the event belongs to a cancelled run, and only waits to be deleted.
@@ -145,6 +161,14 @@ impl Event {
             })
             .to_string()
             .into(),
+            Trigger::Queue => {
+                let messages = Value::from_iter(self.with_batch().map(|it| {
+                    let (body, attempts) = (String::from_utf8_lossy(&it.input), it.attempts + 1);
+                    json!({"id": it.event, "timestamp": it.at / 1000, "attempts": attempts, "body": body})
+                }));
+                let batch = json!({"queue": self.topic, "messages": messages});
+                batch.to_string().into()
+            }
             _ => self.input.clone(),
         }
     }
@@ -204,6 +228,7 @@ pub(crate) mod tests {
             attempts: 0,
             input: Bytes::copy_from_slice(input),
             epoch: None,
+            batch: Vec::new(),
         }
     }
 

@@ -51,7 +51,7 @@ impl Span {
             span.text("faas.invocation_id", id.as_str());
             let trigger = match trigger {
                 Trigger::Http => "http",
-                Trigger::Pubsub => "pubsub",
+                Trigger::Pubsub | Trigger::Queue => "pubsub",
                 Trigger::Cron => "timer",
                 Trigger::Websocket | Trigger::Function | Trigger::Workflow => "other",
             };

@@ -9,13 +9,14 @@ use prometheus::{Histogram, IntCounter, IntGauge};
 
 use super::rejection::Rejection;
 
-const TRIGGERS: [Trigger; 6] = [
+const TRIGGERS: [Trigger; 7] = [
     Trigger::Http,
     Trigger::Websocket,
     Trigger::Pubsub,
     Trigger::Cron,
     Trigger::Function,
     Trigger::Workflow,
+    Trigger::Queue,
 ];
 const STATUSES: [InvocationStatus; 3] = [
     InvocationStatus::Success,

@@ -1,0 +1,115 @@
+//! Named queues, as in Cloudflare Workers. A message is an event for the queue's consumer, with the queue's name as
+//! its `topic`.
+
+use orama_proto::function::{FunctionStatus, QueueConsumer};
+use orama_proto::limits::{EVENTS_WAITING_MAX, QUEUE_BATCH_MAX, QUEUE_DELAY_MAX_SECS};
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
+use serde_json::json;
+
+use super::options::check_name;
+use super::queue::Queue;
+use super::queue::event::caller_text;
+use super::queue::statements::{integer, text};
+use crate::database::platform_op;
+use crate::hostfn::CallerContext;
+
+/// Adds the messages in `?4`, each with its id, body and delay. Without a delay, a message has the source `batching`:
+/// it is due after the batch timeout `?5`, but may join an earlier batch.
+const ADD: &str = "INSERT INTO _orama_events \
+    (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
+    SELECT CASE WHEN NOT EXISTS (SELECT 1 FROM _orama_event_counts WHERE function = ?1 \
+    AND (waiting >= ?6 OR waiting_bytes >= ?7)) THEN value ->> 0 END, ?1, 0, 'queue', iif(value ->> 2, '', 'batching'), \
+    ?2, 0, 0, ?3, now, now + iif(value ->> 2, value ->> 2, ?5) * 1000000, 0, CAST(value ->> 1 AS BLOB) \
+    FROM (SELECT CAST(unixepoch('now', 'subsec') * 1000000 AS INTEGER) AS now), json_each(?4)";
+
+/// Ends the batch timeout `?3` once `?4` messages wait for it. The LIMIT bounds the cost of other events in that range.
+const RELEASE_FULL_BATCH: &str = "WITH clock(now) AS (SELECT CAST(unixepoch('now', 'subsec') * 1000000 AS INTEGER)), \
+    batch AS (SELECT id FROM (SELECT id, source, topic, attempts FROM _orama_events WHERE function = ?1 \
+    AND due > (SELECT now FROM clock) AND due <= (SELECT now FROM clock) + ?3 * 1000000 ORDER BY due DESC LIMIT 1000) \
+    WHERE source = 'batching' AND topic = ?2 AND attempts = 0) \
+    UPDATE _orama_events SET due = (SELECT now FROM clock) \
+    WHERE id IN (SELECT id FROM batch) AND (SELECT count(*) FROM batch) >= ?4";
+
+impl Queue {
+    /// The consumer of a queue. Of several, an enabled function wins, and then the one that was deployed last.
+    pub(super) fn consumer(
+        &self,
+        namespace: &Namespace,
+        queue: &str,
+    ) -> Option<(FunctionName, QueueConsumer)> {
+        let functions = self.meta.functions(namespace).into_iter();
+        let consumers = functions.filter_map(|latest| {
+            let active = self.meta.resolve(namespace, &latest.name, None);
+            let version = active.unwrap_or(latest);
+            let consumers = &version.spec.options.queue_consumers;
+            let settings = consumers.iter().find(|it| it.queue == queue)?.clone();
+            Some((version, settings))
+        });
+        consumers
+            .max_by_key(|(it, _)| (it.status == FunctionStatus::Active, it.created_at))
+            .map(|(version, settings)| (version.name.clone(), settings))
+    }
+
+    /// Rejects a deploy that would take a queue from another enabled function.
+    pub(crate) fn check_consumers(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        consumers: &[QueueConsumer],
+    ) -> Result<(), ApiError> {
+        for QueueConsumer { queue, .. } in consumers {
+            self.meta.require_everywhere(Release::BINDINGS)?;
+            if let Some((other, _)) = self.consumer(namespace, queue)
+                && other != *function
+                && self.meta.resolve(namespace, &other, None).is_some()
+            {
+                let message = format!(
+                    "queue {queue:?} already has the consumer {other}: disable that function first, or use another namespace"
+                );
+                return Err(ApiError::new(ErrorCode::Conflict, message));
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores all messages or none. Each has a body and a delay in seconds.
+    pub(super) async fn send(
+        &self,
+        context: &CallerContext,
+        queue: &str,
+        messages: &[(String, u32)],
+    ) -> Result<(), ApiError> {
+        check_name("the name of a queue", queue)?;
+        let is_too_late = messages.iter().any(|it| it.1 > QUEUE_DELAY_MAX_SECS);
+        if is_too_late || messages.len() > QUEUE_BATCH_MAX as usize {
+            return Err(ApiError::validation(format!(
+                "the limits are {QUEUE_BATCH_MAX} messages at once, and a delay of {QUEUE_DELAY_MAX_SECS} seconds"
+            )));
+        }
+        self.meta.require_everywhere(Release::BINDINGS)?;
+        let (namespace, id) = (context.namespace(), &context.request_id);
+        self.expect_events(namespace).await?;
+        // Without a consumer, the sender keeps the messages. The dispatcher looks again when they are due.
+        let sender = &context.function.name;
+        let consumer = self.consumer(namespace, queue);
+        let (function, settings) = consumer.unwrap_or((sender.clone(), QueueConsumer::default()));
+        let rows = messages.iter();
+        let rows = rows.map(|(body, delay)| json!([id.cause(Some(sender)).as_str(), body, delay]));
+        let (function, queue) = (text(function.as_str()), text(queue));
+        let timeout = integer(settings.max_batch_timeout.into());
+        let size = integer(settings.max_batch_size.into());
+        let args = vec![
+            function.clone(),
+            queue.clone(),
+            text(&caller_text("", None, id, &self.meta.topology())),
+            text(&serde_json::Value::from_iter(rows).to_string()),
+            timeout.clone(),
+            integer(EVENTS_WAITING_MAX),
+            integer(self.max_bytes(namespace)),
+        ];
+        let release = platform_op(RELEASE_FULL_BATCH, vec![function, queue, timeout, size]);
+        let written = self.change(namespace, id, vec![platform_op(ADD, args), release]);
+        written.await.map(drop).map_err(|e| self.rejected(&e))
+    }
+}
