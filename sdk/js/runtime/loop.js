@@ -226,17 +226,18 @@ export function settleAll(value) {
   return value;
 }
 
-/** Whether script code may be waiting for this timer. False for internal timeouts, which rarely fire. */
-const isAwaitable = (timer) => timer.kind !== "quiet" || timer.delay === 0;
+/** Whether dropping this timer strands a task of the runtime, or perhaps a handler that a disconnect has interrupted. */
+const isAwaitable = (timer) => (timer.kind === "quiet" ? timer.delay === 0 : interruption !== undefined);
+/** Some frameworks leave timers behind on every page, so an instance reports that only once. */
+let hasReportedTimers = false;
 
 function dropTimers() {
   const dropped = timers.takeAll();
   isDamaged ||= dropped.some(isAwaitable);
   const count = dropped.filter((timer) => timer.kind !== "quiet").length;
-  if (count > 0 && !interruption)
-    host.log_info(
-      `the handler has ended before ${count} of its timers, which are dropped: await them, or use waitUntil`,
-    );
+  if (count === 0 || interruption || hasReportedTimers) return;
+  hasReportedTimers = true;
+  host.log_info(`the handler has ended before ${count} of its timers, which are dropped: await them, or use waitUntil`);
 }
 
 /** Whether the instance can be reused: no unfinished work is left that the next invocation could hang on. */
