@@ -71,3 +71,15 @@ export function seconds(ttl = 0) {
 
 /** A duration for the host: a string such as "3d" as it is, and a number as seconds. */
 export const duration = (value) => (typeof value === "number" ? `${Math.round(value * 1000)}ms` : value);
+
+/**
+ * A class that can be imported and extended, since libraries do that for optional features, but not instantiated.
+ * @param {string} name
+ * @param {string} alternative
+ */
+export const absent = (name, alternative) =>
+  class {
+    constructor() {
+      throw new Error(`${name} is not available on Orama: ${alternative}`);
+    }
+  };

@@ -50,6 +50,11 @@ export function count(parameters, name, max = 2 ** 32 - 1) {
 export function known(algorithm, names = NAMES) {
   const input = `${typeof algorithm === "string" ? algorithm : required(algorithm, "name")}`;
   const name = names.includes(input) ? input : names.find((name) => name.toUpperCase() === input.toUpperCase());
+  if (!name && /^RSA-OAEP$/i.test(input))
+    throw new DOMException(
+      "RSA-OAEP is not supported: use ECDH with AES-GCM, or a Rust or Go function",
+      "NotSupportedError",
+    );
   if (!name) throw unsupported(`The algorithm ${input}`);
   return name;
 }

@@ -1,0 +1,2 @@
+// The module `cloudflare:workflows`.
+export { NonRetryableError } from "../platform.js";
