@@ -59,6 +59,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
             "@noble/hashes/scrypt.js": include_str!("esbuild/shims/noble-scrypt.js"),
             "bcryptjs": include_str!("esbuild/shims/bcryptjs.js"),
             "globals:": include_str!("esbuild/shims/globals.js"),
+            "missing-streams:": include_str!("esbuild/shims/missing-streams.cjs"),
             "node:assert": include_str!("esbuild/shims/assert.cjs"),
             "node:buffer": include_str!("esbuild/shims/buffer.js"),
             "node:events": include_str!("esbuild/shims/events.cjs"),
@@ -79,7 +80,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit());
     let missing_tool = |tool: &str, hint: String| CliError::Toolchain {
-        message: format!("{reason}\nbundling needs {tool}"),
+        message: format!("bundling needs {tool}\nthe script is bundled because of this: {reason}"),
         hint,
     };
     let (child, group) = ProcessGroup::spawn(&mut command).map_err(|e| match e.kind() {
@@ -119,7 +120,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
                     message: "the script or one of its packages uses Node's streams, which need readable-stream".into(),
                     hint,
                 },
-                false => missing_tool("packages that are not installed", hint),
+                false => missing_tool(&format!("packages that are not installed: {packages}"), hint),
             })
         }
         Err(e) => Err(CliError::Build(format!(
