@@ -44,6 +44,28 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         "return JS_ThrowTypeError(ctx, \"Error.prototype.stack setter expects a string\");",
         "{}",
     ),
+    // Errors that name a missing API.
+    (
+        "static JSValue JS_ThrowTypeErrorNotAFunction(JSContext *ctx)\n{",
+        "static JSValue throw_not_callable(JSContext *ctx); $0 return throw_not_callable(ctx);",
+    ),
+    (
+        "static void json_free_token(JSParseState *s, JSToken *token) {",
+        concat!(include_str!("../engine/callee.h"), "$0"),
+    ),
+    (
+        "JS_ThrowReferenceError(ctx, \"%s is not defined\",",
+        "throw_not_defined(ctx,",
+    ),
+    // Service workers are sloppy, and find their bindings in a proxy behind the global object.
+    (
+        " is_strict_mode = true;",
+        " is_strict_mode = !is_sloppy(filename);",
+    ),
+    (
+        "retval = em->get_property(ctx, obj1, prop, this_obj);",
+        "$0 if (throw_ref_error && JS_IsUndefined(retval)) retval = JS_ThrowReferenceErrorNotDefined(ctx, prop);",
+    ),
     // The source text that `Function.prototype.toString` returns.
     (
         "b->source = fd->source;",

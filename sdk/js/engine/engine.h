@@ -43,6 +43,8 @@ void forget_random_seed(void);
 void read_files(uint8_t *list, size_t length);
 // Whether one of the script's own files contains the text. Call it before they are compiled.
 bool script_mentions(const char *text);
+// Whether the script has event listeners in place of a default export.
+bool is_service_worker(void);
 // Installs the module loader for these files.
 void use_files(JSContext *js);
 // Compiles the entry file and its static imports. An error is thrown again when the file is imported.

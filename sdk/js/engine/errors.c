@@ -1,4 +1,4 @@
-// Starts `error.stack` with the name and the message, which packages and error trackers expect.
+// The texts of errors: `error.stack` as packages and error trackers expect it, and alternatives to missing APIs.
 #include "engine.h"
 
 // The property as text, or NULL if it is undefined or reading it throws.
@@ -30,4 +30,17 @@ JSValue stack_with_message(JSContext *js, JSValueConst error, const char *frames
     JS_FreeCString(js, message);
     JS_Throw(js, pending);
     return JS_IsException(stack) ? JS_NULL : stack;
+}
+
+JSValue throw_not_defined(JSContext *js, const char *name) {
+    static const char *const hints[][2] = {
+        {"Buffer", ": import it from node:buffer"},
+        {"HTMLRewriter", ": on Orama, use an HTML parser from npm, such as htmlparser2"},
+        {"WebAssembly", ": on Orama, deploy the code as a Rust or Go function, and call it with invoke"},
+        {"WebSocketPair", ": on Orama, export the WebSocket handlers open, frame and close"},
+    };
+    const char *hint = "";
+    for (size_t i = 0; i < COUNT(hints); i++)
+        if (strcmp(name, hints[i][0]) == 0) hint = hints[i][1];
+    return JS_ThrowReferenceError(js, "%s is not defined%s", name, hint);
 }

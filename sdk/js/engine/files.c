@@ -124,6 +124,10 @@ bool script_mentions(const char *text) {
     return false;
 }
 
+bool is_service_worker(void) { return find(RUNTIME "sloppy"); }
+
+bool is_sloppy(const char *file) { return !after(file, RUNTIME) && is_service_worker(); }
+
 void use_files(JSContext *js) { JS_SetModuleLoaderFunc(JS_GetRuntime(js), resolve, compile, NULL); }
 
 void compile_script(JSContext *js) {

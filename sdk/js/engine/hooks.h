@@ -18,6 +18,12 @@ JSValue call_on_next_stack(CallFunction *call, JSContext *js, JSValueConst funct
 // Returns the value of `error.stack` for these lines of frames.
 JSValue stack_with_message(JSContext *js, JSValueConst error, const char *frames, size_t length);
 
+// Throws the ReferenceError for a global variable that does not exist.
+JSValue throw_not_defined(JSContext *js, const char *name);
+
+// Whether a module is compiled without strict mode.
+bool is_sloppy(const char *file);
+
 // Whether functions are compiled without their source text.
 extern bool drops_source;
 

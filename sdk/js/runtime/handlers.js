@@ -24,12 +24,15 @@ export function forgetEntrypoint() {
   instance = undefined;
 }
 
+/** @type {Record<string, (input: any, env: object, context: object) => unknown>} Set by service-worker.js. */
+export const listenerHandlers = {};
+
 /**
  * Returns the handlers by name. If the default export is a plain function, it becomes the `json` handler. WebSocket
  * handlers get their arguments unchanged; all others get `env` and `ctx` appended.
  * @returns {Record<string, ((...args: any[]) => any) | undefined>}
  */
-export function handlersOf(script) {
+export function handlersOf(/** @type {any} */ script = listenerHandlers) {
   const isClass = typeof script === "function" && script.prototype instanceof WorkerEntrypoint;
   const holder = isClass ? script.prototype : script;
   const self = isClass ? () => (instance ??= new script(context(), environment)) : () => script;

@@ -51,8 +51,12 @@ impl Script {
         for ((importer, specifier), name) in &self.imports {
             add(&format!("{importer}\n{specifier}"), name);
         }
+        let listens = self.sources().any(|(_, text)| text.contains("addEventListener"));
         for (name, source) in &self.sources {
             add(name, source);
+            if listens && *name == self.entry && !crate::syntax::has_default_export(source) {
+                add("orama:sloppy", "");
+            }
         }
         let mut module = ENGINE.to_vec();
         let release = env!("CARGO_PKG_VERSION");

@@ -50,9 +50,25 @@ impl SyntaxError {
 /// Returns the text as JavaScript, with unchanged lines and columns, and its imports.
 pub(crate) fn read(text: &str, dialect: Dialect) -> Result<(String, Vec<Import>), SyntaxError> {
     check_depth(text)?;
+    on_large_stack(|| parse(text, dialect))
+}
+
+/// Whether a result of [`read`] has a default export.
+pub(crate) fn has_default_export(text: &str) -> bool {
+    let found = on_large_stack(|| {
+        let allocator = Allocator::default();
+        let parsed = Parser::new(&allocator, text, SourceType::mjs()).parse();
+        let module = &parsed.module_record;
+        let mut exports = module.local_export_entries.iter().chain(module.indirect_export_entries.iter());
+        Ok(parsed.panicked || exports.any(|export| export.export_name.default_export_span().is_some()))
+    });
+    found.unwrap_or(true)
+}
+
+fn on_large_stack<T: Send>(work: impl FnOnce() -> Result<T, SyntaxError> + Send) -> Result<T, SyntaxError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-        let parsing = thread.spawn_scoped(scope, || parse(text, dialect));
+        let parsing = thread.spawn_scoped(scope, work);
         let parsing =
             parsing.map_err(|e| SyntaxError::new(0, format!("failed to start the parser: {e}")))?;
         parsing
