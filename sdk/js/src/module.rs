@@ -51,7 +51,9 @@ impl Script {
         for ((importer, specifier), name) in &self.imports {
             add(&format!("{importer}\n{specifier}"), name);
         }
-        let listens = self.sources().any(|(_, text)| text.contains("addEventListener"));
+        let listens = self
+            .sources()
+            .any(|(_, text)| text.contains("addEventListener"));
         for (name, source) in &self.sources {
             add(name, source);
             if listens && *name == self.entry && !crate::syntax::has_default_export(source) {

@@ -8,6 +8,7 @@ mod digits;
 mod locale;
 mod number;
 mod parts;
+mod segments;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -33,6 +34,8 @@ pub(crate) fn call(name: &str, request: &Request<'_>) -> Result<Vec<u8>, Error> 
         "plural" => text::plural(request),
         "formatRelativeTime" => text::relative_time(request),
         "formatList" => text::list(request),
+        "displayName" => text::display_name(request),
+        "segment" => segments::ends(request),
         _ => Err(Error::unknown(name)),
     }
 }

@@ -66,6 +66,14 @@ proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(44), failure_persistence: None, ..Config::default() })]
 
     #[test]
+    fn segments_cover_the_text(text in "(\\PC|[ .a\n\u{200d}ก-ฮ一-丐]){1,40}", granularity in "grapheme|word|sentence") {
+        let ends = run("segment", &json!(granularity), &text).unwrap();
+        let ends: Vec<(usize, bool)> = serde_json::from_str(&ends).unwrap();
+        prop_assert!(ends.is_sorted_by(|a, b| a.0 < b.0));
+        prop_assert_eq!(ends.last().unwrap().0, text.encode_utf16().count());
+    }
+
+    #[test]
     fn arbitrary_input_does_not_panic(
         locale in "(en|ar|ja|th|und|[a-z]{2,3})(-[A-Z]{2})?(-u-(nu-arab|hc-h11|kn|co-phonebk))?",
         number in "-?[0-9]{0,25}(\\.[0-9]{0,25})?(e[-+]?[0-9]{1,6})?",
@@ -81,6 +89,7 @@ proptest! {
         for name in ["formatDate", "numberPattern", "formatNumber", "sortKey", "plural", "formatRelativeTime"] {
             let _ = run(name, &options, &number);
         }
+        prop_assert!(run("displayName", &options, &locale).is_ok());
         prop_assert!(run("locale", &options, &locale).is_ok());
     }
 }

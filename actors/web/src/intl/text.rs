@@ -1,7 +1,11 @@
-//! Collation, plural rules, relative times and lists.
+//! Collation, plural rules, relative times, lists and display names.
 
 use icu_collator::Collator;
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, Strength};
+use icu_experimental::displaynames::multi::{
+    LocaleDisplayNamesFormatter, RegionDisplayNames, ScriptDisplayNames,
+};
+use icu_experimental::displaynames::{DisplayNamesOptions, LanguageDisplay, Style};
 use icu_experimental::relativetime::options::Numeric;
 use icu_experimental::relativetime::{RelativeTimeFormatter, RelativeTimeFormatterOptions};
 use icu_list::ListFormatter;
@@ -13,7 +17,7 @@ use super::cache::cached;
 use super::digits::{self, Digits};
 use super::parts::parts;
 use super::{locale, unsupported};
-use crate::call::{Error, Request, json};
+use crate::call::{Error, Request, json, text};
 
 /// The options of all formatters in this file, with the names of `resolvedOptions()`.
 #[derive(Default, Deserialize)]
@@ -26,6 +30,7 @@ struct Options {
     ignore_punctuation: Option<bool>,
     numeric: String,
     unit: String,
+    language_display: String,
     digits: Digits,
 }
 
@@ -134,4 +139,25 @@ pub(super) fn list(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     let items: Vec<String> = serde_json::from_slice(request.first)
         .map_err(|_| Error::type_error("the list must contain only well-formed strings"))?;
     json(&parts(&formatter.format(items.iter().map(String::as_str)))?)
+}
+
+/// The name of the language tag in `first`, or of its region or script. Null if the locale has no such name.
+pub(super) fn display_name(request: &Request<'_>) -> Result<Vec<u8>, Error> {
+    let requested: Options = request.options()?;
+    let preferences = locale::parse(&requested.locale)?.into();
+    let tag = locale::parse(text(request.first)?)?;
+    let mut options = DisplayNamesOptions::default();
+    options.style = (requested.style != "long").then_some(Style::Short);
+    if requested.language_display == "standard" {
+        options.language_display = LanguageDisplay::Standard;
+    }
+    let name = match (requested.r#type.as_str(), tag.id.region, tag.id.script) {
+        ("region", Some(region), _) => RegionDisplayNames::try_new(preferences, options)
+            .map(|names| names.of(region).map(str::to_owned)),
+        ("script", _, Some(script)) => ScriptDisplayNames::try_new(preferences, options)
+            .map(|names| names.of(script).map(str::to_owned)),
+        _ => LocaleDisplayNamesFormatter::try_new(preferences, options)
+            .map(|names| Some(names.of(&tag).into_owned())),
+    };
+    json(&name.unwrap_or_default())
 }

@@ -3,7 +3,8 @@ import { DateTimeFormat, formatTime } from "./date-time-format.js";
 import { Locale } from "./locale.js";
 import { NumberFormat } from "./number-format.js";
 import { defined, getCanonicalLocales, service } from "./options.js";
-import { Collator, ListFormat, PluralRules, RelativeTimeFormat } from "./text.js";
+import { Segmenter } from "./segmenter.js";
+import { Collator, DisplayNames, ListFormat, PluralRules, RelativeTimeFormat } from "./text.js";
 
 function define(target, members) {
   for (const [name, value] of Object.entries(members))
@@ -15,9 +16,11 @@ export const intl = define(Object.defineProperty({}, Symbol.toStringTag, { value
   Collator: service(Collator, true),
   DateTimeFormat: service(DateTimeFormat, true),
   NumberFormat: service(NumberFormat, true),
+  DisplayNames: service(DisplayNames),
   ListFormat: service(ListFormat),
   PluralRules: service(PluralRules),
   RelativeTimeFormat: service(RelativeTimeFormat),
+  Segmenter: service(Segmenter),
   Locale,
   getCanonicalLocales,
 });

@@ -1,7 +1,7 @@
-// `Intl.Collator`, `Intl.PluralRules`, `Intl.RelativeTimeFormat` and `Intl.ListFormat`.
+// `Intl.Collator`, `Intl.PluralRules`, `Intl.RelativeTimeFormat`, `Intl.ListFormat` and `Intl.DisplayNames`.
 import { webJson, webText } from "../web-call.js";
 import { decimal, digitOptions, numberingSystem } from "./number-format.js";
-import { choice, flag, optionsOf, resolveLocale, toParts, toText, unsupported } from "./options.js";
+import { choice, describe, flag, optionsOf, resolveLocale, toParts, toText, unsupported } from "./options.js";
 
 const STYLES = ["long", "short", "narrow"];
 /** The limit for the sort keys that a collator keeps: their characters, and about 100 bytes for each entry. */
@@ -138,6 +138,47 @@ export class ListFormat {
 
   formatToParts(list) {
     return toParts(this.#parts(list));
+  }
+
+  resolvedOptions() {
+    return { ...this.#options };
+  }
+}
+
+/** The valid codes for each type of display name. */
+const CODES = {
+  language: /^\w+(-\w{2,})*$/,
+  region: /^([a-z]{2}|\d{3})$/i,
+  script: /^[a-z]{4}$/i,
+  currency: /^[a-z]{3}$/i,
+};
+
+export class DisplayNames {
+  #options;
+
+  /** @param {unknown} locales @param {unknown} rawOptions */
+  constructor(locales, rawOptions) {
+    const options = optionsOf(rawOptions);
+    const type = choice(options, "type", Object.keys(CODES));
+    if (!type) throw new TypeError("Intl: DisplayNames needs the option type");
+    const languageDisplay = choice(options, "languageDisplay", ["dialect", "standard"], "dialect");
+    this.#options = {
+      locale: resolveLocale(locales, options).locale,
+      style: choice(options, "style", STYLES, "long"),
+      type,
+      fallback: choice(options, "fallback", ["code", "none"], "code"),
+      ...(type === "language" && { languageDisplay }),
+    };
+  }
+
+  /** @param {unknown} code */
+  of(code) {
+    const { type, fallback } = this.#options;
+    if (!CODES[type].test(code)) throw new RangeError(`Intl: ${code} is not a ${type} code`);
+    const tag = type === "language" ? describe(`${code}`).tag : `und-${code}`;
+    // The binary has no names of currencies.
+    const name = type !== "currency" && webJson("intl.displayName", this.#options, tag);
+    return name && name !== tag ? name : fallback === "code" ? `${code}` : undefined;
   }
 
   resolvedOptions() {

@@ -59,13 +59,19 @@ pub(crate) fn has_default_export(text: &str) -> bool {
         let allocator = Allocator::default();
         let parsed = Parser::new(&allocator, text, SourceType::mjs()).parse();
         let module = &parsed.module_record;
-        let mut exports = module.local_export_entries.iter().chain(module.indirect_export_entries.iter());
-        Ok(parsed.panicked || exports.any(|export| export.export_name.default_export_span().is_some()))
+        let mut exports = module
+            .local_export_entries
+            .iter()
+            .chain(module.indirect_export_entries.iter());
+        Ok(parsed.panicked
+            || exports.any(|export| export.export_name.default_export_span().is_some()))
     });
     found.unwrap_or(true)
 }
 
-fn on_large_stack<T: Send>(work: impl FnOnce() -> Result<T, SyntaxError> + Send) -> Result<T, SyntaxError> {
+fn on_large_stack<T: Send>(
+    work: impl FnOnce() -> Result<T, SyntaxError> + Send,
+) -> Result<T, SyntaxError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
         let parsing = thread.spawn_scoped(scope, work);
