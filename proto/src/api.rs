@@ -9,6 +9,7 @@ pub mod database;
 pub mod events;
 pub mod host_call;
 pub mod node;
+pub mod objects;
 pub mod push;
 pub mod quotas;
 pub mod sites;

@@ -282,6 +282,21 @@ pub const FILE_UNPINNED_HOURS: u64 = 24;
 /// Most files in a list.
 pub const FILES_LISTED: usize = 1_000;
 
+/// Longest name of a KV namespace or an R2 bucket, with its prefix.
+pub const OBJECT_STORE_MAX_BYTES: usize = 255;
+/// Longest key of an object.
+pub const OBJECT_KEY_MAX_BYTES: usize = KIB;
+/// Largest metadata of an object, as its binding encodes it.
+pub const OBJECT_METADATA_MAX_BYTES: usize = 16 * KIB;
+/// Largest value that is stored in the database instead of a file.
+pub const OBJECT_INLINE_MAX_BYTES: u64 = 64 << 10;
+/// Most keys in a list or a delete.
+pub const OBJECTS_LISTED: usize = 1_000;
+/// Days after which an unfinished multipart upload is deleted.
+pub const OBJECT_UPLOAD_DAYS: u64 = 7;
+/// The time in which a backup must copy objects: the hour for which replaced content is kept, less a margin for clocks.
+pub const OBJECT_BACKUP_MAX_SECS: u64 = 55 * 60;
+
 /// Largest frame of a WebSocket, in either direction.
 pub const SOCKET_FRAME_MAX_BYTES: usize = MIB;
 /// How many frames of a client may wait while its function handles one, by default.

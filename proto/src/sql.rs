@@ -170,15 +170,18 @@ pub enum SqlRules {
     /// A statement may carry a [`SessionState`], only imports write token lists to a full-text index, and foreign keys
     /// can be turned off anywhere in a transaction. Since release 0.2.17.
     Sessions,
+    /// The platform has tables for KV and R2. Since release 0.2.18.
+    Objects,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::Sessions;
+    pub const NEWEST: Self = Self::Objects;
 
     /// The newest rules that a binary of this version knows. An unknown version gets [`Self::First`].
     pub fn known_by(version: &str) -> Self {
         match Release::from_version(version) {
+            release if release >= Release::BINDINGS => Self::Objects,
             release if release >= Release::SQL_SESSIONS => Self::Sessions,
             release if release >= Release::CHECKED_RESTORES => Self::CheckedRestores,
             release if release >= Release::DATABASE_HISTORY => Self::Search,
@@ -467,7 +470,8 @@ mod tests {
             ("0.2.13", SqlRules::ArrayRows),
             ("0.2.15", SqlRules::Search),
             ("0.2.16", SqlRules::CheckedRestores),
-            ("1.0.0", SqlRules::Sessions),
+            ("0.2.17", SqlRules::Sessions),
+            ("1.0.0", SqlRules::Objects),
             ("dev", SqlRules::First),
             ("", SqlRules::First),
         ] {

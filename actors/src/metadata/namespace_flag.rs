@@ -16,8 +16,10 @@ pub(crate) struct NamespaceFlag(&'static str);
 impl NamespaceFlag {
     /// The database may hold events.
     pub(crate) const EVENTS: Self = Self("events");
-    /// The database may hold records of files.
+    /// The database may hold records of files, or objects.
     pub(crate) const FILES: Self = Self("files");
+    /// Objects may refer to files, which a backup must copy within their grace period.
+    pub(crate) const OBJECT_PARTS: Self = Self(orama_proto::api::objects::PARTS_FLAG);
     /// Events do not start the namespace's functions; only direct invocations do.
     pub(crate) const PAUSED: Self = Self(orama_cluster::meta::PAUSED);
     /// The namespace is being restored, and is paused meanwhile.

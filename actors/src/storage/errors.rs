@@ -11,10 +11,12 @@ use crate::errors::{disk_full, internal, propose, unavailable};
 pub fn api_error(error: StorageError) -> ApiError {
     let text = error.to_string();
     match error {
-        StorageError::NotFound(_) => ApiError::not_found(text),
+        StorageError::NotFound(_) | StorageError::VersionGone => ApiError::not_found(text),
         StorageError::TooLarge => ApiError::new(ErrorCode::PayloadTooLarge, text),
-        StorageError::Quota { .. } => ApiError::new(ErrorCode::StorageQuotaExceeded, text),
-        StorageError::Name(_) => ApiError::validation(text),
+        StorageError::Quota { .. } | StorageError::Churn(_) => {
+            ApiError::new(ErrorCode::StorageQuotaExceeded, text)
+        }
+        StorageError::Invalid(_) => ApiError::validation(text),
         StorageError::Address(_) => ApiError::new(ErrorCode::Forbidden, text),
         StorageError::Busy | StorageError::OlderRelease | StorageError::NoCopy => unavailable(text),
         StorageError::File(FileError::Missing) => unavailable(text),

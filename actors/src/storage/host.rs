@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
+use super::objects::host::start as object_start;
 use super::{Storage, StorageError};
 use crate::database::SqlCaller;
 use crate::hostfn::CallerContext;
@@ -31,6 +33,9 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!(bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
     // Deletes a file. 1 if the file no longer exists.
     import!(async storage_delete(cid: Slice) -> u32 = delete(files)),
+    // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation. Since 0.2.18.
+    import!(async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
+        .since(Release::BINDINGS),
 ];
 
 async fn put(

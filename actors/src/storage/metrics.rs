@@ -16,5 +16,11 @@ orama_proto::metrics! {
         pub(super) missing: IntGauge("orama_files_copies_missing"),
         /// Bytes of stored files, without replicas, in the namespaces whose data group this node leads.
         pub(super) bytes: IntGauge("orama_files_bytes"),
+        /// KV values, R2 objects and parts of multipart uploads written through this node.
+        pub(super) objects_written: IntCounter("orama_objects_written_total"),
+        /// Expired KV values and entries of abandoned multipart uploads that this node deleted.
+        pub(super) objects_expired: IntCounter("orama_objects_expired_total"),
+        /// Writes to KV and R2 rejected because too much replaced content was waiting to be deleted.
+        pub(super) objects_throttled: IntCounter("orama_objects_throttled_total"),
     }
 }

@@ -7,6 +7,7 @@
 mod errors;
 pub(crate) mod host;
 mod metrics;
+mod objects;
 mod placement;
 mod public;
 mod rebalance;
@@ -22,6 +23,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use orama_cluster::files::{OpenFile, Writer};
 use orama_cluster::{Cluster, FileError, Files, ProposeError};
+use orama_proto::api::objects::PART_FILE_NAME;
 use orama_proto::file::FileId;
 use orama_proto::journal::UsedResource;
 use orama_proto::limits::{FILE_COPIES, FILE_MAX_BYTES, FILE_NAME_MAX_BYTES};
@@ -39,6 +41,7 @@ use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
 use metrics::Metrics;
 
+pub use objects::{ListObjects, ObjectWriter, PutObject};
 pub use public::PublicUrl;
 pub(crate) use public::Signer;
 pub use record::FileRecord;
@@ -60,16 +63,23 @@ pub enum StorageError {
         "the files of the namespace may have {limit} bytes together, and this one does not fit"
     )]
     Quota { limit: u64 },
-    /// The file's name, or an option of its public URL, is invalid.
+    /// Too much replaced content is in its grace period.
+    #[error(
+        "more than {0} bytes of objects were replaced or deleted in the last hour: try again later"
+    )]
+    Churn(u64),
+    #[error("the object was replaced or deleted more than an hour ago, or has no such range")]
+    VersionGone,
+    /// A name, a key or an option is invalid.
     #[error("{0}")]
-    Name(String),
+    Invalid(String),
     /// A public URL has an invalid signature, or has expired.
     #[error("{0}")]
     Address(&'static str),
     /// Too many uploads are in progress.
     #[error("this node takes {UPLOADS_MAX} uploads at once")]
     Busy,
-    /// Some nodes have an older release, which cannot store files or serve their public URLs.
+    /// Some nodes have an older release, which lacks the feature.
     #[error("a node of the cluster runs an older release; this works once all are upgraded")]
     OlderRelease,
     /// No second node, or none in a second zone, took a copy.
@@ -146,14 +156,8 @@ impl Storage {
         announced: Option<u64>,
     ) -> Result<Upload, StorageError> {
         let inner = &self.0;
-        let topology = inner.cluster.topology();
-        if !topology.members_support(Release::LIVE) {
-            return Err(StorageError::OlderRelease);
-        }
-        let slot = Arc::clone(&inner.uploads).acquire_owned();
-        let Ok(Ok(slot)) = tokio::time::timeout(SLOT_TIMEOUT, slot).await else {
-            return Err(StorageError::Busy);
-        };
+        inner.require(Release::LIVE)?;
+        let slot = inner.upload_slot().await?;
         let used = inner.used(caller).await?;
         let limit = inner.quota(caller.namespace);
         let upload = Upload {
@@ -192,16 +196,22 @@ impl Storage {
         caller: SqlCaller<'_>,
         cid: &str,
     ) -> Result<FileRecord, StorageError> {
-        self.0.find(caller, cid).await.map(|(record, _)| record)
+        match self.0.find(caller, cid).await? {
+            // Parts of objects cannot be pinned, shared or removed as files.
+            (record, _) if record.name == PART_FILE_NAME => Err(StorageError::NotFound(record.cid)),
+            (record, _) => Ok(record),
+        }
     }
 
-    /// Lists files in content ID order, starting after the cursor `after`.
+    /// Lists files in content ID order, starting after the cursor `after`. Parts of objects are listed only for
+    /// a backup, which passes the age of its database snapshot in seconds.
     pub async fn list(
         &self,
         caller: SqlCaller<'_>,
         after: &str,
+        snapshot_age: Option<u64>,
     ) -> Result<Vec<FileRecord>, StorageError> {
-        self.0.list(caller, after).await
+        self.0.list(caller, after, snapshot_age).await
     }
 
     /// Lists the files whose names start with `prefix`, ordered by name and content ID. `after` is the pagination
@@ -224,13 +234,18 @@ impl Storage {
         name: Option<&str>,
     ) -> Result<FileRecord, StorageError> {
         name.map_or(Ok(()), check_name)?;
-        self.0.find(caller, cid).await?;
+        self.status(caller, cid).await?;
         self.0.pin(caller, cid, name).await?;
         self.status(caller, cid).await
     }
 
     /// Removes a file from the namespace. Returns whether it existed.
     pub async fn remove(&self, caller: SqlCaller<'_>, cid: &str) -> Result<bool, StorageError> {
+        // Look the file up first, because even an empty DELETE would create the platform's tables.
+        match self.status(caller, cid).await {
+            Err(StorageError::NotFound(_)) => return Ok(false),
+            found => found?,
+        };
         self.0.remove(caller, cid).await
     }
 
@@ -261,7 +276,7 @@ impl Storage {
 
 fn check_name(name: &str) -> Result<(), StorageError> {
     match name.len() > FILE_NAME_MAX_BYTES || name.contains(char::is_control) {
-        true => Err(StorageError::Name(format!(
+        true => Err(StorageError::Invalid(format!(
             "a file's name has at most {FILE_NAME_MAX_BYTES} bytes and no control characters"
         ))),
         false => Ok(()),
@@ -305,8 +320,7 @@ impl Upload {
     ) -> Result<FileRecord, StorageError> {
         check_name(name)?;
         let inner = &self.storage.0;
-        let marked = NamespaceFlag::FILES.set(inner.cluster.meta(), caller.namespace);
-        marked.await.map_err(StorageError::Unmarked)?;
+        inner.set_flag(NamespaceFlag::FILES, caller).await?;
         let database = inner.database(caller).await?;
         let (id, bytes) = self.writer.finish(&database).await?;
         let nodes = inner.replicate(&database, id).await?;
@@ -318,6 +332,26 @@ impl Upload {
 }
 
 impl Inner {
+    fn require(&self, release: Release) -> Result<(), StorageError> {
+        let is_supported = self.cluster.topology().members_support(release);
+        is_supported.then_some(()).ok_or(StorageError::OlderRelease)
+    }
+
+    async fn upload_slot(&self) -> Result<OwnedSemaphorePermit, StorageError> {
+        let slot = Arc::clone(&self.uploads).acquire_owned();
+        let slot = tokio::time::timeout(SLOT_TIMEOUT, slot).await;
+        slot.ok().and_then(Result::ok).ok_or(StorageError::Busy)
+    }
+
+    async fn set_flag(
+        &self,
+        flag: NamespaceFlag,
+        caller: SqlCaller<'_>,
+    ) -> Result<(), StorageError> {
+        let marked = flag.set(self.cluster.meta(), caller.namespace).await;
+        marked.map_err(StorageError::Unmarked)
+    }
+
     fn quota(&self, namespace: &Namespace) -> u64 {
         let meta = self.cluster.meta();
         meta.size_limit(namespace, Limit::FileBytes, self.max_bytes)

@@ -39,21 +39,14 @@ impl Storage {
         caller: SqlCaller<'_>,
         request: FileUrlRequest,
     ) -> Result<FileUrl, StorageError> {
-        if !self
-            .0
-            .cluster
-            .topology()
-            .members_support(Release::STATIC_ASSETS)
-        {
-            return Err(StorageError::OlderRelease);
-        }
+        self.0.require(Release::STATIC_ASSETS)?;
         let until = match request.expires_in.unwrap_or(0) {
             0 => None,
             // Rounds up to the next whole second.
             seconds @ ..=TTL_MAX_SECS => Some(Timestamp::now().secs() + seconds + 1),
             _ => {
                 let rule = format!("a public URL expires within {TTL_MAX_SECS} seconds, or never");
-                return Err(StorageError::Name(rule));
+                return Err(StorageError::Invalid(rule));
             }
         };
         let record = self.status(caller, &request.cid).await?;
@@ -61,7 +54,7 @@ impl Storage {
             None | Some("") => media_type::from_file_name(&record.name).to_owned(),
             Some(requested) => media_type::parse(requested).ok_or_else(|| {
                 let rule = "a file's type is written like image/png, without parameters";
-                StorageError::Name(rule.into())
+                StorageError::Invalid(rule.into())
             })?,
         };
         let (namespace, cid) = (caller.namespace, record.cid.as_str());

@@ -58,7 +58,7 @@ impl Inner {
                 );
                 let ops = Vec::from_iter(moves.await.into_iter().flatten());
                 if let count @ 1.. = ops.len() {
-                    self.record_holders(database, ops).await?;
+                    self.maintain(database, ops).await?;
                     self.metrics.moved.inc_by(count as u64);
                 }
                 after = rows.last().map_or(after, |row| row.cid.clone());

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use orama_proto::file::FileId;
-use orama_proto::limits::{FILE_UNPINNED_HOURS, FILES_LISTED};
+use orama_proto::limits::{FILE_UNPINNED_HOURS, FILES_LISTED, OBJECT_BACKUP_MAX_SECS};
 use orama_proto::sql::{DatabaseId, OpDone, ReadOptions, SqlCode, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{NodeId, RequestId, Timestamp};
 use serde::Deserialize;
@@ -25,11 +25,13 @@ const PUT: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders
 const USED: &str = "SELECT bytes AS n FROM _orama_files_total";
 const FIND: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
     WHERE cid = ?1 AND (ends IS NULL OR ends > ?2)";
+/// `char(1)` is the name of the parts of objects. They are left out if ?4 is NULL.
 const LIST: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
-    WHERE cid > ?1 AND (ends IS NULL OR ends > ?2) ORDER BY cid LIMIT ?3";
+    WHERE cid > ?1 AND (ends IS NULL OR ends > ?2) \
+    AND (name <> char(1) OR ifnull(ends, ?4) >= ?4) ORDER BY cid LIMIT ?3";
 const LIST_BY_NAME: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
     WHERE substr(name, 1, length(?1)) = ?1 AND (name, cid) > (?2, ?3) AND (ends IS NULL OR ends > ?4) \
-    ORDER BY name, cid LIMIT ?5";
+    AND name <> char(1) ORDER BY name, cid LIMIT ?5";
 const PIN: &str = "UPDATE _orama_files SET ends = NULL, name = coalesce(?2, name) WHERE cid = ?1";
 const REMOVE: &str = "DELETE FROM _orama_files WHERE cid = ?1";
 
@@ -45,11 +47,11 @@ pub struct FileRecord {
     pub(super) holders: String,
 }
 
-fn text(text: &str) -> SqlValue {
+pub(super) fn text(text: &str) -> SqlValue {
     SqlValue::Text(text.to_owned())
 }
 
-fn number(number: u64) -> SqlValue {
+pub(super) fn number(number: u64) -> SqlValue {
     SqlValue::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
@@ -77,6 +79,20 @@ impl FileRecord {
             ends: (!pin).then_some(at + FILE_UNPINNED_HOURS * 3_600_000_000),
             holders: format_holders(nodes),
         }
+    }
+
+    /// The statement that records the file, unless all files would then exceed `limit`.
+    pub(super) fn insert_op(&self, limit: u64) -> SqlOp {
+        let args = vec![
+            text(&self.cid),
+            text(&self.name),
+            number(self.bytes),
+            number(self.at),
+            self.ends.map_or(SqlValue::Null, number),
+            text(&self.holders),
+            number(limit),
+        ];
+        platform_op(PUT, args)
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
@@ -129,9 +145,9 @@ impl Inner {
         }
     }
 
-    /// Updates the holders of files. This may exceed the database's size limit, because the sweep deletes unrecorded
-    /// copies.
-    pub(super) async fn record_holders(
+    /// Deletes rows or updates the holders of files. This may exceed the database's size limit: deletes free space, and
+    /// the sweep deletes unrecorded copies.
+    pub(super) async fn maintain(
         &self,
         database: &DatabaseId,
         ops: Vec<SqlOp>,
@@ -172,9 +188,16 @@ impl Inner {
         &self,
         caller: SqlCaller<'_>,
         after: &str,
+        snapshot_age: Option<u64>,
     ) -> Result<Vec<FileRecord>, StorageError> {
         let now = number(Timestamp::now().0);
-        let args = vec![text(after), now, number(FILES_LISTED as u64)];
+        // A backup needs only the parts that were freed after its snapshot, or not at all.
+        let earliest_end = snapshot_age.map_or(SqlValue::Null, |age| {
+            number(
+                (Timestamp::now().secs() + OBJECT_BACKUP_MAX_SECS).saturating_sub(age) * 1_000_000,
+            )
+        });
+        let args = vec![text(after), now, number(FILES_LISTED as u64), earliest_end];
         self.rows(caller, LIST, args).await
     }
 
@@ -196,16 +219,7 @@ impl Inner {
         record: &FileRecord,
     ) -> Result<(), StorageError> {
         let limit = self.quota(caller.namespace);
-        let args = vec![
-            text(&record.cid),
-            text(&record.name),
-            number(record.bytes),
-            number(record.at),
-            record.ends.map_or(SqlValue::Null, number),
-            text(&record.holders),
-            number(limit),
-        ];
-        let results = self.change(caller, vec![platform_op(PUT, args)]).await?;
+        let results = self.change(caller, vec![record.insert_op(limit)]).await?;
         match results.first().map_or(0, |op| op.rows_affected) {
             0 => Err(StorageError::Quota { limit }),
             _ => Ok(()),
@@ -229,11 +243,6 @@ impl Inner {
         caller: SqlCaller<'_>,
         cid: &str,
     ) -> Result<bool, StorageError> {
-        // Look the file up first, because even an empty DELETE would create the platform's tables.
-        match self.find(caller, cid).await {
-            Err(StorageError::NotFound(_)) => return Ok(false),
-            found => found?,
-        };
         let results = self
             .change(caller, vec![platform_op(REMOVE, vec![text(cid)])])
             .await?;

@@ -43,7 +43,9 @@ const FILES_IN_SET: &str =
 pub(super) const MOVE: &str =
     "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
 const EXPIRED: &str = "SELECT cid FROM _orama_files WHERE ends <= ?1 LIMIT 1";
-const DELETE_EXPIRED: &str = "DELETE FROM _orama_files WHERE ends <= ?1";
+/// The limit keeps the statement within a transaction's steps.
+const DELETE_EXPIRED: &str = "DELETE FROM _orama_files \
+    WHERE cid IN (SELECT cid FROM _orama_files WHERE ends <= ?1 ORDER BY ends LIMIT 20000)";
 const HELD_BY_NODE: &str = "SELECT cid FROM _orama_files WHERE instr(holders, ?1) > 0 LIMIT 1";
 
 /// Files that are on the same nodes.
@@ -109,6 +111,9 @@ pub(super) async fn run(storage: Weak<Inner>) {
             });
             if !due {
                 continue;
+            }
+            if let Err(error) = storage.delete_expired_objects(&database).await {
+                tracing::debug!(%database, %error, "deleting expired objects is postponed");
             }
             match storage.repair(&database, &nodes).await {
                 Ok((missing, bytes)) => {
@@ -199,7 +204,7 @@ impl Inner {
         let now = || vec![SqlValue::Integer(now)];
         let expired: Vec<Row> = self.rows(caller, EXPIRED, now()).await?;
         if !expired.is_empty() {
-            self.record_holders(database, vec![platform_op(DELETE_EXPIRED, now())])
+            self.maintain(database, vec![platform_op(DELETE_EXPIRED, now())])
                 .await?;
         }
         let target_copies = nodes.staying.len().min(self.copies());
@@ -273,7 +278,7 @@ impl Inner {
                     ];
                     platform_op(MOVE, args.map(SqlValue::Text).to_vec())
                 });
-                self.record_holders(job.database, moved.collect()).await?;
+                self.maintain(job.database, moved.collect()).await?;
             }
         }
         if job.needs_copy {

@@ -129,10 +129,11 @@ pub(super) const TABLES: &[(&str, &str)] = &[
     counted!("_orama_signals", "_removed", "DELETE", (" - ", "old", ["name", "payload"])),
 ];
 
-/// Whether a platform statement may create work for the event queue. Excludes workflow checkpoints and their guard
-/// statements, which are frequent and never do.
+/// Whether a platform statement may create work for the event queue. Excludes workflow checkpoints, their guard
+/// statements and writes of objects, which are frequent and never do.
 pub fn concerns_queue(sql: &str) -> bool {
     !sql.starts_with("INSERT INTO _orama_steps")
         && !sql.starts_with("UPDATE _orama_dispatch SET epoch = NULL")
         && !sql.starts_with("UPDATE _orama_dispatch SET bytes = NULL")
+        && !sql.contains(super::object_tables::PREFIX)
 }

@@ -17,6 +17,7 @@ mod functions;
 #[path = "../../../proto/src/golden.rs"]
 mod golden;
 mod meter;
+mod object_tables;
 mod own_tables;
 mod platform_rows;
 mod raw;
@@ -43,6 +44,7 @@ pub use dump::{
 };
 pub use durable_tables::concerns_queue;
 pub use exports::{empty_file, make_plain, make_readable};
+pub use object_tables::OBJECT_PARTS;
 pub use own_tables::rules_for;
 pub use platform_rows::{PlatformRows, restore_row_op};
 pub use reader::{Query, query_file};

@@ -7,7 +7,7 @@
 
 use orama_proto::sql::SqlRules;
 
-use super::{COMPACT, durable_tables};
+use super::{COMPACT, durable_tables, object_tables};
 
 /// The name and definition of each object. SQLite stores definitions verbatim, which distinguishes them from a tenant's
 /// table that was renamed to such a name.
@@ -241,7 +241,7 @@ pub(super) struct Set {
     rows: &'static [&'static str],
 }
 
-const SETS: [(SqlRules, Set); 6] = [
+const SETS: [(SqlRules, Set); 7] = [
     (
         SqlRules::OwnTables,
         Set {
@@ -290,6 +290,14 @@ const SETS: [(SqlRules, Set); 6] = [
             rows: &[durable_tables::FIRST_ROW],
         },
     ),
+    (
+        SqlRules::Objects,
+        Set {
+            first: object_tables::TABLES[0].0,
+            tables: object_tables::TABLES,
+            rows: &[object_tables::FIRST_ROW],
+        },
+    ),
 ];
 
 /// The tables that exist under these rules.
@@ -313,6 +321,8 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
     } else if sql == crate::restore::RESTORE {
         (SqlRules::Search, SqlRules::CheckedRestores)
+    } else if sql.contains(object_tables::PREFIX) {
+        (SqlRules::Objects, SqlRules::Objects)
     } else if sql == crate::SCRUB || durable_tables::NAMES.iter().any(|name| sql.contains(name)) {
         (SqlRules::Search, SqlRules::Search)
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {

@@ -1,6 +1,6 @@
 //! Reads and restores the rows that a backup keeps of the platform's own tables: events, dead letters, states of
-//! triggers, results of calls, push devices, timers and workflow runs. Records of files are not among them, because
-//! storing the files again creates them.
+//! triggers, results of calls, push devices, timers, workflow runs and objects. Records of files are not among them,
+//! because storing the files again creates them.
 
 use std::path::Path;
 
@@ -37,7 +37,7 @@ macro_rules! all_columns {
     };
 }
 
-const BACKUP_TABLES: [BackupTable; 12] = [
+const BACKUP_TABLES: [BackupTable; 14] = [
     BackupTable {
         table: "_orama_queue",
         read: "SELECT sequence FROM _orama_queue WHERE id = 1",
@@ -89,6 +89,13 @@ const BACKUP_TABLES: [BackupTable; 12] = [
     all_columns!("_orama_runs", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
     all_columns!("_orama_steps", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
     all_columns!("_orama_signals", "?, ?, ?, ?, ?"),
+    all_columns!("_orama_objects", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    // Parts in their grace period belong to no key.
+    BackupTable {
+        read: "SELECT cid, version, start, size FROM _orama_object_parts LEFT JOIN _orama_files USING (cid) \
+            WHERE ends IS NULL",
+        ..all_columns!("_orama_object_parts", "?, ?, ?, ?")
+    },
 ];
 
 /// The statement that writes a row of a backup; `None` for a table that this release does not know.
@@ -206,6 +213,8 @@ mod tests {
             INSERT INTO _orama_invocation_ids VALUES ('f', 'once', 't', 3);
             INSERT INTO _orama_runs VALUES (5, 'r', 'e', 'f', 1, 0, '', 'failed', 0, 1, 2, 'no', NULL, '{}');
             INSERT INTO _orama_steps VALUES (6, 'r', 's', 'do', 'done', 1, 1, 2, NULL, NULL, '1');
+            INSERT INTO _orama_objects VALUES (8, 'r2:b', 'k', 'v', 9, 'e', 1, NULL, '', x'');
+            INSERT INTO _orama_object_parts VALUES ('c', 'v', 0, 9);
             INSERT INTO _orama_signals VALUES (7, 'r', 'paid', 1, 'true');",
         )
         .unwrap();

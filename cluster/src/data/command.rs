@@ -42,6 +42,8 @@ const VERSION_SEARCH: u8 = 11;
 const VERSION_CHECKED_RESTORES: u8 = 12;
 /// Version of transactions under [`SqlRules::Sessions`].
 const VERSION_SESSIONS: u8 = 13;
+/// Version of transactions under [`SqlRules::Objects`].
+const VERSION_OBJECTS: u8 = 14;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -76,7 +78,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_SESSIONS}")]
+    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_OBJECTS}")]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -143,6 +145,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_SEARCH => SqlRules::Search,
         VERSION_CHECKED_RESTORES => SqlRules::CheckedRestores,
         VERSION_SESSIONS => SqlRules::Sessions,
+        VERSION_OBJECTS => SqlRules::Objects,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -255,6 +258,7 @@ impl Stamper {
                 SqlRules::Search => VERSION_SEARCH,
                 SqlRules::CheckedRestores => VERSION_CHECKED_RESTORES,
                 SqlRules::Sessions => VERSION_SESSIONS,
+                SqlRules::Objects => VERSION_OBJECTS,
             };
         }
     }

@@ -163,6 +163,7 @@ fn golden_entries() {
             "transaction-checked-restores",
         ),
         (13, SqlRules::Sessions, "transaction-sessions"),
+        (14, SqlRules::Objects, "transaction-objects"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use orama_proto::api::objects::PARTS_FLAG;
 use orama_proto::api::storage::FileList;
 use orama_proto::api::{NamespaceList, NamespaceState, RegisterValue};
 use orama_proto::backup::{
     BACKUP_VERSION, ChunkId, LAST_BACKUP, Manifest, NamespaceBackup, NamespaceRecord, StoredFile,
 };
-use orama_proto::limits::FILES_LISTED;
+use orama_proto::limits::{FILES_LISTED, OBJECT_BACKUP_MAX_SECS};
 use orama_proto::{NameError, Namespace, Timestamp, record};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
@@ -29,6 +30,8 @@ use crate::error::CliError;
 /// Attempts for each namespace. A node may be restarting or busy.
 const ATTEMPTS: u32 = 6;
 const RETRY_DELAY: Duration = Duration::from_secs(3);
+const TOO_SLOW: &str =
+    "copying took too long to guarantee that every KV and R2 key has its content";
 
 /// Runs the command.
 pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliError> {
@@ -223,6 +226,10 @@ struct BackupRun<'a> {
     bytes_written: u64,
 }
 
+fn age_secs(time: Timestamp) -> u64 {
+    Timestamp::now().secs().saturating_sub(time.secs())
+}
+
 fn is_not_found(error: &CliError) -> bool {
     matches!(error, CliError::Api(failure) if failure.status == 404)
 }
@@ -231,6 +238,7 @@ fn is_temporary(error: &CliError) -> bool {
     match error {
         CliError::Api(failure) => matches!(failure.status, 429 | 502 | 503 | 504),
         CliError::Unreachable { .. } | CliError::BadResponse { .. } => true,
+        CliError::Failed(reason) => reason == TOO_SLOW,
         _ => false,
     }
 }
@@ -286,6 +294,7 @@ impl BackupRun<'_> {
     /// Returns the chunks with the namespace's description, and a human-readable summary.
     async fn namespace(&mut self, name: &Namespace) -> Result<(Vec<ChunkId>, String), CliError> {
         let base_path = ["admin", "backup", "namespaces", name.as_str()];
+        let begun_at = Timestamp::now();
         let mut database = ChunkWriter::new(self.store);
         let path = [&base_path[..], &["database"]].concat();
         let database_bytes = self.download(&path, &mut database).await?;
@@ -303,7 +312,14 @@ impl BackupRun<'_> {
             self.content(&["admin", "backup", "modules", cid], module)
                 .await?;
         }
-        let (files, count) = self.files(&base_path).await?;
+        let (files, count) = self.files(&base_path, begun_at).await?;
+        // The snapshot may refer to content whose grace period has ended. A retry is faster, because it skips stored files.
+        let mut settings = backup.record.settings.iter();
+        if age_secs(begun_at) > OBJECT_BACKUP_MAX_SECS
+            && settings.any(|(name, _)| name.as_str() == PARTS_FLAG)
+        {
+            return Err(CliError::Failed(TOO_SLOW.into()));
+        }
         let functions = backup.record.functions.len();
         let (chunks, new_bytes) = self
             .store
@@ -317,11 +333,17 @@ impl BackupRun<'_> {
     }
 
     /// Backs up the files of a namespace. Files that are deleted meanwhile are left out.
-    async fn files(&mut self, base_path: &[&str]) -> Result<(Vec<ChunkId>, usize), CliError> {
+    async fn files(
+        &mut self,
+        base_path: &[&str],
+        begun_at: Timestamp,
+    ) -> Result<(Vec<ChunkId>, usize), CliError> {
         let path = [base_path, &["files"]].concat();
         let (mut after, mut lists, mut count) = (String::new(), Vec::new(), 0);
         loop {
-            let response = self.client.get(&path, &[("after", &after)]).await?;
+            let age = age_secs(begun_at).to_string();
+            let query = [("after", after.as_str()), ("snapshot_age", age.as_str())];
+            let response = self.client.get(&path, &query).await?;
             let list: FileList = response.parse()?;
             let Some(last) = list.files.last() else {
                 return Ok((lists, count));

@@ -17,6 +17,7 @@ mod host_calls;
 mod identity;
 mod invoke;
 mod logs;
+mod objects;
 mod public_files;
 mod push;
 mod quotas;

@@ -155,15 +155,20 @@ impl Api {
         respond::ok(&self.to_status(found.await.map_err(storage::api_error)?))
     }
 
-    pub(super) async fn list_files(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_files(
+        &self,
+        call: &Call,
+        is_backup: bool,
+    ) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let query = call.request.query_string();
         let after = path::query(query, "after")?.unwrap_or_default();
         let (store, caller) = (self.platform.storage(), caller(call, &namespace));
+        let snapshot_age = path::number(query, "snapshot_age")?.unwrap_or(u64::MAX);
         let (mut next, mut total_bytes) = (None, None);
         let records = match path::query(query, "prefix")? {
             None => store
-                .list(caller, &after)
+                .list(caller, &after, is_backup.then_some(snapshot_age))
                 .await
                 .map_err(storage::api_error)?,
             Some(prefix) => {

@@ -1,15 +1,19 @@
 //! Restores one namespace: modules, metadata, database, events, files.
 
+use std::cell::RefCell;
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use futures::stream;
 use orama_proto::Namespace;
 use orama_proto::api::RestoredNamespace;
+use orama_proto::api::objects::PART_FILE_NAME;
 use orama_proto::api::storage::Uploaded;
 use orama_proto::backup::{ChunkId, NamespaceBackup, PlatformRow, PlatformRows, StoredFile};
 use orama_proto::limits::SQL_OPS_MAX;
-use orama_sql::DumpError;
+use orama_proto::sql::SqlValue;
+use orama_sql::{DumpError, OBJECT_PARTS};
 use reqwest::multipart::{Form, Part};
 use reqwest::{Body, Method};
 
@@ -64,13 +68,27 @@ impl<'a> Target<'a> {
         self.modules(&backup).await?;
         let response = send(self.client, self.store, &self.path(&[]), &backup.record).await?;
         let restored: RestoredNamespace = response.parse()?;
-        self.database(app, &backup).await?;
+        let mut parts = self.database(app, &backup).await?;
         for list in &backup.files {
             let owner = format!("the files of {}", self.owner);
             let files: Vec<StoredFile> = self.store.get_record(&[*list], &owner)?;
-            for file in files {
+            for mut file in files {
+                if file.name == PART_FILE_NAME {
+                    // Skip content that no key had when the database was copied.
+                    if !parts.remove(&file.cid) {
+                        continue;
+                    }
+                    (file.name, file.pinned) = (String::new(), true);
+                }
                 self.file(&file).await?;
             }
+        }
+        if !parts.is_empty() {
+            return Err(CliError::Failed(format!(
+                "the backup lacks {} file(s) of KV and R2 in {}",
+                parts.len(),
+                self.owner
+            )));
         }
         let body = serde_json::json!({});
         let done = self.path(&["done"]);
@@ -95,17 +113,29 @@ impl<'a> Target<'a> {
     }
 
     /// Decrypts the database into a temporary file, then sends the tenant's tables and the platform's internal tables.
-    async fn database(&self, app: &mut App, backup: &NamespaceBackup) -> Result<(), CliError> {
+    /// Returns the content ids of the files that objects refer to.
+    async fn database(
+        &self,
+        app: &mut App,
+        backup: &NamespaceBackup,
+    ) -> Result<HashSet<String>, CliError> {
         let owner = format!("the database of {}", self.owner);
         let database = DatabaseFile::decrypt(self.store, &backup.database, &owner)?;
         let path = self.path(&["transaction"]);
         import_through(app, self.client, &database.file.0, &path).await?;
         let path = self.path(&["rows"]);
-        let write = async |rows| {
+        let parts = RefCell::new(HashSet::new());
+        let write = async |rows: Vec<PlatformRow>| {
+            for row in rows.iter().filter(|row| row.table == OBJECT_PARTS) {
+                if let Some(SqlValue::Text(cid)) = row.values.first() {
+                    parts.borrow_mut().insert(cid.clone());
+                }
+            }
             let sent = send(self.client, self.store, &path, &PlatformRows { rows }).await;
             sent.map(drop)
         };
-        database.in_batches(SQL_OPS_MAX, read_rows, write).await
+        database.in_batches(SQL_OPS_MAX, read_rows, write).await?;
+        Ok(parts.into_inner())
     }
 
     async fn file(&self, file: &StoredFile) -> Result<(), CliError> {

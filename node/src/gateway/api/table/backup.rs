@@ -26,8 +26,8 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("BackupDatabase", handler!(|api, call| api.backup_database(&call).await))
         .returns("Exports the database of a namespace, including its queued events.", &[(200, database)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files", Admin, Audit::Sampled("backup.file"), LimitClass::Standard)
-        .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?).await))
-        .with(&[AFTER])
+        .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?, true).await))
+        .with(&[AFTER, query("snapshot_age", "Seconds since the database was exported. Leaves out content of KV and R2 that was freed well before that.")])
         .returns("Lists the files of a namespace.", &[(200, json::<FileList>)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", Admin, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, false).await))

@@ -1,11 +1,16 @@
-//! Routes for file storage.
+//! Routes for file storage, KV and R2.
 
+use orama_proto::api::objects::{ObjectDeleted, ObjectInfo, ObjectPage, StoreList};
 use orama_proto::api::storage::{
     FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
     Uploaded,
 };
 
 use super::*;
+use crate::gateway::routes::Parameter;
+
+const STORE: Parameter = query("store", "Required: `kv:ID` or `r2:BUCKET`.");
+const KEY: Parameter = query("key", "Required: the key, up to 1,024 bytes.");
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -20,7 +25,7 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("FileStatus", handler!(|api, call| api.file_status(&call).await))
         .returns("Returns a file's metadata and the nodes that store it.", &[(200, json::<FileStatus>)]),
     on(GET, "/v1/storage/files", READ, Audit::Read, LimitClass::Sql)
-        .calls("ListFiles", handler!(|api, call| api.list_files(&call).await))
+        .calls("ListFiles", handler!(|api, call| api.list_files(&call, false).await))
         .with(FILE_LIST_PARAMS)
         .returns("Lists the files of the namespace.", &[(200, json::<FileList>)]),
     on(POST, "/v1/storage/pin", Owner, APPLICATION, LimitClass::Standard)
@@ -39,4 +44,35 @@ pub(super) const ROUTES: &[Route] = &[
         .kind(RouteKind::PublicFile)
         .with(PUBLIC_FILE_PARAMS)
         .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
+    on(GET, "/v1/objects/stores", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListStores", handler!(|api, call| api.list_stores(&call).await))
+        .returns("Lists the KV namespaces and R2 buckets that have keys.", &[(200, json::<StoreList>)]),
+    on(GET, "/v1/objects/keys", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListObjects", handler!(|api, call| api.list_objects(&call).await))
+        .with(&[
+            STORE,
+            query("prefix", "Only keys that start with this text."),
+            query("delimiter", "Groups the keys that contain this text after the prefix."),
+            query("cursor", "Pagination cursor from the previous response."),
+            query("limit", "The maximum number of keys and prefixes, 1 to 1,000. Default: 1,000."),
+        ])
+        .returns("Lists the keys of a KV namespace or an R2 bucket.", &[(200, json::<ObjectPage>)]),
+    on(GET, "/v1/objects/value", READ, Audit::Read, LimitClass::Standard)
+        .calls("GetObject", handler!(|api, call| api.get_object(&call).await))
+        .with(&[STORE, KEY])
+        .returns("Downloads a KV value or an R2 object. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
+    on(PUT, "/v1/objects/value", Owner, APPLICATION, LimitClass::Standard)
+        .calls("PutObject", handler!(|api, call| api.put_object(call).await))
+        .with(&[
+            STORE,
+            KEY,
+            query("metadata", "The metadata as the binding encodes it, up to 16 KiB."),
+            query("expires", "When the key expires, in Unix milliseconds."),
+        ])
+        .takes(content)
+        .returns("Writes a KV value or an R2 object of less than 1 GiB.", &[(200, json::<ObjectInfo>)]),
+    on(DELETE, "/v1/objects/value", Owner, Audit::Sampled("object.delete"), LimitClass::Standard)
+        .calls("DeleteObject", handler!(|api, call| api.delete_object(&call).await))
+        .with(&[STORE, KEY])
+        .returns("Deletes a KV value or an R2 object, if it exists.", &[(200, json::<ObjectDeleted>)]),
 ];

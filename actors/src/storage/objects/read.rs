@@ -1,0 +1,107 @@
+//! Looks up an object, and streams its content.
+
+use std::ops::Range;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use orama_cluster::FileError;
+use orama_proto::api::objects::ObjectInfo;
+use orama_proto::file::FileId;
+use serde::{Deserialize, Deserializer};
+
+use super::{key_args, now_millis};
+use crate::database::SqlCaller;
+use crate::storage::record::{nodes, number, text};
+use crate::storage::{Storage, StorageError};
+
+const FIND: &str = "SELECT key, version, size, etag, uploaded, expires, metadata, iif(?4, value, x'') AS value \
+    FROM _orama_objects WHERE store = ?1 AND key = ?2 AND (expires IS NULL OR expires > ?3)";
+const PART_AT: &str = "SELECT cid, holders, start, size FROM _orama_object_parts CROSS JOIN _orama_files USING (cid) \
+    WHERE version = ?1 AND start <= ?2 ORDER BY start DESC LIMIT 1";
+
+#[derive(Deserialize)]
+struct Row {
+    #[serde(flatten)]
+    info: ObjectInfo,
+    #[serde(deserialize_with = "blob")]
+    value: Vec<u8>,
+}
+
+fn blob<'de, D: Deserializer<'de>>(column: D) -> Result<Vec<u8>, D::Error> {
+    let encoded = String::deserialize(column)?;
+    STANDARD.decode(encoded).map_err(serde::de::Error::custom)
+}
+
+#[derive(Deserialize)]
+struct Part {
+    cid: String,
+    holders: String,
+    start: u64,
+    size: u64,
+}
+
+impl Storage {
+    /// Looks up an object. The bytes are its value if that is requested and stored inline, and otherwise empty.
+    pub async fn find_object(
+        &self,
+        caller: SqlCaller<'_>,
+        store: &str,
+        key: &str,
+        with_value: bool,
+    ) -> Result<Option<(ObjectInfo, Bytes)>, StorageError> {
+        let mut args = key_args(store, key)?;
+        args.extend([number(now_millis()), number(with_value.into())]);
+        let mut rows: Vec<Row> = self.0.rows(caller, FIND, args).await?;
+        Ok(rows.pop().map(|row| (row.info, row.value.into())))
+    }
+
+    /// Streams a range of a version that is stored in files. It stays readable for the grace period after an overwrite.
+    pub fn read_object(
+        &self,
+        caller: SqlCaller<'_>,
+        version: String,
+        range: Range<u64>,
+    ) -> impl Stream<Item = Result<Bytes, StorageError>> + use<> {
+        let until = range.end;
+        let source = (
+            self.clone(),
+            caller.namespace.clone(),
+            caller.request_id.clone(),
+            version,
+        );
+        let parts = stream::try_unfold(range.start, move |from| {
+            let (Self(inner), namespace, request_id, version) = source.clone();
+            async move {
+                if from >= until {
+                    return Ok::<_, StorageError>(None);
+                }
+                let caller = SqlCaller::new(&namespace, &request_id);
+                let args = vec![text(&version), number(from)];
+                let mut parts: Vec<Part> = inner.rows(caller, PART_AT, args).await?;
+                let part = parts.pop().filter(|part| from < part.start + part.size);
+                let part = part.ok_or(StorageError::VersionGone)?;
+                let id = FileId::parse(&part.cid).map_err(|_| FileError::Missing)?;
+                let database = inner.database(caller).await?;
+                let file = inner
+                    .files
+                    .read(&database, id, nodes(&part.holders))
+                    .await?;
+                let end = until.min(part.start + part.size);
+                let chunks = stream::iter(file.range(from - part.start, end - part.start));
+                let chunks = chunks.then(move |(index, begin, end)| {
+                    let file = file.clone();
+                    async move {
+                        let chunk = file.chunk(index).await?;
+                        // Copy, because a slice would keep the whole chunk in memory.
+                        let bytes = chunk.get(begin..end).ok_or(FileError::Missing)?;
+                        Ok::<_, StorageError>(Bytes::copy_from_slice(bytes))
+                    }
+                });
+                Ok(Some((chunks, end)))
+            }
+        });
+        parts.try_flatten()
+    }
+}

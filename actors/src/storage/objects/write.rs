@@ -1,0 +1,292 @@
+//! Writes an object: first its content, then its key and the content's record in one transaction.
+
+use bytes::Bytes;
+use md5::{Digest, Md5};
+use orama_cluster::files::Writer;
+use orama_proto::api::objects::ObjectInfo;
+use orama_proto::file::CHUNK_BYTES;
+use orama_proto::limits::{
+    FILE_MAX_BYTES, OBJECT_INLINE_MAX_BYTES, OBJECT_METADATA_MAX_BYTES, OBJECT_UPLOAD_DAYS,
+};
+use orama_proto::sql::{SqlOp, SqlValue};
+use orama_proto::topology::Release;
+use ring::digest;
+use serde::Deserialize;
+use tokio::sync::OwnedSemaphorePermit;
+use uuid::Uuid;
+
+use super::{DELETE, UPLOADS, check_length, key_args, now_millis};
+use crate::database::{SqlCaller, platform_op};
+use crate::metadata::NamespaceFlag;
+use crate::storage::record::{number, text};
+use crate::storage::{FileRecord, Inner, Storage, StorageError};
+
+/// The random bytes at the end of every part. They give it a content id of its own, so that no file is ever shared.
+const SALT_BYTES: u64 = 16;
+
+const INSERT: &str = "INSERT INTO _orama_objects VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+const INSERT_PART: &str = "INSERT INTO _orama_object_parts VALUES (?1, ?2, 0, ?3)";
+const SPACE: &str = "SELECT bytes AS freed, (SELECT ifnull(sum(bytes), 0) FROM _orama_objects \
+    CROSS JOIN _orama_object_parts USING (version) CROSS JOIN _orama_files USING (cid) \
+    WHERE store = ?1 AND key = ?2) AS replaced FROM _orama_objects_freed";
+
+// A check rolls its transaction back by violating a NOT NULL constraint. The error names the column.
+const CHECK_QUOTA: &str = "UPDATE _orama_files_total SET bytes = NULL WHERE bytes > ?1";
+const QUOTA_FAILED: &str = "_orama_files_total.bytes";
+const CHECK_CONDITION: &str = "UPDATE _orama_objects_freed SET bytes = NULL WHERE NOT ifnull(( \
+    SELECT (?4 IS NULL OR EXISTS (SELECT 1 FROM json_each(?4) WHERE atom IN (etag, '*'))) \
+    AND NOT EXISTS (SELECT 1 FROM json_each(?5) WHERE atom IN (etag, '*')) \
+    AND ifnull(uploaded < ?6, 1) AND ifnull(uploaded > ?7, 1) \
+    FROM _orama_objects WHERE store = ?1 AND key = ?2 AND (expires IS NULL OR expires > ?3) \
+    ), ?4 IS NULL AND ?7 IS NULL)";
+const CONDITION_FAILED: &str = "_orama_objects_freed.bytes";
+
+/// A write, without its content.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct PutObject {
+    pub store: String,
+    pub key: String,
+    pub metadata: String,
+    /// In Unix milliseconds.
+    pub expires: Option<u64>,
+    pub condition: Option<Condition>,
+    pub checksum: Option<Checksum>,
+}
+
+/// Tests of the current object's ETag and upload time, which must all pass. A missing object fails `matches` and
+/// `after`.
+#[derive(Deserialize)]
+pub struct Condition {
+    matches: Option<Vec<String>>,
+    differs: Option<Vec<String>>,
+    before: Option<i64>,
+    after: Option<i64>,
+}
+
+/// The digest that the content must have.
+#[derive(Deserialize)]
+pub struct Checksum {
+    algorithm: String,
+    hex: String,
+}
+
+#[derive(Default, Deserialize)]
+struct Space {
+    /// Bytes in their grace period.
+    freed: u64,
+    /// Bytes that this write will free.
+    replaced: u64,
+}
+
+impl PutObject {
+    /// Describes the object as a new version.
+    pub(super) fn info(&self, size: u64, etag: String) -> ObjectInfo {
+        let uploaded = now_millis();
+        ObjectInfo {
+            key: self.key.clone(),
+            version: Uuid::new_v4().simple().to_string(),
+            size,
+            etag,
+            uploaded,
+            expires: match self.store.starts_with(UPLOADS) {
+                true => Some(uploaded + OBJECT_UPLOAD_DAYS * 86_400_000),
+                false => self.expires,
+            },
+            metadata: self.metadata.clone(),
+        }
+    }
+
+    /// The statements that check the condition and replace the key.
+    pub(super) fn ops(
+        &self,
+        info: &ObjectInfo,
+        value: Vec<u8>,
+    ) -> Result<Vec<SqlOp>, StorageError> {
+        check_length("the metadata", &info.metadata, OBJECT_METADATA_MAX_BYTES)?;
+        let key = key_args(&self.store, &self.key)?;
+        let op =
+            |sql, args: Vec<SqlValue>| platform_op(sql, key.iter().cloned().chain(args).collect());
+        let check = self.condition.as_ref().map(|condition| {
+            let etags = [&condition.matches, &condition.differs].map(|etags| match etags {
+                Some(etags) => SqlValue::Text(serde_json::json!(etags).to_string()),
+                None => SqlValue::Null,
+            });
+            let times = [condition.before, condition.after];
+            let mut args = vec![number(info.uploaded)];
+            args.extend(etags);
+            args.extend(times.map(|time| time.map_or(SqlValue::Null, SqlValue::Integer)));
+            op(CHECK_CONDITION, args)
+        });
+        let row = vec![
+            text(&info.version),
+            number(info.size),
+            text(&info.etag),
+            number(info.uploaded),
+            info.expires.map_or(SqlValue::Null, number),
+            text(&info.metadata),
+            SqlValue::Blob(value),
+        ];
+        let replace = [op(DELETE, Vec::new()), op(INSERT, row)];
+        Ok(check.into_iter().chain(replace).collect())
+    }
+}
+
+/// A write in progress. Dropped before its end, it changes nothing.
+pub struct ObjectWriter<'a> {
+    inner: &'a Inner,
+    caller: SqlCaller<'a>,
+    put: PutObject,
+    pub(super) size: u64,
+    md5: Md5,
+    sha: Option<digest::Context>,
+    /// The content while it is small enough for the database.
+    inline: Vec<u8>,
+    /// The file that holds larger content, and the bytes that the quota leaves for it.
+    file: Option<(Writer, u64)>,
+    slot: Option<OwnedSemaphorePermit>,
+}
+
+impl Storage {
+    /// Begins to write an object.
+    pub fn put_object<'a>(
+        &'a self,
+        caller: SqlCaller<'a>,
+        put: PutObject,
+    ) -> Result<ObjectWriter<'a>, StorageError> {
+        self.0.require(Release::BINDINGS)?;
+        let sha = match put.checksum.as_ref().map(|sum| sum.algorithm.as_str()) {
+            None | Some("md5") => None,
+            Some("sha1") => Some(&digest::SHA1_FOR_LEGACY_USE_ONLY),
+            Some("sha256") => Some(&digest::SHA256),
+            Some("sha384") => Some(&digest::SHA384),
+            Some("sha512") => Some(&digest::SHA512),
+            Some(_) => return Err(StorageError::Invalid("unknown checksum algorithm".into())),
+        };
+        Ok(ObjectWriter {
+            inner: &self.0,
+            caller,
+            put,
+            size: 0,
+            md5: Md5::new(),
+            sha: sha.map(digest::Context::new),
+            inline: Vec::new(),
+            file: None,
+            slot: None,
+        })
+    }
+}
+
+impl ObjectWriter<'_> {
+    /// Takes one of the node's upload slots if the content is in a file. Otherwise [`Self::finish`] takes it.
+    pub async fn take_slot(&mut self) -> Result<(), StorageError> {
+        if self.file.is_some() && self.slot.is_none() {
+            self.slot = Some(self.inner.upload_slot().await?);
+        }
+        Ok(())
+    }
+
+    /// Appends bytes to the content.
+    pub async fn write(&mut self, bytes: Bytes) -> Result<(), StorageError> {
+        self.size += bytes.len() as u64;
+        // Completing a multipart upload only relinks files, so even a small part needs one.
+        let inline_max = match self.put.store.starts_with(UPLOADS) {
+            true => 0,
+            false => OBJECT_INLINE_MAX_BYTES,
+        };
+        if self.file.is_none() && self.size > inline_max {
+            self.move_to_file().await?;
+        }
+        // Hashing a large value in one go would block the thread.
+        for chunk in bytes.chunks(CHUNK_BYTES) {
+            self.md5.update(chunk);
+            self.sha.iter_mut().for_each(|sha| sha.update(chunk));
+            match &mut self.file {
+                None => self.inline.extend_from_slice(chunk),
+                _ if self.size + SALT_BYTES > FILE_MAX_BYTES => return Err(StorageError::TooLarge),
+                Some((_, room)) if self.size + SALT_BYTES > *room => {
+                    let limit = self.inner.quota(self.caller.namespace);
+                    return Err(StorageError::Quota { limit });
+                }
+                Some((file, _)) => file.write(bytes.slice_ref(chunk)).await?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn move_to_file(&mut self) -> Result<(), StorageError> {
+        let (inner, caller) = (self.inner, self.caller);
+        let space = inner.rows::<Space>(caller, SPACE, key_args(&self.put.store, &self.put.key)?);
+        let (mut space, used) = futures::try_join!(space, inner.used(caller))?;
+        let space = space.pop().unwrap_or_default();
+        if space.freed > inner.max_bytes {
+            inner.metrics.objects_throttled.inc();
+            return Err(StorageError::Churn(inner.max_bytes));
+        }
+        let others = used.saturating_sub(space.replaced);
+        let mut file = inner.files.write()?;
+        file.write(std::mem::take(&mut self.inline).into()).await?;
+        self.file = Some((file, inner.quota(caller.namespace).saturating_sub(others)));
+        Ok(())
+    }
+
+    /// Stores the object. Returns `None` if its condition failed.
+    pub async fn finish(mut self) -> Result<Option<ObjectInfo>, StorageError> {
+        self.take_slot().await?;
+        let (inner, caller) = (self.inner, self.caller);
+        let info = self.put.info(self.size, hex(&self.md5.finalize()));
+        if let Some(expected) = &self.put.checksum {
+            let sha = self.sha.map(|sha| hex(sha.finish().as_ref()));
+            let actual = sha.as_ref().unwrap_or(&info.etag);
+            if !expected.hex.eq_ignore_ascii_case(actual) {
+                let message = format!("checksum mismatch: the content has {actual}");
+                return Err(StorageError::Invalid(message));
+            }
+        }
+        let mut ops = self.put.ops(&info, self.inline)?;
+        inner.set_flag(NamespaceFlag::FILES, caller).await?;
+        if let Some((mut file, _)) = self.file {
+            inner.set_flag(NamespaceFlag::OBJECT_PARTS, caller).await?;
+            let salt: [u8; SALT_BYTES as usize] = Uuid::new_v4().into_bytes();
+            file.write(salt.to_vec().into()).await?;
+            let database = inner.database(caller).await?;
+            let (id, bytes) = file.finish(&database).await?;
+            let holders = inner.replicate(&database, id).await?;
+            let record = FileRecord::new(id, "", bytes, true, holders);
+            let part = vec![text(&record.cid), text(&info.version), number(info.size)];
+            ops.extend([
+                platform_op(INSERT_PART, part),
+                record.insert_op(u64::MAX),
+                platform_op(CHECK_QUOTA, vec![number(inner.quota(caller.namespace))]),
+            ]);
+            inner.metrics.uploaded.inc_by(bytes);
+        }
+        Ok(inner.commit_object(caller, ops).await?.then_some(info))
+    }
+}
+
+impl Inner {
+    /// Commits a write. Returns false if its condition failed.
+    pub(super) async fn commit_object(
+        &self,
+        caller: SqlCaller<'_>,
+        ops: Vec<SqlOp>,
+    ) -> Result<bool, StorageError> {
+        match self.change(caller, ops).await {
+            Err(StorageError::Record(e)) if e.message.contains(CONDITION_FAILED) => Ok(false),
+            Err(StorageError::Record(e)) if e.message.contains(QUOTA_FAILED) => {
+                let limit = self.quota(caller.namespace);
+                Err(StorageError::Quota { limit })
+            }
+            Err(error) => Err(error),
+            Ok(_) => {
+                self.metrics.objects_written.inc();
+                Ok(true)
+            }
+        }
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

@@ -1,0 +1,120 @@
+//! The entries of a namespace's KV stores and R2 buckets.
+
+use std::time::Instant;
+
+use actix_web::HttpResponse;
+use actix_web::dev::Payload;
+use futures::{StreamExt, TryStreamExt, stream};
+use orama_actors::storage::{ListObjects, PutObject, api_error};
+use orama_proto::ApiError;
+use orama_proto::api::objects::{ObjectDeleted, StoreList};
+use tokio::time::timeout;
+
+use super::Api;
+use super::storage::caller;
+use crate::gateway::download::Download;
+use crate::gateway::multipart::STALL_TIMEOUT;
+use crate::gateway::pipeline::Call;
+use crate::gateway::{body, path, respond};
+
+fn optional(call: &Call, name: &str) -> Result<String, ApiError> {
+    let value = path::query(call.request.query_string(), name)?;
+    Ok(value.unwrap_or_default().into_owned())
+}
+
+fn required(call: &Call, name: &str) -> Result<String, ApiError> {
+    let value = path::query(call.request.query_string(), name)?.map(String::from);
+    value.ok_or_else(|| ApiError::validation(format!("the parameter {name} is missing")))
+}
+
+impl Api {
+    pub(super) async fn list_stores(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (storage, namespace) = (self.platform.storage(), call.namespace()?);
+        let stores = storage.list_stores(caller(call, &namespace)).await;
+        let stores = stores.map_err(api_error)?;
+        respond::ok(&StoreList { stores })
+    }
+
+    pub(super) async fn list_objects(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (storage, namespace) = (self.platform.storage(), call.namespace()?);
+        let list = ListObjects {
+            store: required(call, "store")?,
+            prefix: optional(call, "prefix")?,
+            delimiter: optional(call, "delimiter")?,
+            after: String::new(),
+            cursor: optional(call, "cursor")?,
+            limit: path::number(call.request.query_string(), "limit")?,
+        };
+        let page = storage.list_objects(caller(call, &namespace), &list).await;
+        respond::ok(&page.map_err(api_error)?)
+    }
+
+    pub(super) async fn get_object(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (storage, namespace) = (self.platform.storage(), call.namespace()?);
+        let (store, key) = (required(call, "store")?, required(call, "key")?);
+        let caller = caller(call, &namespace);
+        let found = storage.find_object(caller, &store, &key, true).await;
+        let Some((info, inline)) = found.map_err(api_error)? else {
+            return Err(ApiError::not_found(format!("{store} has no such key")));
+        };
+        let download = Download {
+            tag: &format!("\"{}\"", info.etag),
+            bytes: info.size,
+            content_type: "application/octet-stream",
+            cache_control: "no-store",
+        };
+        Ok(download.to_response(call, |from, until| {
+            if inline.is_empty() {
+                let chunks = storage.read_object(caller, info.version, from..until);
+                return chunks.map_err(api_error).boxed_local();
+            }
+            stream::iter([Ok(inline.slice(from as usize..until as usize))]).boxed_local()
+        }))
+    }
+
+    pub(super) async fn put_object(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let mut content = std::mem::replace(&mut call.body, Payload::None);
+        let response = self.write_object(&call, &mut content).await;
+        body::drain(&mut content).await;
+        response
+    }
+
+    async fn write_object(
+        &self,
+        call: &Call,
+        content: &mut Payload,
+    ) -> Result<HttpResponse, ApiError> {
+        body::reject_encoding(call.request.headers())?;
+        let (storage, namespace) = (self.platform.storage(), call.namespace()?);
+        let put = PutObject {
+            store: required(call, "store")?,
+            key: required(call, "key")?,
+            metadata: optional(call, "metadata")?,
+            expires: path::number(call.request.query_string(), "expires")?,
+            ..PutObject::default()
+        };
+        let writer = storage.put_object(caller(call, &namespace), put);
+        let mut writer = writer.map_err(api_error)?;
+        let (started, mut received) = (Instant::now(), 0);
+        loop {
+            let bytes = match timeout(STALL_TIMEOUT, content.next()).await {
+                Ok(None) => return respond::ok(&writer.finish().await.map_err(api_error)?),
+                Ok(Some(bytes)) if !body::is_too_slow(started, received) => bytes,
+                _ => return Err(ApiError::validation("the upload is too slow")),
+            };
+            let bytes = bytes.map_err(|error| body::broken(&error))?;
+            received += bytes.len() as u64;
+            writer.write(bytes).await.map_err(api_error)?;
+            writer.take_slot().await.map_err(api_error)?;
+        }
+    }
+
+    pub(super) async fn delete_object(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (storage, namespace) = (self.platform.storage(), call.namespace()?);
+        let (store, keys) = (required(call, "store")?, [required(call, "key")?]);
+        let deleted = storage.delete_objects(caller(call, &namespace), &store, &keys);
+        deleted.await.map_err(api_error)?;
+        let status = "ok".into();
+        respond::ok(&ObjectDeleted { status })
+    }
+}
