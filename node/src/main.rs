@@ -36,6 +36,6 @@ fn main() -> ExitCode {
                 finish: args.finish,
             })
         },
-        run_dev: |args| boot::run_dev(&args.settings.0, args.watch),
+        run_dev: |args| boot::run_dev(&args.settings.0, args.watch, args.skip_unsupported),
     })
 }

@@ -79,7 +79,17 @@ impl Manifest {
     /// Parses the settings for an environment: the values under `stages.ENVIRONMENT` override the top-level values. The
     /// other stages must be valid too.
     pub fn parse_for(text: &str, environment: Option<&str>) -> Result<Self, ManifestError> {
-        let mut map = yaml::read_mapping(text).map_err(ManifestError::Syntax)?;
+        Self::parse_over("{}", text, environment)
+    }
+
+    /// Like [`Self::parse_for`], with the settings of `defaults` where `text` has none.
+    pub fn parse_over(
+        defaults: &str,
+        text: &str,
+        environment: Option<&str>,
+    ) -> Result<Self, ManifestError> {
+        let read = |text: &str| yaml::read_mapping(text).map_err(ManifestError::Syntax);
+        let mut map = with_overrides(&read(defaults)?, &read(text)?);
         let stages = map.remove(STAGES).filter(|stages| *stages != Yaml::Nothing);
         let mut chosen = Self::from_mapping(&map)?;
         let Some(stages) = stages else {

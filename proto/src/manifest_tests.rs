@@ -217,7 +217,7 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
     let stored = concat!(
         r#"{"dlq_topic":"failed","concurrency":3,"raw_http_response":true,"snapshot":false,"ws_persistent":true,"#,
         r#""ws_idle_timeout_sec":1,"ws_max_frame_bytes":2,"ws_max_inflight_per_conn":4,"ws_protocols":["chat"],"#,
-        r#""site":true,"stream":true,"own_cors":true,"#,
+        r#""site":true,"wrangler":true,"d1_database":"shop","stream":true,"own_cors":true,"#,
         r#""invocable_by":["router"],"#,
         r#""spa":true,"asset_rules":true,"#,
         r#""rate_limit":{"per_caller":{"requests":5,"window_seconds":60},"per_ip":{"requests":2,"window_seconds":1}},"#,

@@ -74,6 +74,7 @@ impl Deployer {
         self.meta.existing_namespace(namespace)?;
         let (mut names, mut preparations) = (BTreeSet::new(), Vec::new());
         let (mut expected, mut versions, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
+        let mut site = None;
         for Publication {
             mut function,
             module,
@@ -93,6 +94,9 @@ impl Deployer {
                 let assets = self.store_assets(archive, has_rules).await?;
                 function.spec.options = function.spec.options.with_assets(assets);
             }
+            self.settle_site(namespace, &mut function, module.cid, site.clone())
+                .await?;
+            site = site.or(function.spec.options.site.then(|| name.clone()));
             expected.extend(function.replaces.map(|newest| (name.clone(), newest)));
             if let Some(equivalent) = self.equivalent_version(namespace, &function, module.cid) {
                 unchanged.push(equivalent);

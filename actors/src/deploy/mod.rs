@@ -11,6 +11,7 @@ mod publish;
 mod snapshots;
 mod triggers;
 mod versions;
+mod workers;
 
 use std::sync::Arc;
 

@@ -73,6 +73,8 @@ impl Deployer {
         }
         let wasm_bytes = wasm.len() as u64;
         let module = self.store_module(wasm, Some(&function.spec)).await?;
+        self.settle_site(&namespace, &mut function, module, None)
+            .await?;
         let preparation = Preparation::new(module, &function.name, &function.spec);
         let (name, replaces) = (function.name.clone(), function.replaces);
         let version = self

@@ -13,6 +13,7 @@ use super::credentials::{Credentials, Default as DefaultKey};
 use super::environments::{Environments, LOCAL, base_url, normalized_url};
 use super::error::CliError;
 use super::files::Home;
+pub use super::function::wrangler::{is_project as is_wrangler_project, watched_paths};
 use super::output::Output;
 use super::target::{Token, Variables};
 use super::{App, dispatch};

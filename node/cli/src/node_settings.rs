@@ -23,8 +23,12 @@ pub struct NodeRunArgs {
 #[derive(Debug, Clone, Default, Args)]
 pub struct DevArgs {
     /// Deploy this directory like `orama deploy`, redeploy when a file changes, and live-reload open browser tabs
+    /// [default: the working directory, if it is a Wrangler project]
     #[arg(long, value_name = "DIR")]
     pub watch: Option<PathBuf>,
+    /// Deploy a Wrangler project without the bindings that Orama does not support
+    #[arg(long)]
+    pub skip_unsupported: bool,
     #[command(flatten)]
     pub settings: SettingArgs,
 }

@@ -1,5 +1,7 @@
 //! `orama function secrets …`. Values are read, sent and zeroized, and never printed.
 
+mod import;
+
 use std::path::PathBuf;
 
 use orama_proto::SecretName;
@@ -11,6 +13,7 @@ use zeroize::{Zeroize, Zeroizing};
 use super::App;
 use super::admin::print_confirmation;
 use super::args::SecretsCommand;
+use super::client::{Client, Response};
 use super::error::CliError;
 use super::logs::silent_nodes_warning;
 use super::output::last_used;
@@ -32,18 +35,11 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             }
             let name = parse_name(&name)?;
             let value = read_value(value, from_file)?;
-            let client = app.client()?;
-            let mut body = SetSecretRequest {
-                name: name.to_string(),
-                value: value.to_string(),
-            };
-            let path = ["functions", "secrets"];
-            let response = client.json(Method::PUT, &path, &body).await;
-            body.value.zeroize();
-            let response = response?;
+            let response = set(&app.client()?, name.as_str(), &value).await?;
             let text = format!("Secret \"{name}\" set successfully.");
             app.out.body_or_line(&response, text)
         }
+        SecretsCommand::Import { file, overwrite } => import::run(app, &file, overwrite).await,
         SecretsCommand::List { used } => {
             let client = app.client()?;
             let query: &[_] = if used { &[("used", "1")] } else { &[] };
@@ -80,6 +76,17 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             print_confirmation(app, &response, "Secret deleted".into())
         }
     }
+}
+
+async fn set(client: &Client, name: &str, value: &str) -> Result<Response, CliError> {
+    let mut body = SetSecretRequest {
+        name: name.to_owned(),
+        value: value.to_owned(),
+    };
+    let path = ["functions", "secrets"];
+    let response = client.json(Method::PUT, &path, &body).await;
+    body.value.zeroize();
+    response
 }
 
 fn parse_name(name: &str) -> Result<SecretName, CliError> {

@@ -3,7 +3,6 @@
 
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -19,7 +18,7 @@ use orama_proto::{KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
 
 use super::stored_secret;
-use super::watch::Watch;
+use super::watch::{Watch, Watched};
 use crate::config::{Config, Secret};
 use crate::gateway::{Gateway, Reload, SignIn};
 
@@ -80,7 +79,7 @@ pub(super) async fn prepare(
     sign_in: &SignIn,
     base_domain: &str,
     admin_token: &Secret,
-    watched: Option<(PathBuf, Arc<Reload>)>,
+    watched: Option<(Watched, Arc<Reload>)>,
 ) -> anyhow::Result<Development> {
     let namespace = Namespace::parse(NAMESPACE)?;
     let key = api_key(platform, dir, &namespace).await?;
@@ -160,8 +159,8 @@ pub(super) async fn prepare(
         text,
         "  {orama} function invoke hello --data '{{\"name\":\"you\"}}'\n"
     )?;
-    let watch = watched.map(|(dir, reload)| Watch {
-        dir,
+    let watch = watched.map(|(watched, reload)| Watch {
+        watched,
         // Selects the node by environment name, so that the settings of that stage apply.
         gateway: match &registration {
             Ok(node) => ["--env".into(), node.environment.clone()],

@@ -40,7 +40,11 @@ pub fn run_node(flags: &Flags) -> anyhow::Result<()> {
 }
 
 /// Runs a development node until it receives a stop signal.
-pub fn run_dev(flags: &Flags, watch_dir: Option<PathBuf>) -> anyhow::Result<()> {
+pub fn run_dev(
+    flags: &Flags,
+    watch_dir: Option<PathBuf>,
+    skip_unsupported: bool,
+) -> anyhow::Result<()> {
     let mut config = Config::for_dev(flags, &environment)?;
     dev::adjust_settings(&mut config.settings);
     if let Some(dir) = &watch_dir {
@@ -50,10 +54,16 @@ pub fn run_dev(flags: &Flags, watch_dir: Option<PathBuf>) -> anyhow::Result<()> 
             dir.display()
         );
     }
-    run(config, watch_dir)
+    let here =
+        || Some(PathBuf::from(".")).filter(|dir| orama_cli::development::is_wrangler_project(dir));
+    let watched = watch_dir.or_else(here).map(|dir| watch::Watched {
+        dir,
+        skip_unsupported,
+    });
+    run(config, watched)
 }
 
-fn run(config: Config, watch_dir: Option<PathBuf>) -> anyhow::Result<()> {
+fn run(config: Config, watched: Option<watch::Watched>) -> anyhow::Result<()> {
     let log_format = logging::start(&config)?;
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for (variable, similar) in unknown_variables(names) {
@@ -63,7 +73,7 @@ fn run(config: Config, watch_dir: Option<PathBuf>) -> anyhow::Result<()> {
     // Control actors run on this thread. Consensus, the mesh and other tasks run on the runtime's worker threads.
     // Functions run on separate threads, which belong to the gateway or serve forwarded invocations.
     let system = actix::System::with_tokio_rt(move || runtime);
-    let result = system.block_on(node::serve(config, watch_dir));
+    let result = system.block_on(node::serve(config, watched));
     if let Err(error) = &result
         && log_format == LogFormat::Json
     {

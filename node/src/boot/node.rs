@@ -7,7 +7,6 @@
 use std::convert::Infallible;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,6 +24,7 @@ use tokio::sync::watch;
 
 use super::signals::{StopSignal, StopSignals};
 use super::stop::{self, Parts, Reason, StopTimes};
+use super::watch::Watched;
 use super::{dev, pod_names, statefulset};
 use crate::config::{ADMIN_TOKEN, Config, MASTER_KEY, Mode};
 use crate::gateway::health::Health;
@@ -54,7 +54,7 @@ struct Running {
 }
 
 /// Runs a node on the current actix system until it receives a stop signal.
-pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
+pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::Result<()> {
     let mut signals = StopSignals::new().context("cannot install signal handlers")?;
     let times = StopTimes {
         delay: config.settings.drain_delay,
@@ -225,7 +225,7 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
     }
 }
 
-async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<Running> {
+async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<Running> {
     let started_at = Instant::now();
     let health = Health::starting();
     let registry = Registry::new();

@@ -32,8 +32,11 @@ impl SourceFiles {
     /// Scans the directory again. Only files that were modified since `self` are read.
     pub(super) fn rescan(&self, dir: &Path) -> Self {
         let mut current = Self::default();
-        let mut dirs = vec![dir.to_owned()];
+        let mut dirs = orama_cli::development::watched_paths(dir);
         while let Some(dir) = dirs.pop() {
+            current
+                .0
+                .extend(self.file(&dir).map(|file| (dir.clone(), file)));
             // A file that disappears during the scan is simply reported as deleted.
             for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
                 let (path, name) = (entry.path(), entry.file_name());

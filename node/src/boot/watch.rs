@@ -24,9 +24,15 @@ const SCAN_INTERVAL: Duration = Duration::from_millis(200);
 /// The maximum size of a failed deploy's output that the browser shows.
 const SHOWN_MAX_BYTES: usize = 16 * 1024;
 
+/// The arguments of `orama deploy`.
+pub(super) struct Watched {
+    pub(super) dir: PathBuf,
+    pub(super) skip_unsupported: bool,
+}
+
 /// A directory, and the node to which it is deployed.
 pub(super) struct Watch {
-    pub(super) dir: PathBuf,
+    pub(super) watched: Watched,
     /// The flag by which the CLI finds the node, with its value.
     pub(super) gateway: [String; 2],
     pub(super) url: String,
@@ -88,7 +94,7 @@ impl Watch {
             files = after_deploy;
             print_line(&format!(
                 "{state}. Watching {} for changes.",
-                self.dir.display()
+                self.watched.dir.display()
             ));
             // Editors write in several steps, so the deploy waits for a scan that finds no further change.
             let changed = loop {
@@ -106,7 +112,7 @@ impl Watch {
     }
 
     async fn scan(&self, before: &Arc<SourceFiles>) -> Arc<SourceFiles> {
-        let (previous, dir) = (Arc::clone(before), self.dir.clone());
+        let (previous, dir) = (Arc::clone(before), self.watched.dir.clone());
         let current = tokio::task::spawn_blocking(move || previous.rescan(&dir)).await;
         current.map_or_else(|_| Arc::clone(before), Arc::new)
     }
@@ -118,8 +124,13 @@ impl Watch {
             .arg0("orama")
             .arg("deploy")
             .args(&self.gateway)
+            .args(
+                self.watched
+                    .skip_unsupported
+                    .then_some("--skip-unsupported"),
+            )
             .arg("--")
-            .arg(&self.dir);
+            .arg(&self.watched.dir);
         // Removes inherited variables that may point the CLI at another cluster.
         for name in ["ORAMA_API_URL", "ORAMA_GATEWAY_URL", "ORAMA_TOKEN_FILE"] {
             command.env_remove(name);

@@ -203,6 +203,11 @@ settings! {
     ws_protocols: Vec<String>, since SOCKET_KINDS;
     /// Whether the function serves the requests to the namespace's host.
     site: bool, since SITES;
+    /// Whether the function is a Wrangler project. Its deploy does not replace another function's site, and it is a
+    /// public site only if it has a `fetch` handler or static assets.
+    wrangler: bool, since BINDINGS;
+    /// The name of the D1 database that the namespace's database stands in for.
+    d1_database: Option<String>, since BINDINGS;
     /// Whether the function may send a streaming response.
     stream: bool, since STATIC_ASSETS;
     /// Whether the function handles CORS itself: it responds to `OPTIONS` and sets its own CORS headers.

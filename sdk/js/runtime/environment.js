@@ -4,6 +4,7 @@
 // reads are recorded, and an instance that has one of them runs the top level again (see ../engine/main.c).
 import { host, system } from "orama:native";
 import { d1 } from "./d1.js";
+import * as declared from "./declared.js";
 import { confidential } from "./inspect.js";
 import { isWorkers } from "./loop.js";
 import { textOf } from "./platform.js";
@@ -49,13 +50,25 @@ export function reportReads() {
 export const needsTopLevel = () => (reads.error || host.find_env(nameFilter) ? 1 : 0);
 
 /**
+ * An entry of Wrangler's `vars`. It is often a public default, so it must not replace a secret that cannot be read.
+ * @param {string} name
+ */
+function declaredVar(name) {
+  if (!system.atTopLevel() && find(name)[name] === "secret") throw new Error(`the secret ${name} cannot be read now`);
+  return declared.vars[name];
+}
+
+/**
  * Creates a view of the variables and secrets. Assignments change only this view.
- * @param {Record<string, unknown>} bindings Values for names that are not set.
  * @param {() => boolean} isComplete Whether secrets are listed too, and an empty variable is "" and not undefined.
- * @param {(value: unknown) => unknown} convert Applied to assigned values.
+ * @param {boolean} isText Whether the view has only strings, and no bindings.
  * @returns {Record<string, any>}
  */
-function view(bindings, isComplete, convert = (value) => value) {
+function view(isComplete, isText = false) {
+  const convert = isText ? String : (/** @type {unknown} */ value) => value;
+  // Not resolved yet, because a binding may import this file before declared.js has run.
+  const implicit = isText ? {} : { DB: d1 };
+  const ownBindings = () => (declared.isWrangler && !isText ? declared.bindings : implicit);
   /** A deleted name is undefined here. */
   const assigned = new Map();
   /** Caches the bindings that no variable or secret overrides, because that check takes three host calls. */
@@ -63,6 +76,8 @@ function view(bindings, isComplete, convert = (value) => value) {
   function read(name) {
     if (assigned.has(name) || typeof name !== "string") return assigned.get(name);
     if (name in bound) return bound[name];
+    const bindings = ownBindings();
+    if (declared.isWrangler && Object.hasOwn(bindings, name)) return bindings[name];
     if (system.atTopLevel()) {
       record(name);
     } else {
@@ -70,6 +85,10 @@ function view(bindings, isComplete, convert = (value) => value) {
       if (value) return textOf(value);
       if (isComplete() && find(name)[name] === "variable") return "";
       if (Object.hasOwn(bindings, name)) bound[name] = bindings[name];
+    }
+    if (Object.hasOwn(declared.vars, name)) {
+      const value = declaredVar(name);
+      return isText && typeof value !== "string" ? JSON.stringify(value) : value;
     }
     return Object.hasOwn(bindings, name) ? bindings[name] : undefined;
   }
@@ -90,7 +109,7 @@ function view(bindings, isComplete, convert = (value) => value) {
       ownKeys: () => [
         ...new Set([
           ...configured().map(([name]) => name),
-          ...(isComplete() ? Object.keys(bindings) : []),
+          ...(isComplete() ? Object.keys({ ...declared.vars, ...ownBindings() }) : []),
           ...assigned.keys(),
         ]),
       ],
@@ -105,10 +124,10 @@ function view(bindings, isComplete, convert = (value) => value) {
 }
 
 /** The `env` argument. Secrets are enumerable only with `compatibility: workers`; other scripts may serialize it. */
-export const environment = view({ DB: d1 }, isWorkers);
+export const environment = view(isWorkers);
 /** `env` of `cloudflare:workers`. */
-export const importedEnvironment = view({ DB: d1 }, () => true);
-export const processEnvironment = view({}, () => true, String);
+export const importedEnvironment = view(() => true);
+export const processEnvironment = view(() => true, true);
 
 export function nextTick(callback, ...args) {
   if (typeof callback !== "function") throw new TypeError("nextTick needs a function");

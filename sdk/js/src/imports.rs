@@ -57,6 +57,8 @@ pub struct Script {
     pub(crate) imports: BTreeMap<(String, String), String>,
     /// The packages that are named in an `import()`.
     dynamic_packages: Vec<String>,
+    /// Replaces `runtime/declared.js`.
+    pub declared: Option<String>,
 }
 
 impl Script {
@@ -70,6 +72,7 @@ impl Script {
             sources: BTreeMap::new(),
             imports: BTreeMap::new(),
             dynamic_packages: Vec::new(),
+            declared: None,
         };
         let (mut pending, mut bytes) = (vec![entry.to_owned()], 0);
         while let Some(name) = pending.pop() {

@@ -9,6 +9,9 @@ const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
 /// The files of `runtime/`, by the names under which the engine looks for them.
 const RUNTIME: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runtime.rs"));
 
+const DECLARED: &str = "orama:declared.js";
+const BINDINGS: &str = "orama:bindings/";
+
 /// The modules of Node.js and Cloudflare Workers that the runtime implements, such as `node:crypto`.
 pub fn builtin_modules() -> impl Iterator<Item = String> {
     RUNTIME.iter().filter_map(|(file, _)| {
@@ -42,12 +45,22 @@ impl Script {
             }
         };
         for (name, source) in RUNTIME {
-            add(name, source);
+            let is_replaced = *name == DECLARED && self.declared.is_some();
+            if !is_replaced && !name.starts_with(BINDINGS) {
+                add(name, source);
+            }
         }
         // Everything before this entry is the same for all scripts, and the blob store deduplicates it.
         let map = json_module(source_map.unwrap_or("null"));
         add("orama:source-map.js", &map);
         add("orama:main.js\nscript", &self.entry);
+        for (name, source) in self
+            .declared
+            .iter()
+            .flat_map(|source| with_bindings(source))
+        {
+            add(name, source);
+        }
         for ((importer, specifier), name) in &self.imports {
             add(&format!("{importer}\n{specifier}"), name);
         }
@@ -66,6 +79,23 @@ impl Script {
         add_section(&mut module, "orama.script", &list);
         Ok(module)
     }
+}
+
+/// `declared.js`, and the files of `runtime/bindings/` that it imports, directly or not.
+fn with_bindings(declared: &str) -> Vec<(&str, &str)> {
+    let (mut files, mut next) = (vec![(DECLARED, declared)], 0);
+    while let Some(&(_, importer)) = files.get(next) {
+        for &(name, source) in RUNTIME {
+            if let Some(file) = name.strip_prefix(BINDINGS)
+                && importer.contains(&format!("/{file}\";"))
+                && !files.contains(&(name, source))
+            {
+                files.push((name, source));
+            }
+        }
+        next += 1;
+    }
+    files
 }
 
 fn add_section(module: &mut Vec<u8>, name: &str, content: &[u8]) {

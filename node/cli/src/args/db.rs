@@ -275,9 +275,8 @@ pub struct CopyArgs {
 /// `orama db migrate`
 #[derive(Debug, Clone, Args)]
 pub struct MigrateArgs {
-    /// The migrations directory
-    #[arg(default_value = "migrations")]
-    pub dir: PathBuf,
+    /// The migrations directory [default: `migrations`, or the `migrations_dir` of a Wrangler project]
+    pub dir: Option<PathBuf>,
     /// List the pending migrations without applying them
     #[arg(long)]
     pub dry_run: bool,

@@ -32,7 +32,7 @@ pub enum FunctionCommand {
     /// Deploy a project as a new version of its function
     ///
     /// Builds the project first, unless it is up to date. If the compiler is not installed, an existing function.wasm
-    /// is deployed as is.
+    /// is deployed as is. A Cloudflare Worker needs no function.yaml: its Wrangler configuration is read instead.
     Deploy(DeployArgs),
     /// Invoke a function and print its output
     Invoke(InvokeArgs),
@@ -153,6 +153,9 @@ pub struct DeployArgs {
     /// Skip the build and deploy the existing function.wasm
     #[arg(long)]
     pub no_build: bool,
+    /// Deploy a Wrangler project without the bindings that Orama does not support
+    #[arg(long)]
+    pub skip_unsupported: bool,
     /// Deploy only if this is still the latest version, to avoid overwriting a concurrent deploy
     #[arg(long, value_name = "N")]
     pub if_version: Option<u64>,
@@ -164,6 +167,9 @@ pub struct DeployAllArgs {
     /// The directory that contains the projects and, optionally, `migrations/`
     #[arg(default_value = ".")]
     pub dir: PathBuf,
+    /// Deploy a Wrangler project without the bindings that Orama does not support
+    #[arg(long)]
+    pub skip_unsupported: bool,
     /// Skip the builds and deploy each existing function.wasm
     #[arg(long)]
     pub no_build: bool,
@@ -366,6 +372,15 @@ pub enum SecretsCommand {
         /// Read the value from this file
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
+    },
+    /// Set the secrets of a dotenv file, such as Wrangler's .dev.vars
+    Import {
+        /// A file of NAME=VALUE lines
+        #[arg(default_value = ".dev.vars")]
+        file: PathBuf,
+        /// Also replace the secrets that are set already
+        #[arg(long)]
+        overwrite: bool,
     },
     /// List the names of all secrets; values are never shown
     #[command(visible_alias = "ls")]

@@ -20,6 +20,8 @@ use crate::App;
 use crate::args::{MigrateArgs, ReadArgs};
 use crate::client::Client;
 use crate::error::CliError;
+use crate::function::project::Project;
+use crate::function::wrangler::{self, d1};
 use crate::text::into_text;
 
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS orama_migrations(name TEXT PRIMARY KEY, digest TEXT NOT NULL, applied_at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP)";
@@ -77,8 +79,14 @@ pub(crate) struct MigrationReport {
 }
 
 pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Result<(), CliError> {
-    let dry_run = args.dry_run;
-    let MigrationReport { names, before } = migrate(app, client, args).await?;
+    let MigrateArgs { mut dir, dry_run } = args;
+    if dir.is_none() && wrangler::is_project(Path::new(".")) {
+        let project = Project::open(Path::new("."), app.target()?.environment.as_deref())?;
+        dir = d1::migrations_dir(&project)?;
+        d1::check_single(client, &[project]).await?;
+    }
+    let dir = dir.unwrap_or_else(|| "migrations".into());
+    let MigrationReport { names, before } = migrate(app, client, dir, dry_run).await?;
     if app.out.json() {
         let key = if dry_run { "pending" } else { "applied" };
         return app.out.value(&json!({ key: names, "before": before }));
@@ -96,9 +104,9 @@ pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Re
 pub(crate) async fn migrate(
     app: &mut App,
     client: &Client,
-    args: MigrateArgs,
+    dir: PathBuf,
+    dry_run: bool,
 ) -> Result<MigrationReport, CliError> {
-    let dir = args.dir;
     let migrations = blocking(move || find(&dir)).await??;
     let applied = applied_digests(client).await?;
     let has_unapplied = migrations.iter().any(|it| !applied.contains_key(&it.name));
@@ -138,7 +146,7 @@ pub(crate) async fn migrate(
         }
     }
     let names = pending.iter().map(|(m, ..)| m.name.clone()).collect();
-    if !args.dry_run {
+    if !dry_run {
         for (migration, batch, digest) in pending {
             apply(app, client, &migration, batch, &digest).await?;
         }

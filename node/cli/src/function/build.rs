@@ -147,6 +147,7 @@ pub async fn build(
             (inputs, fresh) = (output.inputs, output.fresh);
         }
         Tool::Script(entry) => script::build(project, entry, part, out).await?,
+        Tool::Worker => script::build_worker(project, part, out).await?,
         Tool::Command(line) => run_build_command(project, line, &part_name, out).await?,
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
@@ -252,8 +253,10 @@ async fn run_compiler(
     command: &mut Command,
     name: &str,
 ) -> Result<(), CliError> {
+    if command.as_std().get_current_dir().is_none() {
+        command.current_dir(&project.dir);
+    }
     command
-        .current_dir(&project.dir)
         .stdin(Stdio::null())
         .stdout(std::io::stderr())
         .stderr(Stdio::inherit());

@@ -8,6 +8,7 @@ fn project(dir: &Path, yaml: &str) -> Project {
     Project {
         dir: dir.to_owned(),
         manifest: Manifest::parse(&format!("name: f\n{yaml}")).unwrap(),
+        wrangler: None,
     }
 }
 

@@ -25,6 +25,7 @@ use super::build::{BuildLock, BuildRecord, MARK, build, external_sources};
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
 use super::toolchain::{Finder, Tool};
+use super::wrangler::{self, d1, unsupported};
 
 /// Enough for uploading and compiling the largest module on a slow machine.
 pub(super) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -50,8 +51,9 @@ pub async fn run(
         () = interrupt.next() => return Err(interrupted_before_publish()),
         wasm = prepare_module(app, &client, &project, args) => wasm?,
     };
+    d1::check_single(&client, std::slice::from_ref(&project)).await?;
     for trigger in project.manifest.triggers.iter().flatten() {
-        if let Some(note) = trigger.note() {
+        if let Some(note) = trigger.note().filter(|_| project.wrangler.is_none()) {
             app.out.warn(format_args!("{}: {note}", trigger.as_str()));
         }
     }
@@ -124,6 +126,9 @@ fn print_deployed(
         function.version, function.wasm_bytes
     ))?;
     app.out.line(format!("  CID:     {}", function.wasm_cid))?;
+    if let Some(summary) = wrangler::summary(function) {
+        return app.out.line(summary);
+    }
     let assets = format!("{gateway}/v1/invoke/{namespace}/{name}/");
     if is_static {
         return app.out.line(format!("  URL:     {assets}"));
@@ -287,7 +292,9 @@ pub(super) async fn prepare_module(
     project: &Project,
     args: &DeployArgs,
 ) -> Result<Vec<u8>, CliError> {
-    if static_assets::is_static_only(project) {
+    if let Some(config) = &project.wrangler {
+        unsupported::check(config, args.skip_unsupported, &mut app.out)?;
+    } else if static_assets::is_static_only(project) {
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());
     }
     if args.no_build {

@@ -22,8 +22,9 @@ use super::deploy::{
 };
 use super::project::{Project, SKIPPED};
 use super::static_assets;
+use super::wrangler::{self, d1};
 use crate::App;
-use crate::args::{DeployAllArgs, DeployArgs, MigrateArgs};
+use crate::args::{DeployAllArgs, DeployArgs};
 use crate::client::Client;
 use crate::db::migrate::migrate;
 use crate::error::CliError;
@@ -48,18 +49,18 @@ pub async fn run(
     let request = tokio::select! {
         biased;
         () = interrupt.next() => return Err(interrupted_before_publish()),
-        request = build_and_upload(app, &client, &projects, args.no_build) => request?,
+        request = build_and_upload(app, &client, &projects, args) => request?,
     };
     // Migrations run after all builds, so that a compile error leaves the database unchanged.
-    let dir = args.dir.join(MIGRATIONS);
-    warn_of_other_migrations(app, &projects, &dir);
-    let migrated = match dir.is_dir() {
-        false => Vec::new(),
-        true => {
-            let dry_run = false;
-            let migrated = migrate(app, &client, MigrateArgs { dir, dry_run }).await;
-            migrated?.names
-        }
+    d1::check_single(&client, &projects).await?;
+    let dir = match (&projects[..], wrangler::is_project(&args.dir)) {
+        ([project], true) if project.wrangler.is_some() => d1::migrations_dir(project)?,
+        _ => Some(args.dir.join(MIGRATIONS))
+            .inspect(|dir| warn_of_other_migrations(app, &projects, dir)),
+    };
+    let migrated = match dir.filter(|dir| dir.is_dir()) {
+        None => Vec::new(),
+        Some(dir) => migrate(app, &client, dir, false).await?.names,
     };
     let response = client
         .json_within(Method::POST, &["deployments"], &request, DEPLOY_TIMEOUT)
@@ -83,6 +84,7 @@ pub async fn run(
             }
             None => format!("Deployed {name} version {version}"),
         })?;
+        wrangler::summary(function).map_or(Ok(()), |summary| app.out.line(summary))?;
     }
     for FunctionInfo { name, version, .. } in &deployment.unchanged {
         app.out
@@ -117,7 +119,7 @@ async fn build_and_upload(
     app: &mut App,
     client: &Client,
     projects: &[Project],
-    no_build: bool,
+    args: &DeployAllArgs,
 ) -> Result<PublishTogetherRequest, CliError> {
     client.check_credential().await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
@@ -132,7 +134,8 @@ async fn build_and_upload(
         let name = project.manifest.name.as_str();
         let args = DeployArgs {
             dir: project.dir.clone(),
-            no_build,
+            no_build: args.no_build,
+            skip_unsupported: args.skip_unsupported,
             rebuild: false,
             if_version: None,
         };
@@ -210,6 +213,10 @@ fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>, CliEr
     let mut found = Vec::new();
     find(dir, DEPTH_MAX, &mut found)?;
     found.sort();
+    // Workers in subdirectories must opt in, because they may be meant for Cloudflare.
+    if found.is_empty() && wrangler::is_project(dir) {
+        found.push(dir.to_owned());
+    }
     if found.is_empty() {
         let message = format!("there is no {FILE_NAME} in {}", dir.display());
         return Err(CliError::NotFound(message));

@@ -10,12 +10,13 @@ mod init;
 mod invoke;
 mod logs;
 mod manage;
-mod project;
+pub(crate) mod project;
 mod script_entry;
 mod static_assets;
 mod toolchain;
 mod triggers;
 mod versions;
+pub(crate) mod wrangler;
 
 pub use init::{Language, Purpose};
 use orama_proto::FunctionName;

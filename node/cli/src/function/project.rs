@@ -10,11 +10,11 @@ use wasmparser::Payload;
 
 use super::super::error::CliError;
 use super::super::prompt::file_bytes;
-use super::script_entry::{WORKERS_GUIDE, wrangler_file};
+use super::wrangler::{self, Config, OUTPUT_DIR};
 
 /// The module's file name.
 pub const WASM: &str = "function.wasm";
-/// A larger function.yaml is rejected.
+/// A larger configuration file is rejected.
 const MANIFEST_MAX_BYTES: usize = 1024 * 1024;
 /// How many levels of directories are searched for sources.
 const DEPTH_MAX: usize = 16;
@@ -40,16 +40,24 @@ const SOURCE_FILES: &[&str] = &[
 /// The enclosing project, if the working directory is a subdirectory of a project.
 fn enclosing_project() -> Option<PathBuf> {
     let working_dir = std::env::current_dir().ok()?;
-    let has_manifest = |dir: &&Path| dir.join(FILE_NAME).exists();
+    let has_manifest = |dir: &&Path| dir.join(FILE_NAME).exists() || wrangler::is_project(dir);
     let found = working_dir.ancestors().find(has_manifest)?;
     (found != working_dir).then(|| found.to_owned())
 }
 
-/// A directory with a valid function.yaml.
+/// Reads a configuration file.
+pub fn read_text(path: &Path) -> Result<String, CliError> {
+    let text = crate::text::into_text(file_bytes(path, MANIFEST_MAX_BYTES)?, encoding_rs::UTF_8);
+    text.map_err(|e| CliError::Failed(format!("{}: {e}", path.display())))
+}
+
+/// A directory with a valid function.yaml or Wrangler configuration.
 pub struct Project {
     pub dir: PathBuf,
     /// The contents of function.yaml.
     pub manifest: Manifest,
+    /// Set if the manifest derives from Wrangler's configuration.
+    pub wrangler: Option<Config>,
 }
 
 impl Project {
@@ -65,30 +73,42 @@ impl Project {
         };
         let dir = found.as_deref().unwrap_or(dir);
         let path = dir.join(FILE_NAME);
-        if !path.exists() {
-            let advice = match wrangler_file(dir) {
-                Some(file) => format!("a Worker needs one next to its {file}: see {WORKERS_GUIDE}"),
-                None => "`orama function init NAME` makes a project".to_owned(),
-            };
-            return Err(CliError::NotFound(format!(
-                "failed to read {FILE_NAME}: there is none in {}; {advice}",
-                dir.display()
-            )));
-        }
-        let bytes = file_bytes(&path, MANIFEST_MAX_BYTES)?;
-        let text = crate::text::decode(&bytes)
-            .map_err(|e| CliError::Failed(format!("{}: {e}", path.display())))?;
-        let manifest = Manifest::parse_for(&text, environment);
-        let manifest = manifest.map_err(|e| CliError::Failed(e.to_string()))?;
+        let text = path.exists().then(|| read_text(&path)).transpose()?;
+        let wrangler = match wrangler::is_project(dir) {
+            true => Config::find(dir, environment)?,
+            false => None,
+        };
+        let manifest = match (&wrangler, text) {
+            (Some(config), text) => {
+                wrangler::manifest(config, &text.unwrap_or_default(), environment)?
+            }
+            (None, Some(text)) => Manifest::parse_for(&text, environment)
+                .map_err(|e| CliError::Failed(e.to_string()))?,
+            (None, None) => {
+                return Err(CliError::NotFound(format!(
+                    "failed to read {FILE_NAME}: there is none in {}, and no wrangler.toml; \
+                     `orama function init NAME` makes a project",
+                    dir.display()
+                )));
+            }
+        };
         Ok(Self {
             dir: dir.to_owned(),
             manifest,
+            wrangler,
         })
     }
 
     /// The path of the module.
     pub fn wasm(&self) -> PathBuf {
-        self.dir.join(WASM)
+        self.dir.join(
+            match self.wrangler.as_ref().map(|config| &config.environment) {
+                None => WASM.to_owned(),
+                Some(None) => format!("{OUTPUT_DIR}/{WASM}"),
+                // The module holds the environment's variables and bindings.
+                Some(Some(name)) => format!("{OUTPUT_DIR}/{name}.{WASM}"),
+            },
+        )
     }
 
     /// Whether the project has this file.
@@ -276,6 +296,7 @@ mod tests {
         let project = Project {
             dir: dir.path().to_owned(),
             manifest: Manifest::parse("name: f").unwrap(),
+            wrangler: None,
         };
         write_with_mtime(&dir.path().join("function.go"), 100);
         assert_eq!(project.freshness().unwrap(), Freshness::Missing);
@@ -322,7 +343,7 @@ mod tests {
         assert!(e.to_string().starts_with("failed to read function.yaml"));
         fs::write(dir.path().join("wrangler.jsonc"), "{}").unwrap();
         let e = Project::open(dir.path(), None).err().unwrap().to_string();
-        assert!(e.contains("next to its wrangler.jsonc: see docs/"), "{e}");
+        assert!(e.contains("wrangler.jsonc: 'name' is required"), "{e}");
         fs::write(dir.path().join(FILE_NAME), "name: f\nmemory: 64MB\n").unwrap();
         let e = Project::open(dir.path(), None).err().unwrap().to_string();
         assert!(e.contains("'memory'") && e.contains("64MB"), "{e}");

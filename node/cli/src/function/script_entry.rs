@@ -1,22 +1,12 @@
 //! Finds the entry point of a JavaScript or TypeScript project, including one that was made for Wrangler.
 
 use std::fs;
-use std::path::Path;
 
 use super::build::MARK;
 use super::project::Project;
+use super::wrangler::config::FILES as WRANGLER_FILES;
 
 const EXTENSIONS: [&str; 6] = ["ts", "js", "tsx", "jsx", "mts", "mjs"];
-const WRANGLER_FILES: [&str; 3] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
-/// The guide for a project that was made for Wrangler.
-pub const WORKERS_GUIDE: &str = "docs/guides/coming-from-workers.md";
-
-/// The name of Wrangler's configuration file, if the directory has one.
-pub fn wrangler_file(dir: &Path) -> Option<&'static str> {
-    WRANGLER_FILES
-        .into_iter()
-        .find(|file| dir.join(file).is_file())
-}
 
 /// The path of the entry point, relative to the project.
 pub fn find(project: &Project) -> Option<String> {
@@ -72,6 +62,7 @@ mod tests {
         let project = Project {
             dir: dir.path().to_owned(),
             manifest: Manifest::parse("name: f").unwrap(),
+            wrangler: None,
         };
         fs::create_dir(dir.path().join("src")).unwrap();
         for file in ["a.mjs", "b.ts", "c.jsx", "old.js"] {

@@ -23,6 +23,8 @@ pub enum Tool {
     Cargo(PathBuf),
     /// The CLI itself, for a script with this entry point.
     Script(String),
+    /// The CLI itself, for a Wrangler project.
+    Worker,
 }
 
 impl Tool {
@@ -33,7 +35,7 @@ impl Tool {
             Self::TinyGo(_) => "tinygo",
             Self::Go(_) => "go",
             Self::Cargo(_) => "cargo",
-            Self::Script(_) => "orama",
+            Self::Script(_) | Self::Worker => "orama",
         }
     }
 }
@@ -115,6 +117,9 @@ impl Finder {
     /// [`CliError::Toolchain`] saying what to install, or that nothing here
     /// can be built.
     pub fn choose(&self, project: &Project) -> Result<Tool, CliError> {
+        if project.wrangler.is_some() {
+            return Ok(Tool::Worker);
+        }
         if let Some(command) = &project.manifest.build.command {
             return Ok(Tool::Command(command.clone()));
         }
@@ -234,6 +239,7 @@ mod tests {
         Project {
             dir: dir.to_owned(),
             manifest: Manifest::parse(&format!("name: f\n{yaml}")).unwrap(),
+            wrangler: None,
         }
     }
 

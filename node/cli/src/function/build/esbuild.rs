@@ -53,6 +53,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
     let options = json!({
         "entry": entry,
         "outfile": BUNDLE,
+        "wrangler": project.wrangler.as_ref().map(crate::function::wrangler::bundler_options),
         "ownNodeEnv": has_own_node_env(project),
         "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
         "shims": {

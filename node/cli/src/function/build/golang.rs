@@ -45,7 +45,7 @@ impl<'a> Compiler<'a> {
         match tool {
             Tool::TinyGo(program) => Some(Self::tinygo(program)),
             Tool::Go(program) => Some(Self::go(program)),
-            Tool::Cargo(_) | Tool::Command(_) | Tool::Script(_) => None,
+            Tool::Cargo(_) | Tool::Command(_) | Tool::Script(_) | Tool::Worker => None,
         }
     }
 

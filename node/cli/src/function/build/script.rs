@@ -7,13 +7,15 @@ use std::path::Path;
 use orama_js::{Files, Script};
 use orama_proto::function::Compatibility;
 use orama_proto::limits::WASM_MAX_BYTES;
+use tokio::process::Command;
 
 use super::super::super::error::CliError;
 use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
-use super::super::script_entry::{WORKERS_GUIDE, wrangler_file};
-use super::esbuild;
+use super::super::wrangler::config::wrangler_file;
+use super::super::wrangler::{OUTPUT_DIR, bindings, entry};
+use super::{esbuild, run_compiler};
 
 /// The output file of a `build.command` that runs a bundler.
 pub const BUNDLE: &str = "function.bundle.js";
@@ -47,27 +49,74 @@ pub async fn build(
     {
         out.warn(format_args!(
             "this project has {file}, but function.yaml lacks `compatibility: workers`, so I/O is serial and \
-             responses wait for `waitUntil`: see {WORKERS_GUIDE}"
+             responses wait for `waitUntil`: see docs/guides/coming-from-workers.md"
         ));
     }
     let reason = match Script::read(project, entry) {
         Ok(script) => match reason_to_bundle(project, &script) {
             Some(reason) => reason,
-            None => return write(&script, None, module),
+            None => return write(project, script, None, module),
         },
         Err(error) if error.needs_bundler() => error.to_string(),
         Err(error) => return Err(CliError::Build(error.to_string())),
     };
+    bundle(project, entry, &reason, module, out).await
+}
+
+async fn bundle(
+    project: &Project,
+    entry: &str,
+    reason: &str,
+    module: &Path,
+    out: &mut Output,
+) -> Result<(), CliError> {
     out.progress("  with esbuild");
-    let bundle = esbuild::bundle(project, entry, &reason).await?;
-    write(&read_bundle(&bundle)?, Some(&bundle.map), module)
+    let bundle = esbuild::bundle(project, entry, reason).await?;
+    write(project, read_bundle(&bundle)?, Some(&bundle.map), module)
+}
+
+/// Runs a Wrangler project's build command, and writes its module.
+pub async fn build_worker(
+    project: &Project,
+    module: &Path,
+    out: &mut Output,
+) -> Result<(), CliError> {
+    let Some(config) = &project.wrangler else {
+        return Ok(());
+    };
+    if let Some(line) = &project.manifest.build.command {
+        out.progress(format_args!("  with build.command: {line}"));
+        let mut command = Command::new("sh");
+        // Wrangler usually runs through npm, which puts the project's tools on PATH.
+        command.args([
+            "-c",
+            &format!("PATH=\"$PWD/node_modules/.bin:$PATH\"\n{line}"),
+        ]);
+        command.current_dir(project.dir.join(config.get::<String>("build.cwd")?));
+        run_compiler(project, &mut command, "build.command").await?;
+    }
+    let entry = entry::prepare(&project.dir, config)?;
+    // Wrangler always bundles. Without its packages, a script that needs no bundler can still be built.
+    let can_bundle = is_installed(project, "wrangler") || is_installed(project, "esbuild");
+    let must_bundle = ["rules", "alias", "define"]
+        .iter()
+        .any(|key| config.has(key));
+    match (can_bundle || must_bundle) && entry != format!("{OUTPUT_DIR}/assets.js") {
+        true => bundle(project, &entry, "this Worker must be bundled", module, out).await,
+        false => build(project, &entry, module, out).await,
+    }
 }
 
 /// Writes the module of the bundle that `build.command` made.
 pub fn pack_bundle(project: &Project, module: &Path) -> Result<(), CliError> {
     let map = project.has(SOURCE_MAP).then(|| project.read(SOURCE_MAP));
     let map = map.transpose().map_err(CliError::Build)?;
-    write(&read_bundle(&WithNodeEnv(project))?, map.as_deref(), module)
+    write(
+        project,
+        read_bundle(&WithNodeEnv(project))?,
+        map.as_deref(),
+        module,
+    )
 }
 
 /// A project whose bundle sets `NODE_ENV` first. Packages such as better-auth accept insecure defaults without it.
@@ -95,14 +144,15 @@ fn read_bundle(files: &impl Files) -> Result<Script, CliError> {
     Script::read(files, BUNDLE).map_err(|e| CliError::Build(e.to_string()))
 }
 
+fn is_installed(project: &Project, specifier: &str) -> bool {
+    let name = specifier.split('/').next().unwrap_or_default();
+    let has_package = |dir: &Path| dir.join("node_modules").join(name).is_dir();
+    fs::canonicalize(&project.dir).is_ok_and(|dir| dir.ancestors().any(has_package))
+}
+
 /// The reason why a valid script still needs a bundler, if any.
 fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
-    let dir = fs::canonicalize(&project.dir).ok()?;
-    let is_installed = |specifier: &str| {
-        let name = specifier.split('/').next().unwrap_or_default();
-        let has_package = |dir: &Path| dir.join("node_modules").join(name).is_dir();
-        dir.ancestors().any(has_package)
-    };
+    let is_installed = |specifier: &str| is_installed(project, specifier);
     // `import()` and `Buffer` may be mere feature detection, so they trigger bundling only if the matching packages are
     // installed.
     let mut packages = script.dynamic_packages().iter();
@@ -117,11 +167,23 @@ fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
         if let Some(module) = NEED_BUFFER.into_iter().find(imports) {
             return Some(format!("{name} imports {module}, which needs `Buffer`"));
         }
+        let mut calls = ["getBuiltinModule", " require(\"", " require('"].iter();
+        if project.wrangler.is_some() && calls.any(|call| source.contains(call)) {
+            return Some(format!("{name} loads modules as Node.js does"));
+        }
         (has_shims && source.contains("Buffer.")).then(|| format!("{name} uses `Buffer`"))
     })
 }
 
-fn write(script: &Script, source_map: Option<&str>, module: &Path) -> Result<(), CliError> {
+fn write(
+    project: &Project,
+    mut script: Script,
+    source_map: Option<&str>,
+    module: &Path,
+) -> Result<(), CliError> {
+    if let Some(config) = &project.wrangler {
+        script.declared = Some(bindings::declared(config, &script)?);
+    }
     let bytes = script.module(source_map).map_err(|missing| CliError::Toolchain {
         message: missing.to_string(),
         hint: "the Debian package, the archive and the image have it; or install clang, lld, wasi-libc and \

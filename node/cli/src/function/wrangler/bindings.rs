@@ -1,0 +1,127 @@
+//! Generates the runtime's `declared.js`, which creates a Worker's bindings and holds its `vars`.
+//!
+//! The `vars` are part of the module rather than of the function's settings. So they keep their JSON types, and a top
+//! level that reads them still starts from its snapshot.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use orama_js::Script;
+use orama_proto::Timestamp;
+use orama_proto::limits::WASM_MAX_BYTES;
+use serde_json::{Map, Value, json};
+
+use super::config::{Config, field, items};
+use super::cron;
+use crate::error::CliError;
+use crate::prompt::file_bytes;
+
+/// The keys whose entries have a `binding`.
+pub const KEYS: [&str; 6] = [
+    "d1_databases",
+    "kv_namespaces",
+    "r2_buckets",
+    "queues.producers",
+    "hyperdrive",
+    "version_metadata",
+];
+/// The files of `runtime/bindings/` that a binding may need.
+const FACTORIES: [&str; 5] = ["kv", "r2", "queue", "hyperdrive", "assets"];
+
+/// The name of the store behind a binding. If none is configured, the binding gets a store of its own.
+pub fn store(config: &Config, entry: &Value, fields: &[&str]) -> String {
+    let parts = [config.value("name"), &entry["binding"]].map(|it| it.as_str().unwrap_or_default());
+    let derived = || parts.join("-").to_lowercase().replace('_', "-");
+    field(entry, fields).map_or_else(derived, str::to_owned)
+}
+
+/// The JavaScript expression that creates a binding.
+fn expression(config: &Config, key: &str, entry: &Value) -> String {
+    let store = |field| json!(store(config, entry, &[field]));
+    match key {
+        "d1_databases" => "d1".to_owned(),
+        "kv_namespaces" => format!("kv({{ store: {} }})", store("id")),
+        "r2_buckets" => format!("r2({{ store: {} }})", store("bucket_name")),
+        "hyperdrive" => format!("hyperdrive({{ secret: {} }})", entry["binding"]),
+        "queues.producers" => {
+            let delay = entry["delivery_delay"].as_u64().unwrap_or(0);
+            let mut options = json!({"queue": store("queue"), "delay": delay});
+            let date = config.value("compatibility_date").as_str();
+            let flags = items(config.value("compatibility_flags"));
+            if date.is_some_and(|date| date < "2024-03-18")
+                && !flags.contains(&json!("queues_json_messages"))
+            {
+                options["contentType"] = json!("v8");
+            }
+            format!("queue({options})")
+        }
+        _ => {
+            let (id, now) = (uuid::Uuid::new_v4(), Timestamp::now().to_string());
+            json!({"id": id, "tag": "", "timestamp": now}).to_string()
+        }
+    }
+}
+
+/// The expression of each binding, by name.
+fn bindings(config: &Config) -> Result<BTreeMap<String, String>, CliError> {
+    let mut bindings = BTreeMap::new();
+    let mut bind = |key: &str, name: &str, expression: String| {
+        let is_taken = bindings.insert(name.to_owned(), expression).is_some();
+        match is_taken || config.value("vars").get(name).is_some() {
+            true => Err(config.invalid(key, format!("the name {name} is used twice"))),
+            false => Ok(()),
+        }
+    };
+    for key in KEYS {
+        for entry in items(config.value(key)) {
+            let name = field(entry, &["binding"]);
+            let name = name.ok_or_else(|| config.invalid(key, "an entry has no 'binding'"))?;
+            bind(key, name, expression(config, key, entry))?;
+        }
+    }
+    if config.is_pages() || !config.has("main") {
+        bind("assets", "ASSETS", "assets({})".into())?;
+    } else if let Some(name) = config.value("assets.binding").as_str() {
+        bind("assets", name, "assets({})".into())?;
+    }
+    for key in ["text_blobs", "data_blobs"] {
+        for (name, path) in config.get::<BTreeMap<String, String>>(key)? {
+            let bytes = file_bytes(&config.path(&path), WASM_MAX_BYTES)?;
+            let value = match key {
+                "text_blobs" => json!(String::from_utf8_lossy(&bytes)).to_string(),
+                _ => format!("Uint8Array.fromBase64('{}').buffer", STANDARD.encode(bytes)),
+            };
+            bind(key, &name, value)?;
+        }
+    }
+    Ok(bindings)
+}
+
+/// The source of `declared.js`.
+pub fn declared(config: &Config, script: &Script) -> Result<String, CliError> {
+    let bindings = bindings(config)?;
+    let vars: Map<String, Value> = config.get("vars")?;
+    let mut source = format!(
+        "import {{ d1 }} from \"./d1.js\";\n\
+         export const isWrangler = true, bindings = {{}}, vars = {}, crons = {};\n",
+        json!(vars),
+        json!(cron::schedules(config)?),
+    );
+    for kind in FACTORIES {
+        if bindings.values().any(|value| value.starts_with(kind)) {
+            source += &format!("import {kind} from \"./bindings/{kind}.js\";\n");
+        }
+    }
+    for (name, value) in bindings {
+        source += &format!("bindings[{}] = {value};\n", json!(name));
+    }
+    if script.sources().any(|(_, text)| text.contains("caches")) {
+        source += "import caches from \"./bindings/caches.js\";\nglobalThis.caches = caches({});\n";
+    }
+    source += match config.has("queues.consumers") {
+        true => "export { default as consumeQueue } from \"./bindings/queue-consumer.js\";\n",
+        false => "export const consumeQueue = undefined;\n",
+    };
+    Ok(source)
+}

@@ -1,0 +1,140 @@
+//! Deploys a project from Wrangler's configuration. docs/reference/wrangler.md says how each key is treated.
+
+pub mod bindings;
+pub mod config;
+mod cron;
+pub mod d1;
+pub mod entry;
+pub mod unsupported;
+
+use std::path::{Path, PathBuf};
+
+use orama_proto::function::{FunctionInfo, KnownOptions};
+use orama_proto::manifest::{FILE_NAME, Manifest};
+use orama_proto::trigger::TriggerSource;
+use orama_proto::yaml::{self, Yaml};
+use serde_json::{Value, json};
+
+pub use self::config::Config;
+use self::config::{FILES, REDIRECT, items, wrangler_file};
+use super::project::read_text;
+use crate::error::CliError;
+
+/// Holds everything that a build writes, and a `.gitignore` that hides it.
+pub const OUTPUT_DIR: &str = ".wrangler/orama";
+const BUNDLER_KEYS: &str = "alias base_dir compatibility_date compatibility_flags define find_additional_modules \
+                            jsx_factory jsx_fragment keep_names minify no_bundle node_compat rules";
+
+/// Whether the directory has Wrangler's configuration, and either no function.yaml or one that opts in.
+pub fn is_project(dir: &Path) -> bool {
+    let manifest = dir.join(FILE_NAME);
+    let opts_in = || {
+        let keys = yaml::read_mapping(&read_text(&manifest).ok()?).ok()?;
+        let value = keys.get("wrangler").and_then(Yaml::text)?.to_lowercase();
+        Some(matches!(&*value, "true" | "yes" | "on" | "y"))
+    };
+    (wrangler_file(dir).is_some() || dir.join(REDIRECT).is_file())
+        && (!manifest.exists() || opts_in() == Some(true))
+}
+
+/// The function's settings. Those in `overrides`, the text of a function.yaml, take precedence.
+pub fn manifest(
+    config: &Config,
+    overrides: &str,
+    environment: Option<&str>,
+) -> Result<Manifest, CliError> {
+    let is_public = config.get::<Option<bool>>("workers_dev")? != Some(false)
+        || config.has("routes")
+        || config.has("route");
+    let defaults = json!({
+        "name": config.value("name"),
+        "wrangler": true,
+        "compatibility": "workers",
+        "memory": 128,
+        "reuse": true,
+        "public": is_public,
+        "site": is_public,
+        "own_auth": is_public,
+        "own_cors": true,
+        "d1_database": d1::name(config)?,
+        "build": {"command": config.value("build.command")},
+    });
+    let parsed = Manifest::parse_over(&defaults.to_string(), overrides, environment);
+    let mut manifest = parsed.map_err(|error| {
+        CliError::Failed(match overrides {
+            "" => error
+                .to_string()
+                .replace(FILE_NAME, &config.file.to_string_lossy()),
+            _ => error.to_string(),
+        })
+    })?;
+    if !config.value("triggers.crons").is_null() {
+        let schedules = cron::schedules(config)?.into_keys();
+        let triggers = manifest.triggers.get_or_insert_default();
+        triggers.extend(schedules.map(TriggerSource::Schedule));
+    }
+    manifest.stage = config.environment.clone().or(manifest.stage);
+    let options = KnownOptions::clone(&manifest.spec.options);
+    manifest.spec.options = options.into();
+    Ok(manifest)
+}
+
+/// The option `wrangler` of `bundle.mjs`. `tsconfig` and `config_dir` are absolute paths.
+pub fn bundler_options(config: &Config) -> Value {
+    let keys = BUNDLER_KEYS.split(' ').filter(|key| config.has(key));
+    let mut options: Value = keys.map(|key| (key, config.value(key).clone())).collect();
+    let paths = [
+        ("config_dir", Some(config.path("."))),
+        ("tsconfig", config.path_at("tsconfig")),
+    ];
+    for (key, path) in paths {
+        if let Some(Ok(path)) = path.map(std::path::absolute) {
+            options[key] = json!(path.to_string_lossy());
+        }
+    }
+    options
+}
+
+/// States the settings that a Worker was deployed with, since no file shows them.
+pub fn summary(function: &FunctionInfo) -> Option<String> {
+    let (options, memory) = (&function.options, function.memory_limit_mb);
+    let access = match (function.is_public, options.site) {
+        (true, true) => format!("the public site of namespace {}", function.namespace),
+        (true, false) => "public".to_owned(),
+        (false, _) => "not public".to_owned(),
+    };
+    let mut text = format!("  Worker:  {access}, in Workers mode, with {memory} MB");
+    for (key, value, _) in options.entries() {
+        if value == true && !matches!(key, "site" | "wrangler") {
+            text += &format!(", {key}");
+        }
+    }
+    options.wrangler.then_some(text)
+}
+
+/// The files and directories whose changes make `orama dev` deploy `dir` again.
+pub fn watched_paths(dir: &Path) -> Vec<PathBuf> {
+    let mut paths = vec![dir.to_owned(), dir.join(REDIRECT)];
+    let Some(Ok(Some(config))) = is_project(dir).then(|| Config::find(dir, None)) else {
+        return paths;
+    };
+    if config.has("build.command") {
+        // Watching the command's output would start one build after another.
+        let (named, default) = (items(config.value("build.watch_dir")), [json!("src")]);
+        let sources = if named.is_empty() {
+            &default[..]
+        } else {
+            named
+        };
+        let names = sources.iter().filter_map(Value::as_str).chain(FILES);
+        return names
+            .chain([FILE_NAME])
+            .map(|name| dir.join(name))
+            .collect();
+    }
+    // Frameworks build into hidden directories, which are not watched otherwise.
+    let outputs = ["main", "assets.directory", "pages_build_output_dir"];
+    paths.extend(outputs.iter().filter_map(|key| config.path_at(key)));
+    paths.extend(Some(config.path(".")).filter(|generated| generated != dir));
+    paths
+}
