@@ -54,9 +54,9 @@ scripts/install-helm.sh >/dev/null
 scripts/install-promtool.sh >/dev/null
 scripts/install-promtool.sh prometheus >/dev/null
 # The npm packages that JavaScript functions must support, and their bundler. axe-core checks the console's
-# accessibility.
+# accessibility, and Miniflare is the reference for the bindings.
 packages="axe-core@4.14.1 bcryptjs@3.0.3 esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1"
-packages+=" readable-stream@4.8.0 unenv@2.0.0-rc.24 zod@4.6.7"
+packages+=" miniflare@4.20260426.0 pg@8.23.1 postgres@4.4.0 readable-stream@4.8.0 unenv@2.0.0-rc.24 zod@4.6.7"
 if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then
     mkdir -p .build/npm
     # shellcheck disable=SC2086
