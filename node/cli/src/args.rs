@@ -23,6 +23,7 @@ use super::backup::{BackupArgs, RestoreArgs};
 use super::cache::CacheCommand;
 use super::domain::DomainCommand;
 use super::logs::{LogsCommand, TraceArgs};
+use super::objects::ObjectCommand;
 use super::push::PushCommand;
 use super::storage::StorageCommand;
 use super::workflow::WorkflowCommand;
@@ -143,6 +144,12 @@ pub enum Command {
     /// Upload, download and manage the files of a namespace
     #[command(subcommand, arg_required_else_help = true)]
     Storage(StorageCommand),
+    /// List, read, write and import the entries of Workers KV namespaces
+    #[command(subcommand, arg_required_else_help = true)]
+    Kv(ObjectCommand),
+    /// List, read, write and import the objects of R2 buckets
+    #[command(subcommand, arg_required_else_help = true)]
+    R2(ObjectCommand),
     /// Publish messages, subscribe to topics and manage topic access
     #[command(subcommand, arg_required_else_help = true)]
     Pubsub(PubsubCommand),

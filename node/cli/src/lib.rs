@@ -31,6 +31,7 @@ mod interrupt;
 mod logs;
 mod new_file;
 pub mod node_settings;
+mod objects;
 mod output;
 mod prompt;
 mod pubsub;
@@ -216,6 +217,8 @@ async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
         Command::Restore(args) => backup::restore(app, args).await,
         Command::Cache(command) => cache::run(app, command).await,
         Command::Storage(command) => storage::run(app, command).await,
+        Command::Kv(command) => objects::run(app, objects::KV, command).await,
+        Command::R2(command) => objects::run(app, objects::R2, command).await,
         Command::Db(command) => db::run(app, command).await,
         Command::Pubsub(command) => pubsub::run(app, command).await,
         Command::Env(command) => env::run(app, command),

@@ -28,7 +28,7 @@ const STREAM: &str = "-";
 /// Bytes of a file that are read at once.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The timeout for a whole file: the largest one, over the slowest connection that the gateway accepts.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5 * 3600);
+pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5 * 3600);
 
 /// `orama storage …`
 #[derive(Debug, Subcommand)]

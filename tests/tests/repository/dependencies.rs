@@ -66,7 +66,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("opentelemetry-proto", &["orama-actors"]),
     ("clap", &["orama-cli"]),
     ("tar", &["orama-proto"]),
-    ("mime_guess", &["orama-actors"]),
+    ("mime_guess", &["orama-actors", "orama-cli"]),
     ("wasmtime", &["orama-actors"]),
     ("oxc_parser", &["orama-js"]),
     ("k256", &["orama-actors"]),

@@ -1,0 +1,132 @@
+//! `orama kv …` and `orama r2 …`: the entries of KV namespaces and R2 buckets.
+
+mod entry;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use futures::{TryStreamExt, stream};
+use orama_proto::Timestamp;
+use orama_proto::api::objects::{ObjectPage, StoreList};
+use serde_json::json;
+
+use self::entry::Entry;
+use crate::App;
+use crate::error::CliError;
+use crate::output::{last_used, printable};
+use crate::storage::TRANSFER_TIMEOUT;
+use crate::table::Table;
+
+/// The prefixes of store names in the API.
+pub const KV: &str = "kv:";
+pub const R2: &str = "r2:";
+const VALUE_PATH: &[&str] = &["objects", "value"];
+const CONCURRENT_WRITES: usize = 8;
+
+#[derive(Debug, Args)]
+pub struct Key {
+    /// The `id` of a KV namespace or a `bucket_name`, not the name of a binding
+    store: String,
+    /// The key
+    key: String,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum ObjectCommand {
+    /// List the keys of a store, or without STORE the stores
+    #[command(visible_alias = "ls")]
+    List {
+        /// The `id` of a KV namespace or a `bucket_name`, not the name of a binding
+        store: Option<String>,
+        /// List only keys that start with this
+        prefix: Option<String>,
+    },
+    /// Write a value to stdout
+    Get(Key),
+    /// Set a key
+    Put {
+        #[command(flatten)]
+        at: Key,
+        /// The text, or @FILE
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+    },
+    /// Delete a key
+    #[command(visible_alias = "rm")]
+    Delete(Key),
+    /// Set many keys; an interrupted import can be repeated
+    Import {
+        /// The `id` of a KV namespace or a `bucket_name`, not the name of a binding
+        store: String,
+        /// A folder with a file for each key, or for KV a JSON file of `wrangler kv bulk`
+        path: PathBuf,
+    },
+}
+
+pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<(), CliError> {
+    let client = app.client()?;
+    let name = |store: String| format!("{kind}{store}");
+    let (store, entries) = match command {
+        ObjectCommand::List { store, prefix } => {
+            if let Some(store) = store {
+                return list(app, &name(store), &prefix.unwrap_or_default()).await;
+            }
+            let StoreList { stores } = client.get(&["objects", "stores"], &[]).await?.parse()?;
+            let stores = Vec::from_iter(stores.iter().filter_map(|store| store.strip_prefix(kind)));
+            let lines = printable(&stores.join("\n"));
+            return app.out.value_or_line(&json!({ "stores": stores }), lines);
+        }
+        ObjectCommand::Get(Key { store, key }) => {
+            let query = [("store", &*name(store)), ("key", &*key)];
+            let (mut to, file) = (std::io::stdout(), Path::new("stdout"));
+            let get =
+                client.download_with_query(VALUE_PATH, &query, &mut to, file, TRANSFER_TIMEOUT);
+            return get.await.map(drop);
+        }
+        ObjectCommand::Delete(Key { store, key }) => {
+            let query = [("store", &*name(store)), ("key", &*key)];
+            let response = client.delete_with_query(VALUE_PATH, &query).await?;
+            return app.out.body_or_line(&response, "Deleted.");
+        }
+        ObjectCommand::Put { at, value } => {
+            let entry = match value.strip_prefix('@') {
+                Some(file) => Entry::of_file(kind, at.key, Path::new(file))?,
+                None => Entry::new(at.key, value.into()),
+            };
+            (name(at.store), vec![entry])
+        }
+        ObjectCommand::Import { store, path } => match kind == KV && !path.is_dir() {
+            true => (name(store), entry::read_bulk_file(&path)?),
+            false => (name(store), entry::read_folder(kind, &path, "")?),
+        },
+    };
+    entries.iter().try_for_each(|entry| entry.check(kind))?;
+    stream::iter(entries.iter().map(Ok))
+        .try_for_each_concurrent(CONCURRENT_WRITES, |entry| entry.put(&client, &store))
+        .await?;
+    let (count, out) = (entries.len(), &mut app.out);
+    out.value_or_line(&json!({ "stored": count }), format!("Keys stored: {count}"))
+}
+
+async fn list(app: &mut App, store: &str, prefix: &str) -> Result<(), CliError> {
+    let client = app.client()?;
+    let (mut objects, mut cursor) = (Vec::new(), None::<String>);
+    loop {
+        let mut query = vec![("store", store), ("prefix", prefix)];
+        query.extend(cursor.as_deref().map(|cursor| ("cursor", cursor)));
+        let page: ObjectPage = client.get(&["objects", "keys"], &query).await?.parse()?;
+        objects.extend(page.objects);
+        let Some(next) = page.cursor else { break };
+        cursor = Some(next);
+    }
+    if app.out.json() {
+        return app.out.value(&json!({ "objects": objects }));
+    }
+    let time = |millis: Option<u64>| last_used(millis.map(|at| Timestamp(at.saturating_mul(1000))));
+    let mut table = Table::new(&["KEY", "BYTES", "STORED", "EXPIRES"]);
+    for object in objects {
+        let (stored, expires) = (time(Some(object.uploaded)), time(object.expires));
+        table.row([object.key, object.size.to_string(), stored, expires]);
+    }
+    app.out.table(&table, "No keys.")
+}
