@@ -40,7 +40,7 @@ fn event(notice: &Notice) -> Option<Value> {
     } = notice;
     let client = client.to_string();
     Some(match (kind, update) {
-        (MapKind::Cache, _) => return None,
+        (MapKind::Cache | MapKind::Responses, _) => return None,
         (MapKind::Ephemeral, Ok(value)) => json!({
             "_orama": "ephemeral.set",
             "topic": topic,

@@ -149,6 +149,8 @@ impl Change {
     pub(super) fn min_release(&self) -> Release {
         match self {
             Self::AddWithTtl { .. } | Self::PutIfAbsent { .. } => Release::CACHE_WINDOWS,
+            // An older leader would evict other entries to make room for it.
+            Self::Put { key, .. } if key.is_response() => Release::BINDINGS,
             _ => Release::LIVE,
         }
     }

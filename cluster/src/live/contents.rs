@@ -9,7 +9,7 @@ use orama_proto::{ClientId, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::change::{DisconnectedClients, Effect};
-use super::key::{LiveKey, LiveMap};
+use super::key::{LiveKey, LiveMap, RESPONSES};
 use super::value::LiveValue;
 
 /// The overhead of an entry beyond its key and value: its index entries and the allocator's bookkeeping.
@@ -77,6 +77,7 @@ pub(super) struct Contents {
     bytes: u64,
     /// Bytes of entries that clients own.
     owned_bytes: u64,
+    pub(super) response_bytes: u64,
     uses: AtomicU64,
 }
 
@@ -159,6 +160,7 @@ impl Contents {
             self.grown.insert(key.namespace_prefix().into());
         }
         self.bytes += bytes;
+        self.response_bytes += if key.is_response() { bytes } else { 0 };
         if let Some(expires_at) = expires_at {
             self.by_expiry.insert((expires_at, key.clone()));
         }
@@ -181,6 +183,7 @@ impl Contents {
         };
         let bytes = size(&key, &entry.value);
         self.bytes -= bytes;
+        self.response_bytes -= if key.is_response() { bytes } else { 0 };
         if let Some(expires_at) = entry.expires_at {
             self.by_expiry.remove(&(expires_at, key.clone()));
         }
@@ -255,21 +258,40 @@ impl Contents {
     /// Chooses up to `max` entries to evict, least recently used first. They come from namespaces over their limit, and
     /// from the largest namespace if the total is over its limit.
     pub(super) fn evictions(&mut self, budget: MemoryBudget, max: usize) -> Vec<LiveKey> {
+        let other_bytes = self.bytes - self.response_bytes;
+        let unused = budget.total.saturating_sub(other_bytes);
+        let for_responses = MemoryBudget {
+            total: unused.clamp(budget.total / 16, budget.total / 2),
+            per_namespace: budget.per_namespace / 2,
+        };
+        let mut evictions = self.excess(false, other_bytes, budget);
+        evictions.extend(self.excess(true, self.response_bytes, for_responses));
+        if evictions.len() > max {
+            evictions.truncate(max);
+            self.grown.extend(self.namespaces.keys().cloned());
+        }
+        evictions
+    }
+
+    /// The evictions among either the cached responses or the other entries, which take `bytes`.
+    fn excess(&mut self, of_responses: bool, bytes: u64, budget: MemoryBudget) -> Vec<LiveKey> {
+        let is_in_share = |prefix: &str| prefix.ends_with(RESPONSES) == of_responses;
         let mut evictions = Vec::new();
         let mut freed = 0;
-        for prefix in std::mem::take(&mut self.grown) {
+        for prefix in Vec::from_iter(self.grown.extract_if(|prefix| is_in_share(prefix))) {
             let used = self.namespaces.get(&prefix).map_or(0, |usage| usage.bytes);
             if used > budget.per_namespace {
                 freed +=
                     self.least_recently_used(&prefix, used - budget.per_namespace, &mut evictions);
             }
         }
-        let used = self.bytes - freed;
+        let used = bytes - freed;
         if used > budget.total {
             let evictable = |usage: &NamespaceUsage| usage.bytes - usage.owned;
             let largest = self
                 .namespaces
                 .iter()
+                .filter(|(prefix, _)| is_in_share(prefix))
                 .max_by_key(|(_, usage)| evictable(usage));
             if let Some(name) = largest.map(|(name, _)| name.clone()) {
                 let to_free = used - budget.total + (budget.total >> FREED_SHIFT);
@@ -279,10 +301,6 @@ impl Contents {
                 // The next call checks again, because another namespace may be the largest by then.
                 self.grown.insert(name);
             }
-        }
-        if evictions.len() > max {
-            evictions.truncate(max);
-            self.grown.extend(self.namespaces.keys().cloned());
         }
         evictions
     }
@@ -320,7 +338,7 @@ impl Contents {
     pub(super) fn namespaces(&self) -> Vec<String> {
         self.namespaces
             .keys()
-            .map(|prefix| prefix.to_string())
+            .map(|prefix| prefix.trim_end_matches(RESPONSES).to_owned())
             .collect()
     }
 

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// Separates the parts of a key. It cannot occur in the name of a namespace or of a map.
 const SEPARATOR: char = '\0';
+/// The letter of [`MapKind::Responses`].
+pub(super) const RESPONSES: char = 'r';
 
 /// The purpose of a map. Maps of different kinds are distinct even if they have the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub enum MapKind {
     Ephemeral,
     /// The members present on a topic, with one entry per connection. See [`LiveMap::member`].
     Presence,
+    /// Cached HTTP responses. They have their own share of the memory, so they never cause other evictions.
+    Responses,
 }
 
 impl MapKind {
@@ -28,11 +32,12 @@ impl MapKind {
             Self::Cache => 'c',
             Self::Ephemeral => 'e',
             Self::Presence => 'p',
+            Self::Responses => RESPONSES,
         }
     }
 
     fn from_letter(letter: char) -> Option<Self> {
-        let all = [Self::Cache, Self::Ephemeral, Self::Presence];
+        let all = [Self::Cache, Self::Ephemeral, Self::Presence, Self::Responses];
         all.into_iter().find(|kind| kind.letter() == letter)
     }
 }
@@ -75,12 +80,18 @@ impl LiveMap {
 pub struct LiveKey(Arc<str>);
 
 impl LiveKey {
-    /// The prefix of all keys of its namespace.
+    /// The prefix of all keys of its namespace. For a cached response it includes [`RESPONSES`], so that a namespace's
+    /// responses are counted and evicted like a separate namespace.
     pub(super) fn namespace_prefix(&self) -> &str {
         match self.0.find(SEPARATOR) {
+            Some(end) if self.0[end + 1..].starts_with(RESPONSES) => &self.0[..=end + 1],
             Some(end) => &self.0[..=end],
             None => &self.0,
         }
+    }
+
+    pub(super) fn is_response(&self) -> bool {
+        self.namespace_prefix().ends_with(RESPONSES)
     }
 
     /// Its name within its map.

@@ -160,17 +160,19 @@ impl LiveState {
 
     fn update_metrics(&self) {
         let locals: Vec<Arc<Local>> = self.0.locals.read().values().cloned().collect();
-        let (mut entries, mut bytes, mut missing, mut owned) = (0, 0, 0, 0);
+        let (mut entries, mut bytes, mut missing, mut owned, mut responses) = (0, 0, 0, 0, 0);
         for local in locals {
             let replica = local.replica.read();
             entries += replica.contents.len() as u64;
             bytes += replica.contents.bytes();
+            responses += replica.contents.response_bytes;
             owned += replica.contents.owned_len() as u64;
             missing += local.missing();
         }
         let to_i64 = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
         self.0.metrics.entries.set(to_i64(entries));
         self.0.metrics.bytes.set(to_i64(bytes));
+        self.0.metrics.response_bytes.set(to_i64(responses));
         self.0.metrics.owned.set(to_i64(owned));
         self.0.metrics.missing.set(missing);
     }

@@ -82,3 +82,35 @@ fn removing_a_namespace_empties_all_indexes() {
     assert!(contents.namespaces.is_empty() && contents.by_expiry.is_empty());
     assert!(contents.owned.is_empty());
 }
+
+proptest::proptest! {
+    /// Two replicas get the same ordinary entries, and one also gets responses.
+    #[test]
+    fn responses_never_change_which_other_entries_are_evicted(
+        writes in proptest::collection::vec((0..4usize, 0..30, 0..3_000usize, proptest::bool::ANY), 0..150),
+    ) {
+        let budget = MemoryBudget { total: 40_000, per_namespace: 36_000 };
+        let (mut mixed, mut plain) = (Contents::default(), Contents::default());
+        for (namespace, name, bytes, is_response) in writes {
+            if is_response {
+                let namespace = ["shop", "r", "b", "c"][namespace];
+                put(&mut mixed, LiveKey::from_text(&format!("{namespace}@1\0r\0{name}")), bytes, None);
+            }
+            for contents in [&mut mixed, &mut plain] {
+                if !is_response {
+                    put(contents, map("shop").key(&name.to_string()), bytes, None);
+                }
+                while let Some(key) = contents.evictions(budget, 1).pop() {
+                    contents.apply(Effect::Remove(key));
+                }
+            }
+            assert!(mixed.entries.keys().filter(|key| !key.is_response()).eq(plain.entries.keys()));
+            assert!(mixed.bytes <= budget.total && mixed.response_bytes <= budget.total / 2);
+        }
+        for prefix in mixed.namespaces() {
+            assert!(prefix.ends_with("@1\0"));
+            mixed.apply(Effect::RemoveAll(prefix));
+        }
+        assert_eq!((mixed.bytes, mixed.response_bytes), (0, 0));
+    }
+}
