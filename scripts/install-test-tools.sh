@@ -73,6 +73,12 @@ unpack() {
 }
 scripts/has-version 2.6 caddy version || [ -x .build/caddy/usr/bin/caddy ] || unpack caddy
 command -v nginx >/dev/null || [ -x .build/nginx/usr/sbin/nginx ] || unpack nginx
+# PostgreSQL for the tests of TCP sockets. Not from Debian, whose package starts a server.
+if ! compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null && [ ! -x .build/postgresql/bin/initdb ] &&
+    command -v micromamba >/dev/null; then
+    micromamba create -y -q -p "$PWD/.build/postgresql" --override-channels -c conda-forge postgresql >/dev/null ||
+        echo "NOTICE: PostgreSQL cannot be installed: the full check will fail"
+fi
 # An S3 service for the backup tests. Without it, the tests that need a bucket are skipped.
 if ! command -v weed >/dev/null && [ ! -x .build/seaweedfs/bin/weed ] && command -v micromamba >/dev/null; then
     micromamba create -y -q -p "$PWD/.build/seaweedfs" -c conda-forge seaweedfs >/dev/null ||

@@ -5,6 +5,7 @@
 mod errors;
 pub(crate) mod host;
 mod metrics;
+pub(crate) mod responses;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

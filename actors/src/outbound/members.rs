@@ -45,7 +45,7 @@ pub(super) async fn is_mesh(members: &Members, lookup: Lookup, url: &Url) -> boo
     false
 }
 
-fn host(url: &Url) -> &str {
+pub(super) fn host(url: &Url) -> &str {
     url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }
 
@@ -60,7 +60,7 @@ fn machines(members: &Members, url: &Url) -> Vec<String> {
 }
 
 /// The addresses of a machine; none when its name cannot be resolved.
-async fn resolve_host(lookup: Lookup, machine: &str) -> Vec<IpAddr> {
+pub(super) async fn resolve_host(lookup: Lookup, machine: &str) -> Vec<IpAddr> {
     match machine.parse() {
         Ok(address) => vec![address],
         Err(_) => lookup(machine.to_owned()).await.unwrap_or_default(),

@@ -17,7 +17,7 @@ orama_proto::metrics! {
         ),
         /// Duration of outbound HTTP requests, until the complete response or a failure.
         seconds: Histogram("orama_egress_seconds", BUCKETS),
-        /// Outbound HTTP requests in progress or waiting for a concurrency slot.
+        /// Outbound HTTP requests and TCP sockets that are open or waiting for a concurrency slot.
         running: IntGauge("orama_egress_running"),
     }
 }
@@ -45,7 +45,7 @@ impl Running<'_> {
     pub(super) fn record<T>(&mut self, result: &Result<T, Failure>) {
         let result = match result.as_ref().map_err(|failure| &failure.problem) {
             Ok(_) => "answered",
-            Err(Problem::Blocked(_) | Problem::Mesh(_)) => "closed",
+            Err(Problem::Blocked(_) | Problem::Mesh(_) | Problem::Port(..)) => "closed",
             Err(Problem::Request(_)) => "refused",
             Err(Problem::Timeout | Problem::Busy) => "late",
             Err(_) => "failed",

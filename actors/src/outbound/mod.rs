@@ -1,4 +1,4 @@
-//! Outbound HTTP requests on behalf of functions. See OVERVIEW.md.
+//! Outbound HTTP requests and TCP sockets on behalf of functions. See OVERVIEW.md.
 
 mod egress;
 mod failure;
@@ -6,8 +6,10 @@ mod headers;
 pub(crate) mod host;
 mod members;
 mod metrics;
+mod ports;
 mod resolver;
 mod streaming;
+pub(crate) mod tcp;
 #[cfg(test)]
 pub(crate) mod tests;
 mod websocket;
@@ -37,6 +39,7 @@ pub use egress::{AllowRule, BlockedAddress, Egress};
 pub use failure::{Failure, Problem};
 pub use headers::{check as check_headers, is_hop_by_hop};
 pub use members::{FUNCTION_HEADER, Members};
+pub use ports::TcpPorts;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an unused connection is kept for the next request to the same host.
@@ -93,9 +96,11 @@ struct OpenResponse<'a> {
     /// The requested host, for error messages.
     host: String,
     redirected: bool,
-    /// The concurrency slots of the namespace and the node.
-    _slots: (Option<OwnedSemaphorePermit>, Option<SemaphorePermit<'a>>),
+    _slots: Slots<'a>,
 }
+
+/// The concurrency slots of the namespace and the node.
+type Slots<'a> = (Option<OwnedSemaphorePermit>, Option<SemaphorePermit<'a>>);
 
 /// The HTTP client of a node.
 pub struct Outbound {
@@ -214,14 +219,7 @@ impl Outbound {
             Err(_) => return Err(Failure::new(0, Problem::Timeout)),
         }
 
-        let namespace_slots = self.namespaces.for_key(namespace);
-        let slots = async {
-            let namespace_slot = namespace_slots.acquire_owned().await.ok();
-            (namespace_slot, self.node_slots.acquire().await.ok())
-        };
-        let _slots = timeout_at(deadline, slots)
-            .await
-            .map_err(|_| Failure::new(0, Problem::Busy))?;
+        let _slots = self.slots(namespace, deadline).await?;
 
         let client = match mode {
             Mode::Buffered => &self.client,
@@ -267,6 +265,17 @@ impl Outbound {
             redirected,
             _slots,
         })
+    }
+
+    async fn slots(&self, namespace: &Namespace, deadline: Instant) -> Result<Slots<'_>, Failure> {
+        let namespace_slots = self.namespaces.for_key(namespace);
+        let slots = async {
+            let namespace_slot = namespace_slots.acquire_owned().await.ok();
+            (namespace_slot, self.node_slots.acquire().await.ok())
+        };
+        timeout_at(deadline, slots)
+            .await
+            .map_err(|_| Failure::new(0, Problem::Busy))
     }
 
     async fn exchange(
@@ -315,15 +324,19 @@ impl Outbound {
     }
 }
 
+fn install_crypto_provider() {
+    // Ignore the error: it only means that a provider is already installed.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
 fn build(
     egress: &Arc<Egress>,
     members: &Members,
     lookup: Lookup,
     mode: Mode,
 ) -> Result<Client, reqwest::Error> {
-    // Ignore the error: it only means that a provider is already installed.
-    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    install_crypto_provider();
     let builder = || {
         let (policy, egress) = (Arc::clone(egress), Arc::clone(egress));
         let members = Arc::clone(members);

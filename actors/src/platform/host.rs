@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::auth::{self, EndUsers};
-use crate::cache::{self, CacheStore};
+use crate::cache::{self, Cache, CacheStore};
 use crate::database::{self, SqlStore};
 use crate::events::Events;
 use crate::events::host::{calls, durable, pubsub, transaction};
@@ -21,9 +21,10 @@ pub struct HostServices {
     pub secrets: Arc<dyn SecretStore>,
     pub sql: Arc<dyn SqlStore>,
     pub events: Arc<Events>,
-    pub cache: Arc<dyn CacheStore>,
+    pub cache: Arc<Cache>,
     pub files: Arc<Storage>,
     pub outbound: Arc<Outbound>,
+    pub tcp: Arc<outbound::tcp::Tcp>,
     pub end_users: Arc<EndUsers>,
     pub push: Arc<dyn PushSender>,
     pub clients: Arc<Clients>,
@@ -42,9 +43,11 @@ impl HostServices {
 }
 
 fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
+    let cache_store = node.map(|n| n.cache.clone() as Arc<dyn CacheStore>);
     ImportTable::default()
         .with_optional(auth::host::FAMILY, node.map(|n| n.end_users.clone()))
-        .with_optional(cache::host::FAMILY, node.map(|n| n.cache.clone()))
+        .with_optional(cache::host::FAMILY, cache_store)
+        .with_optional(cache::responses::FAMILY, node.map(|n| n.cache.clone()))
         .with_optional(database::host::FAMILY, node.map(|n| n.sql.clone()))
         .with_optional(calls::FAMILY, node.map(|n| n.events.clone()))
         .with_optional(durable::FAMILY, node.map(|n| n.events.clone()))
@@ -59,6 +62,7 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with(invoke::lifetime::FAMILY, ())
         .with(invoke::response::FAMILY, ())
         .with(outbound::host::FAMILY, outbound)
+        .with_optional(outbound::tcp::FAMILY, node.map(|n| n.tcp.clone()))
         .with_optional(push::host::FAMILY, node.map(|n| n.push.clone()))
         .with_for_top_level(crate::runtime::STACK_FAMILY)
         .with_optional(secrets::host::FAMILY, node.map(|n| n.secrets.clone()))

@@ -36,6 +36,7 @@ pub struct PlatformOptions {
     pub storage_max_bytes: u64,
     /// Addresses that functions may reach besides the public Internet.
     pub egress_allow: Vec<crate::outbound::AllowRule>,
+    pub tcp_ports: crate::outbound::TcpPorts,
     /// Push services for namespaces that have none of their own.
     pub push: crate::push::PushDefaults,
     /// How long the records of invocations are kept.

@@ -35,7 +35,7 @@ use crate::invoke::router::Router;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
 use crate::last_uses::LastUses;
 use crate::metadata::Metadata;
-use crate::outbound::{Egress, Outbound};
+use crate::outbound::{Egress, Outbound, tcp::Tcp};
 use crate::push::{Push, Sender};
 use crate::reports::audit::AuditLog;
 use crate::reports::platform_db::PlatformDb;
@@ -173,6 +173,7 @@ impl Platform {
             secrets: secrets.clone(),
             sql: Arc::new(sql.clone()),
             events: Arc::new(events.clone()),
+            tcp: Arc::new(Tcp::new(outbound.clone(), options.tcp_ports, &cluster)),
             outbound: Arc::clone(&outbound),
             push: push.clone(),
             end_users: Arc::new(EndUsers {

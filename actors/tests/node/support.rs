@@ -131,6 +131,7 @@ impl Node {
             database_max_bytes: orama_proto::limits::DATABASE_MAX_BYTES as u64,
             storage_max_bytes: 10 << 30,
             egress_allow: AllowRule::loopback().into(),
+            tcp_ports: Default::default(),
             push: settings.push.clone(),
             telemetry: Default::default(),
             log_retention: Duration::from_secs(3600),

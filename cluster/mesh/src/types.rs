@@ -124,10 +124,12 @@ pub enum Service {
     Links = 20,
     /// A call through a third node; the mesh uses it itself.
     Relay = 21,
+    /// The ports of a node that functions must not connect to.
+    Ports = 22,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 21] = [
+    pub(super) const ALL: [Self; 22] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -149,6 +151,7 @@ impl Service {
         Self::Stats,
         Self::Links,
         Self::Relay,
+        Self::Ports,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -178,6 +181,7 @@ impl Service {
             Self::Usage => "usage",
             Self::Links => "links",
             Self::Relay => "relay",
+            Self::Ports => "ports",
         }
     }
 }

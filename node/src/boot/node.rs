@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use orama_actors::outbound::TcpPorts;
 use orama_actors::admission::cpu::CpuOptions;
 use orama_actors::instrumentation::telemetry::TelemetryOptions;
 use orama_actors::runtime::Compiler;
@@ -225,6 +226,16 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
     }
 }
 
+fn tcp_ports(config: &Config, metrics: &MetricsServer) -> TcpPorts {
+    let mesh = config.links.iter().flat_map(|links| &links.listen);
+    let mesh = mesh.filter_map(|address| address.rsplit('/').next()?.parse::<u16>().ok());
+    let console = config.console.as_ref().map(|console| console.addr.port());
+    TcpPorts {
+        allowed: config.egress_tcp_ports.clone(),
+        internal: mesh.chain(console).chain([metrics.addr.port()]).collect(),
+    }
+}
+
 async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<Running> {
     let started_at = Instant::now();
     let health = Health::starting();
@@ -249,6 +260,7 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
 
     health.set_waiting("it is waiting for its Kubernetes DNS name");
     pod_names::prepare(&mut config, &metrics).await;
+    let tcp_ports = tcp_ports(&config, &metrics);
     let options = cluster_options(&mut config);
     if options.links.is_some() {
         health.set_waiting("it is looking for its cluster or waiting for a quorum");
@@ -294,6 +306,7 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
         database_max_bytes: config.settings.database_max_bytes,
         storage_max_bytes: config.settings.storage_max_bytes,
         egress_allow: std::mem::take(&mut config.egress_allow),
+        tcp_ports,
         push: std::mem::take(&mut config.push),
         log_retention: config.settings.logs_max_age,
         telemetry: TelemetryOptions::from_environment(&super::environment),

@@ -26,6 +26,14 @@ pub(super) fn egress_allow(layers: &Layers<'_>, mode: Mode) -> Result<Vec<AllowR
     Ok(rules)
 }
 
+pub(super) fn tcp_ports(layers: &Layers<'_>) -> Result<Vec<u16>, ConfigError> {
+    let Some((found, values)) = cluster::list(layers, "egress_tcp_ports")? else {
+        return Ok(Vec::new());
+    };
+    let ports: Result<_, _> = values.iter().map(|port| port.parse::<u16>()).collect();
+    ports.map_err(|_| found.invalid("must be port numbers such as 5432,6379"))
+}
+
 /// The operator's push services.
 pub(super) fn push(
     layers: &Layers<'_>,

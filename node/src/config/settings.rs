@@ -43,6 +43,7 @@ pub struct Config {
     pub has_data_groups: bool,
     /// Addresses that functions may reach besides the public Internet.
     pub egress_allow: Vec<AllowRule>,
+    pub egress_tcp_ports: Vec<u16>,
     /// Push services for namespaces that have none of their own.
     pub push: PushDefaults,
     /// The text of the master keys. `None` only in `dev`.
@@ -104,6 +105,7 @@ impl Config {
             links: cluster::links(&layers, environment, settings.bootstrap_expect)?,
             has_data_groups: layers.is_set("data_groups"),
             egress_allow: outbound::egress_allow(&layers, mode)?,
+            egress_tcp_ports: outbound::tcp_ports(&layers)?,
             push: outbound::push(&layers, environment)?,
             master_key: secrets::find(&layers, environment, MASTER_KEY, "master_key_file")?,
             admin_token: secrets::find(&layers, environment, ADMIN_TOKEN, "admin_token_file")?,

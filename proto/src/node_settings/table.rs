@@ -185,6 +185,8 @@ settings! {
     join: flag("ADDRESS").arity(CommaSeparated);
     /// A network such as 10.1.0.0/16, or a host, that functions may reach besides the public Internet; may be repeated
     egress_allow: flag("NETWORK|HOST").arity(CommaSeparated).shown_as("none, dev: this machine");
+    /// A port, such as 5432, that TCP sockets of functions may connect to; may be repeated
+    egress_tcp_ports: flag("PORT").arity(CommaSeparated).shown_as("none");
     /// The address or network of a reverse proxy whose X-Forwarded-For and X-Forwarded-Proto are believed; may be
     /// repeated
     trusted_proxies: flag("NETWORK").arity(CommaSeparated).shown_as("none");

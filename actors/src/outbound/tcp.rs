@@ -1,0 +1,177 @@
+//! A TCP connection, with optional TLS, as an operation. Each command of the guest is acknowledged by a frame of the
+//! same kind, which gives backpressure in both directions.
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::io::ErrorKind::UnexpectedEof;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use orama_cluster::Cluster;
+use orama_proto::Namespace;
+use orama_proto::limits::KIB;
+use orama_proto::topology::Release;
+use rustls::ClientConfig;
+use rustls_platform_verifier::ConfigVerifierExt;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::{OnceCell, mpsc};
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+use wasmtime::Caller;
+
+use super::host::NOT_IN_CALL;
+use super::ports::{PortPolicy, TcpPorts};
+use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, Slots, members};
+use crate::hostfn::bytes::{bytes, text};
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
+use crate::runtime::operations::{self, Failed, Frames};
+
+const CONNECTED: u8 = 1;
+const READ: u8 = 2;
+const WRITE: u8 = 3;
+const SHUTDOWN: u8 = 4;
+const START_TLS: u8 = 5;
+const CHUNK_MAX_BYTES: usize = 64 * KIB;
+/// A chunk that is read, one that is written, one that is queued, and the buffers of TLS.
+const SOCKET_BYTES: usize = 5 * CHUNK_MAX_BYTES;
+
+pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
+    // Opens a [TCP socket](../guides/outbound-http.md#tcp-sockets) to `HOST:PORT` as an [operation](#operations). Frame 1 means connected.
+    import!(async tcp_start(address: Slice) -> u32 = start(tcp)).since(Release::BINDINGS),
+    // Queues a command, which a frame of its kind acknowledges: 2 reads, 3 writes up to 64 KiB, 4 ends writing, 5 starts TLS with a server name. One read and one other command may be pending. 1 on success.
+    import!(tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send).since(Release::BINDINGS),
+];
+
+/// A socket's reads, and its other commands. A blocked write must not delay reads.
+type Commands = (mpsc::Receiver<()>, mpsc::Receiver<(u8, Bytes)>);
+/// The sockets of an invocation, by descriptor.
+type Senders = HashMap<u32, (mpsc::Sender<()>, mpsc::Sender<(u8, Bytes)>)>;
+type AnyResult<T> = Result<T, Box<dyn Error>>;
+
+/// The TCP client of a node.
+pub struct Tcp {
+    outbound: Arc<Outbound>,
+    ports: Arc<PortPolicy>,
+    /// Created on first use, because it reads the system's certificates.
+    tls: OnceCell<TlsConnector>,
+}
+
+impl Tcp {
+    pub(crate) fn new(outbound: Arc<Outbound>, ports: TcpPorts, cluster: &Cluster) -> Self {
+        Self { outbound, ports: PortPolicy::serve(ports, cluster), tls: OnceCell::new() }
+    }
+
+    async fn dial(&self, tenant: &Namespace, to: &str) -> Result<(TcpStream, Slots<'_>), Failure> {
+        let (outbound, url) = (&self.outbound, super::url(&format!("http://{to}"))?);
+        let (host, port) = (members::host(&url), url.port().unwrap_or(80));
+        self.ports.check(port).await?;
+        let deadline = Instant::now() + outbound.timeout;
+        let slots = outbound.slots(tenant, deadline).await?;
+        let resolved = members::resolve_host(outbound.lookup, host).await;
+        let mut cause = "its name cannot be resolved".to_owned();
+        for address in outbound.egress.allowed_addresses(host, resolved)? {
+            let connecting = TcpStream::connect(SocketAddr::new(address, port));
+            cause = match timeout(CONNECT_TIMEOUT, connecting).await {
+                Ok(Ok(stream)) => return Ok((stream, slots)),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => "timed out".into(),
+            };
+        }
+        let problem = Problem::Failed(format!("cannot connect to {host}:{port}: {cause}"));
+        Err(Failure::new(0, problem))
+    }
+
+    /// Runs until the connection fails, or the guest closes the descriptor.
+    async fn run(&self, mut tcp: TcpStream, mut commands: Commands, out: &Frames) -> AnyResult<()> {
+        tcp.set_nodelay(true)?;
+        out.send(CONNECTED, tcp.peer_addr()?.to_string()).await?;
+        let name = exchange(&mut tcp, &mut commands, out).await?;
+        let connector = self.tls.get_or_try_init(tls_connector).await?;
+        let tls = connector.connect(name.try_into()?, tcp).await?;
+        // Drop a read that was meant for the plain connection.
+        let _ = commands.0.try_recv();
+        out.send(START_TLS, "").await?;
+        exchange(tls, &mut commands, out).await?;
+        Err("the socket already uses TLS".into())
+    }
+}
+
+async fn tls_connector() -> AnyResult<TlsConnector> {
+    super::install_crypto_provider();
+    let mut config = tokio::task::spawn_blocking(ClientConfig::with_platform_verifier).await??;
+    // Tenants share this configuration, and must not resume each other's sessions.
+    config.resumption = rustls::client::Resumption::disabled();
+    Ok(Arc::new(config).into())
+}
+
+/// Executes commands until the guest starts TLS. Returns the name that the server's certificate must have.
+async fn exchange(stream: impl AsyncRead + AsyncWrite, (reads, others): &mut Commands, frames: &Frames) -> AnyResult<String> {
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let reading = async {
+        let mut buffer = vec![0; CHUNK_MAX_BYTES];
+        loop {
+            reads.recv().await.ok_or("the invocation has ended")?;
+            let len = match reader.read(&mut buffer).await {
+                // Many servers close without TLS's close_notify.
+                Err(error) if error.kind() == UnexpectedEof => 0,
+                len => len?,
+            };
+            frames.send(READ, buffer[..len].to_vec()).await?;
+        }
+    };
+    let writing = async {
+        loop {
+            let (kind, data) = others.recv().await.ok_or("the invocation has ended")?;
+            match kind {
+                WRITE => writer.write_all(&data).await.and(writer.flush().await)?,
+                // The server may have closed first, and its last data must stay readable.
+                SHUTDOWN => drop(writer.shutdown().await),
+                _ => return AnyResult::Ok(String::from_utf8(data.into())?),
+            }
+            frames.send(kind, "").await?;
+        }
+    };
+    tokio::select! { biased; failure = reading => failure, name = writing => name }
+}
+
+async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> HostResult<u32> {
+    let address = text(&mut caller, "the address", address, KIB);
+    let guest = caller.data_mut();
+    if !guest.in_call {
+        return Ok(operations::fail(guest, NOT_IN_CALL.to_owned()));
+    }
+    let namespace = guest.function.namespace.clone();
+    let ((read, reads), (other, others)) = (mpsc::channel(1), mpsc::channel(1));
+    let buffers = match operations::hold(guest, SOCKET_BYTES) {
+        Ok(buffers) => buffers,
+        Err(failed) => return Ok(operations::fail(guest, failed)),
+    };
+    let descriptor = operations::start(guest, |frames| async move {
+        let (_buffers, slot) = (buffers, frames.slot().await);
+        let mut running = tcp.outbound.metrics.begin();
+        let dialled = tcp.dial(&namespace, &address?).await;
+        running.record(&dialled);
+        drop(slot);
+        let (stream, _slots) = dialled?;
+        let result = tcp.run(stream, (reads, others), &frames).await;
+        result.map_err(|error| Failed(format!("the connection failed: {error}")))
+    });
+    let senders: &mut Senders = guest.host_state.get_or_default();
+    senders.retain(|_, (read, _)| !read.is_closed());
+    senders.insert(descriptor, (read, other));
+    Ok(descriptor)
+}
+
+fn send(caller: &mut Caller<'_, Guest>, descriptor: u32, kind: u32, data: Slice) -> u32 {
+    let data = bytes(caller, data, CHUNK_MAX_BYTES);
+    let senders: &mut Senders = caller.data_mut().host_state.get_or_default();
+    u32::from(match (senders.get(&descriptor), u8::try_from(kind), data) {
+        (Some((read, _)), Ok(READ), _) => read.try_send(()).is_ok(),
+        (Some((_, other)), Ok(kind @ WRITE..=START_TLS), Ok(data)) => other.try_send((kind, data)).is_ok(),
+        _ => false,
+    })
+}
