@@ -25,7 +25,13 @@ pub(crate) const FAMILY: &[Import<Arc<Cache>>] = &[
         .since(Release::BINDINGS),
 ];
 
-async fn start(mut caller: Caller<'_, Guest>, cache: Arc<Cache>, key: Slice, value: Slice, ttl: i64) -> HostResult<u32> {
+async fn start(
+    mut caller: Caller<'_, Guest>,
+    cache: Arc<Cache>,
+    key: Slice,
+    value: Slice,
+    ttl: i64,
+) -> HostResult<u32> {
     let try_start = || {
         if !caller.data().in_call {
             return Err(Failed("the module is still initialising".into()));
@@ -47,7 +53,13 @@ async fn start(mut caller: Caller<'_, Guest>, cache: Arc<Cache>, key: Slice, val
     Ok(try_start().unwrap_or_else(|failed| operations::fail(caller.data_mut(), failed)))
 }
 
-async fn access(cache: &Cache, namespace: &Namespace, key: &str, value: Bytes, ttl: i64) -> Result<Option<Bytes>, CacheError> {
+async fn access(
+    cache: &Cache,
+    namespace: &Namespace,
+    key: &str,
+    value: Bytes,
+    ttl: i64,
+) -> Result<Option<Bytes>, CacheError> {
     let deadline = Instant::now() + CALL_TIMEOUT;
     let database = cache.0.sql.database(namespace, deadline).await;
     let database = database.map_err(CacheError::Namespace)?;

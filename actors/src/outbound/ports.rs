@@ -32,7 +32,11 @@ pub(super) struct PortPolicy {
 
 impl PortPolicy {
     pub(super) fn serve(own: TcpPorts, cluster: &Cluster) -> Arc<Self> {
-        let policy = Arc::new(Self { own, cluster: cluster.clone(), reports: Mutex::default() });
+        let policy = Arc::new(Self {
+            own,
+            cluster: cluster.clone(),
+            reports: Mutex::default(),
+        });
         if let Some(mesh) = cluster.mesh() {
             INTERNAL_PORTS.serve(mesh, &policy, Callers::AnyPeer, |policy, _| async move {
                 Ok(policy.own.internal.clone())
@@ -66,7 +70,9 @@ impl PortPolicy {
         let mesh = mesh.filter(|mesh| node != mesh.node_id() && mesh.is_responsive(node));
         let expires_at = self.reports.lock().get(&node).map(|report| report.0);
         if let Some(mesh) = mesh.filter(|_| expires_at < Some(now))
-            && let Ok(ports) = INTERNAL_PORTS.call(mesh, node, &(), now + REPORT_TIME).await
+            && let Ok(ports) = INTERNAL_PORTS
+                .call(mesh, node, &(), now + REPORT_TIME)
+                .await
         {
             self.reports.lock().insert(node, (now + REPORT_TIME, ports));
         }

@@ -43,7 +43,8 @@ pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
     // Opens a [TCP socket](../guides/outbound-http.md#tcp-sockets) to `HOST:PORT` as an [operation](#operations). Frame 1 means connected.
     import!(async tcp_start(address: Slice) -> u32 = start(tcp)).since(Release::BINDINGS),
     // Queues a command, which a frame of its kind acknowledges: 2 reads, 3 writes up to 64 KiB, 4 ends writing, 5 starts TLS with a server name. One read and one other command may be pending. 1 on success.
-    import!(tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send).since(Release::BINDINGS),
+    import!(tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send)
+        .since(Release::BINDINGS),
 ];
 
 /// A socket's reads, and its other commands. A blocked write must not delay reads.
@@ -62,7 +63,11 @@ pub struct Tcp {
 
 impl Tcp {
     pub(crate) fn new(outbound: Arc<Outbound>, ports: TcpPorts, cluster: &Cluster) -> Self {
-        Self { outbound, ports: PortPolicy::serve(ports, cluster), tls: OnceCell::new() }
+        Self {
+            outbound,
+            ports: PortPolicy::serve(ports, cluster),
+            tls: OnceCell::new(),
+        }
     }
 
     async fn dial(&self, tenant: &Namespace, to: &str) -> Result<(TcpStream, Slots<'_>), Failure> {
@@ -109,7 +114,11 @@ async fn tls_connector() -> AnyResult<TlsConnector> {
 }
 
 /// Executes commands until the guest starts TLS. Returns the name that the server's certificate must have.
-async fn exchange(stream: impl AsyncRead + AsyncWrite, (reads, others): &mut Commands, frames: &Frames) -> AnyResult<String> {
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite,
+    (reads, others): &mut Commands,
+    frames: &Frames,
+) -> AnyResult<String> {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let reading = async {
         let mut buffer = vec![0; CHUNK_MAX_BYTES];
@@ -171,7 +180,9 @@ fn send(caller: &mut Caller<'_, Guest>, descriptor: u32, kind: u32, data: Slice)
     let senders: &mut Senders = caller.data_mut().host_state.get_or_default();
     u32::from(match (senders.get(&descriptor), u8::try_from(kind), data) {
         (Some((read, _)), Ok(READ), _) => read.try_send(()).is_ok(),
-        (Some((_, other)), Ok(kind @ WRITE..=START_TLS), Ok(data)) => other.try_send((kind, data)).is_ok(),
+        (Some((_, other)), Ok(kind @ WRITE..=START_TLS), Ok(data)) => {
+            other.try_send((kind, data)).is_ok()
+        }
         _ => false,
     })
 }

@@ -37,7 +37,12 @@ impl MapKind {
     }
 
     fn from_letter(letter: char) -> Option<Self> {
-        let all = [Self::Cache, Self::Ephemeral, Self::Presence, Self::Responses];
+        let all = [
+            Self::Cache,
+            Self::Ephemeral,
+            Self::Presence,
+            Self::Responses,
+        ];
         all.into_iter().find(|kind| kind.letter() == letter)
     }
 }

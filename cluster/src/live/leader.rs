@@ -304,7 +304,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
             let now = self.env.now();
             let expired = replica.contents.expired(now, REMOVALS_MAX);
             let counted = evictions.iter().filter(|key| !key.is_response());
-self.metrics.evicted.inc_by(counted.count() as u64);
+            self.metrics.evicted.inc_by(counted.count() as u64);
             self.metrics.expired.inc_by(expired.len() as u64);
             let disconnected_nodes = self.unreachable.iter().filter(|(node, since)| {
                 since.elapsed() >= DISCONNECT_TIMEOUT && !self.env.reaches(**node)

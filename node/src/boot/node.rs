@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use orama_actors::outbound::TcpPorts;
 use orama_actors::admission::cpu::CpuOptions;
 use orama_actors::instrumentation::telemetry::TelemetryOptions;
+use orama_actors::outbound::TcpPorts;
 use orama_actors::runtime::Compiler;
 use orama_actors::secrets::MasterKeys;
 use orama_actors::{Platform, PlatformOptions};

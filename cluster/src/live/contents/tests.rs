@@ -87,7 +87,7 @@ proptest::proptest! {
     /// Two replicas get the same ordinary entries, and one also gets responses.
     #[test]
     fn responses_never_change_which_other_entries_are_evicted(
-        writes in proptest::collection::vec((0..4usize, 0..30, 0..3_000usize, proptest::bool::ANY), 0..150),
+        writes in proptest::collection::vec((0..4usize, 0..30u8, 0..3_000usize, proptest::bool::ANY), 0..150),
     ) {
         let budget = MemoryBudget { total: 40_000, per_namespace: 36_000 };
         let (mut mixed, mut plain) = (Contents::default(), Contents::default());
