@@ -46,7 +46,7 @@ pub struct DeployForm {
     /// The module as a file.
     #[schemars(extend("contentMediaType" = "application/wasm"))]
     pub wasm: String,
-    /// The version's static assets: a tar archive of up to 32 MiB.
+    /// The version's static assets: a tar archive of up to 64 MiB.
     #[schemars(extend("contentMediaType" = "application/x-tar"))]
     pub pages: Option<String>,
     /// The settings as JSON. Some settings can only be given here.

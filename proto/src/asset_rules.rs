@@ -58,6 +58,8 @@ pub struct AssetRules {
     headers: Vec<HeaderRule>,
     redirects: Vec<RedirectRule>,
     memory: usize,
+    /// The unsupported lines, which have no effect.
+    pub skipped: Vec<AssetArchiveError>,
 }
 
 /// The effect of a line of `_redirects` on a request.
@@ -71,7 +73,8 @@ pub enum Action {
 
 #[derive(Debug)]
 struct HeaderRule {
-    pattern: Pattern,
+    /// `None` if it is unsupported, so that its headers do not join the rule before it.
+    pattern: Option<Pattern>,
     /// Lower-case names. A header without a value is removed.
     headers: Vec<(String, Option<String>)>,
 }
@@ -85,19 +88,24 @@ struct RedirectRule {
     status: u16,
     /// Whether the rule also applies where a file exists.
     forced: bool,
+    /// Whether Cloudflare ignores the rule. Many projects have `/* /index.html 200`, which would hide all their files.
+    is_netlify_only: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Pattern {
     /// The whole segments before a `*`, each after a slash. A placeholder starts with a colon.
     segments: String,
     /// If the pattern has a `*`: the literal text before it in its segment, and all text after it.
     splat: Option<(String, String)>,
+    slashes: usize,
 }
 
 /// Checks an archive and its rule files.
 pub fn check(archive: &[u8]) -> Result<(), AssetArchiveError> {
-    AssetRules::read(archive, &asset_archive::index(archive)?).map(drop)
+    AssetRules::read(archive, &asset_archive::index(archive)?)?
+        .strict()
+        .map(drop)
 }
 
 impl AssetRules {
@@ -129,15 +137,21 @@ impl AssetRules {
                     HEADERS => rules.add_header_line(text),
                     _ => RedirectRule::parse(text, files).map(|rule| rules.redirects.push(rule)),
                 };
-                result.map_err(|problem| AssetArchiveError::Rule {
+                let error = |problem| AssetArchiveError::Rule {
                     file,
                     line,
                     problem,
-                })?;
+                };
+                rules.skipped.extend(result.err().map(error));
                 rules.memory += RULE_BYTES + text.len();
             }
         }
         Ok(rules)
+    }
+
+    fn strict(mut self) -> Result<Self, AssetArchiveError> {
+        let first = self.skipped.drain(..).next();
+        first.map_or(Ok(self), Err)
     }
 
     /// Roughly the bytes of memory that the rules take.
@@ -146,12 +160,15 @@ impl AssetRules {
     }
 
     /// The headers of all rules that match a decoded path, in order. A header without a value is to be removed.
+    /// With `is_exact`, a trailing slash matters.
     pub fn headers<'a>(
         &'a self,
         path: &'a str,
+        is_exact: bool,
     ) -> impl Iterator<Item = &'a (String, Option<String>)> {
         let rules = self.headers.iter();
-        let matching = rules.filter(move |rule| rule.pattern.captures(path).is_some());
+        let matches = move |pattern: &Pattern| pattern.matches(path, is_exact);
+        let matching = rules.filter(move |rule| rule.pattern.as_ref().is_some_and(matches));
         matching.flat_map(|rule| &rule.headers)
     }
 
@@ -162,13 +179,22 @@ impl AssetRules {
         rules.find_map(|rule| rule.action(path, query))
     }
 
+    /// Like [`Self::action`], by Cloudflare's rules: a file does not take precedence, and a trailing slash matters.
+    pub fn cloudflare_action(&self, path: &str, query: &str) -> Option<Action> {
+        let rules = self.redirects.iter();
+        let mut rules =
+            rules.filter(|rule| !rule.is_netlify_only && rule.pattern.matches(path, true));
+        rules.find_map(|rule| rule.action(path, query))
+    }
+
     fn add_header_line(&mut self, line: &str) -> Result<(), Problem> {
         if line.starts_with('/') || is_url(line) {
+            let pattern = Pattern::parse(line);
             self.headers.push(HeaderRule {
-                pattern: Pattern::parse(line)?,
+                pattern: pattern.clone().ok(),
                 headers: Vec::new(),
             });
-            return Ok(());
+            return pattern.map(drop);
         }
         let (name, value) = match (line.strip_prefix('!'), line.split_once(':')) {
             (Some(name), _) => (name, None),
@@ -190,7 +216,9 @@ impl AssetRules {
         }
         let rule = self.headers.last_mut();
         let rule = rule.ok_or("a path must come before the first header")?;
-        if placeholders(value.unwrap_or_default()).any(|name| rule.pattern.defines(name)) {
+        if let Some(pattern) = &rule.pattern
+            && placeholders(value.unwrap_or_default()).any(|name| pattern.defines(name))
+        {
             return Err("placeholders in header values are not supported");
         }
         rule.headers.push((name, value.map(str::to_owned)));
@@ -231,12 +259,14 @@ impl RedirectRule {
                 );
             }
         }
+        let is_index = origin.is_empty() && target.trim_end_matches(".html").ends_with("/index");
         Ok(Self {
             pattern,
             origin: origin.to_owned(),
             target: utf8_percent_encode(target, CONTROLS).to_string(),
             status,
             forced,
+            is_netlify_only: forced || status == 404 || is_index && source.ends_with("/*"),
         })
     }
 
@@ -288,7 +318,18 @@ impl Pattern {
             return Err("a placeholder must be a whole segment, such as /:name");
         }
         let segments = decoded(segments).into_owned();
-        Ok(Self { segments, splat })
+        Ok(Self {
+            segments,
+            splat,
+            slashes: text.matches('/').count(),
+        })
+    }
+
+    fn matches(&self, path: &str, is_exact: bool) -> bool {
+        let has_slashes =
+            |count| count == self.slashes || count > self.slashes && self.splat.is_some();
+        self.captures(path).is_some()
+            && (!is_exact || has_slashes(path.matches('/').take(self.slashes + 1).count()))
     }
 
     fn defines(&self, name: &str) -> bool {
@@ -375,123 +416,4 @@ fn decoded(text: &str) -> Cow<'_, str> {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn read(file: &str, text: &str) -> Result<AssetRules, AssetArchiveError> {
-        let files = [(file, 0..text.len()), ("app/index.html", 0..0)];
-        let files = files.map(|(path, at)| (path.to_owned(), at));
-        AssetRules::read(text.as_bytes(), &Files::from(files))
-    }
-
-    fn effect(rules: &AssetRules, url: &str, has_file: bool) -> String {
-        let (path, query) = url.split_once('?').unwrap_or((url, ""));
-        match rules.action(path, query, has_file) {
-            Some(Action::Redirect { status, location }) => format!("{status} {location}"),
-            Some(Action::Rewrite { status, path }) => format!("{status} {path}"),
-            None => String::new(),
-        }
-    }
-
-    #[test]
-    fn the_first_matching_redirect_applies() {
-        let text = "\u{feff}# Moved\r/home / 301 # comment\r\n\n\
-            /help /help/#top\n\
-            /blog/:year/:slug /posts/:slug?year=:year\n\
-            /blog/* https://blog.example:8443/:splat 308\n\
-            /f%C3%BCr /über/Help:Index\n\
-            /old/* /:splat 301!\n\
-            /*.php https://example.com\n\
-            /app/* /app/ 200\n";
-        let rules = read(REDIRECTS, text).unwrap();
-        for (url, expected) in [
-            ("/home", "301 /"),
-            ("/home/?a=1", "301 /?a=1"),
-            ("/homes", ""),
-            ("/home/x", ""),
-            ("/help?a=1", "302 /help/?a=1#top"),
-            ("/help/", ""),
-            ("/blog/1&2/a b?x=1", "302 /posts/a%20b?year=1%262"),
-            ("/blog/a/b/c", "308 https://blog.example:8443/a/b/c"),
-            ("/blog", "308 https://blog.example:8443/"),
-            ("/blogs", ""),
-            ("/für", "302 /%C3%BCber/Help:Index"),
-            ("/old//other.example", "301 /other.example"),
-            ("/a/b.php", "302 https://example.com/"),
-            ("/app/orders/7", "200 /app/"),
-        ] {
-            assert_eq!(effect(&rules, url, false), expected, "{url}");
-        }
-        assert_eq!(effect(&rules, "/home", true), "");
-        assert_eq!(effect(&rules, "/old/a", true), "301 /a");
-    }
-
-    #[test]
-    fn unsupported_lines_are_rejected_with_their_number() {
-        let many = format!("/* /{}", ":splat".repeat(PLACEHOLDERS_MAX + 1));
-        for (file, line, words) in [
-            (REDIRECTS, "/a", "SOURCE TARGET"),
-            (REDIRECTS, "/a /b 302 Country=us", "conditions"),
-            (REDIRECTS, "/a id=:id /b/:id", "target must be"),
-            (REDIRECTS, "/a /b 410", "status"),
-            (REDIRECTS, "https://a.example/* /b", "hosts"),
-            (REDIRECTS, "/a/* https://b.example/:splat 200", "proxying"),
-            (REDIRECTS, "/a/* /functions/:splat 200", "static asset"),
-            (REDIRECTS, "/a/* https://b.example:splat", "host"),
-            (REDIRECTS, "/*/* /b", "one `*`"),
-            (REDIRECTS, "/:name.html /b", "whole segment"),
-            (REDIRECTS, many.as_str(), "too many"),
-            (HEADERS, "X-A", "Name: value"),
-            (HEADERS, "X A: b", "name"),
-            (HEADERS, "X-A: \0", "control"),
-            (HEADERS, "X-A: :splat", "placeholders"),
-            (HEADERS, "Content-Length: 1", "platform"),
-            (HEADERS, "Basic-Auth: ada:secret", "password"),
-            (HEADERS, "https://a.example/*", "hosts"),
-        ] {
-            let first = if file == HEADERS { "/*" } else { "/x /y" };
-            let error = read(file, &format!("{first}\r\n\r\n{line}")).unwrap_err();
-            let error = error.to_string();
-            let has_location = error.starts_with(&format!("{file}, line 3: "));
-            assert!(has_location && error.contains(words), "{line}: {error}");
-        }
-        assert!(read(HEADERS, "X-A: b").is_err());
-    }
-
-    #[test]
-    fn rule_files_have_limits() {
-        assert!(read(REDIRECTS, &"/a /b\n".repeat(ASSET_RULES_MAX)).is_ok());
-        for text in [
-            "/a /b\n".repeat(ASSET_RULES_MAX + 1),
-            "#".repeat(ASSET_RULES_MAX_BYTES + 1),
-        ] {
-            let read = read(REDIRECTS, &text);
-            assert!(matches!(read, Err(AssetArchiveError::TooManyRules(_))));
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn a_redirect_to_a_path_stays_on_the_site(
-            target in "/(:splat|[/a:é?#%]){0,4}",
-            rest in r"[/\\a.é%?# \r\n]{0,6}",
-        ) {
-            let rules = read(REDIRECTS, &format!("/x/* {target}")).unwrap_or_default();
-            if let Some(Action::Redirect { location, .. }) = rules.action(&format!("/x/{rest}"), "", false) {
-                let is_plain = location.bytes().all(|b| b.is_ascii_graphic() && b != b'\\');
-                prop_assert!(is_plain && location.starts_with('/') && !location.starts_with("//"), "{}", location);
-            }
-        }
-
-        #[test]
-        fn arbitrary_rules_do_not_panic(text in "(/|/|:a|[*é%!#: \n]|https://| 200){0,12}", path in "/[/aé%]{0,4}") {
-            for file in FILES {
-                let rules = read(file, &text).unwrap_or_default();
-                rules.action(&path, "", false);
-                prop_assert!(rules.headers(&path).all(|(name, _)| !name.is_empty()));
-            }
-        }
-    }
-}
+mod tests;

@@ -21,7 +21,9 @@ pub const SECRETS_PER_NAMESPACE: usize = 1_000;
 /// Largest WebAssembly module that may be deployed.
 pub const WASM_MAX_BYTES: usize = 32 * MIB;
 /// Largest archive of a version's static assets.
-pub const ASSETS_MAX_BYTES: usize = 32 * MIB;
+pub const ASSETS_MAX_BYTES: usize = 64 * MIB;
+/// Largest archive that releases before 0.2.18 can read.
+pub const OLDER_ASSETS_MAX_BYTES: u64 = 32 * MIB as u64;
 /// Most files in such an archive.
 pub const ASSET_FILES_MAX: usize = 20_000;
 /// Longest path of a file in it.
@@ -30,6 +32,10 @@ pub const ASSET_PATH_MAX_BYTES: usize = KIB;
 pub const ASSET_RULES_MAX: usize = 2_100;
 /// Largest size of each of these two files.
 pub const ASSET_RULES_MAX_BYTES: usize = 256 * KIB;
+/// Most patterns in `run_worker_first`.
+pub const ASSET_PATTERNS_MAX: usize = 100;
+/// Longest of these patterns.
+pub const ASSET_PATTERN_MAX_BYTES: usize = 256;
 /// Largest text field of a deploy form; the metadata part may be this long.
 pub const DEPLOY_FIELD_MAX_BYTES: usize = 256 * KIB;
 /// Largest JSON body of an administrative or secrets call.

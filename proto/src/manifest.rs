@@ -318,7 +318,7 @@ fn present<'a>(map: &'a Mapping, key: &str) -> Option<&'a Yaml> {
     map.get(key).filter(|value| **value != Yaml::Nothing)
 }
 
-fn invalid(key: &str, problem: String) -> ManifestError {
+pub(crate) fn invalid(key: &str, problem: String) -> ManifestError {
     ManifestError::Value {
         key: key.to_owned(),
         problem,
@@ -474,7 +474,7 @@ fn scalar<'a>(key: &str, value: &'a Yaml) -> Result<&'a str, ManifestError> {
     value.text().ok_or_else(|| invalid(key, problem()))
 }
 
-fn mapping<'a>(key: &str, value: &'a Yaml) -> Result<&'a Mapping, ManifestError> {
+pub(crate) fn mapping<'a>(key: &str, value: &'a Yaml) -> Result<&'a Mapping, ManifestError> {
     match value {
         Yaml::Mapping(mapping) => Ok(mapping),
         _ => Err(invalid(key, format!("must be a mapping (got {value})"))),
@@ -490,7 +490,7 @@ fn text_of<'a>(
     text.transpose()
 }
 
-fn check_keys<'a>(
+pub(crate) fn check_keys<'a>(
     keys: impl Iterator<Item = &'a String>,
     allowed: &[&str],
     parent: &str,

@@ -3,6 +3,9 @@
 //! An archive is loaded from its blob on the first request for one of its files. Files are slices of it, shared by all
 //! responses. Archives count against the memory budget, and the least recently used are evicted.
 
+pub(crate) mod host;
+pub mod routing;
+
 use std::collections::HashMap;
 use std::io::Write as _;
 use std::sync::Arc;
@@ -14,6 +17,7 @@ use flate2::write::GzEncoder;
 use orama_cluster::BlobNet;
 use orama_proto::asset_archive::{self, AssetArchive};
 use orama_proto::asset_rules::AssetRules;
+use orama_proto::function::FunctionSpec;
 use orama_proto::metrics::Metric;
 use orama_proto::{ApiError, ContentId, ErrorCode};
 use parking_lot::Mutex;
@@ -66,11 +70,21 @@ impl Asset {
 }
 
 /// The contents of an archive.
+#[derive(Default)]
 pub struct Assets {
     /// The files, by paths such as `css/site.css`.
     pub files: HashMap<String, Asset>,
-    /// Its `_headers` and `_redirects`, which apply only to versions with `asset_rules: true`.
+    /// Its `_headers` and `_redirects`, which apply only to versions with `asset_rules` or `asset_routing`.
     pub rules: AssetRules,
+}
+
+/// Clients cache assets and revalidate them each time, so a deploy shows at once.
+pub fn cache_control(spec: &FunctionSpec) -> &'static str {
+    match spec.is_public && !spec.is_internal && spec.options.invocable_by.is_empty() {
+        true if spec.options.asset_routing.is_some() => "public, max-age=0, must-revalidate",
+        true => "no-cache",
+        false => "private, no-cache",
+    }
 }
 
 /// Bytes that keep their reservation until the last response has sent its slice of them.

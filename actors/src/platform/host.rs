@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::assets::{self, AssetCache};
 use crate::auth::{self, EndUsers};
 use crate::cache::{self, Cache, CacheStore};
 use crate::database::{self, SqlStore};
@@ -18,6 +19,7 @@ use crate::{hostfn, invoke};
 /// The services of the node that host functions use.
 #[derive(Clone)]
 pub struct HostServices {
+    pub assets: Arc<AssetCache>,
     pub secrets: Arc<dyn SecretStore>,
     pub sql: Arc<dyn SqlStore>,
     pub events: Arc<Events>,
@@ -45,6 +47,7 @@ impl HostServices {
 fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
     let cache_store = node.map(|n| n.cache.clone() as Arc<dyn CacheStore>);
     ImportTable::default()
+        .with_optional(assets::host::FAMILY, node.map(|n| n.assets.clone()))
         .with_optional(auth::host::FAMILY, node.map(|n| n.end_users.clone()))
         .with_optional(cache::host::FAMILY, cache_store)
         .with_optional(cache::responses::FAMILY, node.map(|n| n.cache.clone()))

@@ -52,7 +52,7 @@ struct Services {
     sql: Sql,
     cache: Cache,
     storage: Storage,
-    assets: AssetCache,
+    assets: Arc<AssetCache>,
     clients: Clients,
     secrets: Arc<Secrets>,
     push: Arc<Push>,

@@ -18,6 +18,7 @@ use crate::admin::{Admin, master_keys};
 use crate::admission::cpu::Cpu;
 use crate::admission::quotas::Quotas;
 use crate::admission::rate_limit::RateLimiter;
+use crate::assets::AssetCache;
 use crate::auth::Auth;
 use crate::auth::credentials::Credentials;
 use crate::auth::identity::{Passwords, PlatformKeys};
@@ -166,7 +167,12 @@ impl Platform {
             vaults: vaults.clone(),
             uses: Arc::clone(&uses),
         });
+        let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
+        let budget = MemoryBudget::register(memory, registry)?;
+        let blobs = BlobNet::start(blobs, cluster.clone(), registry)?;
+        let assets = Arc::new(AssetCache::new(blobs.clone(), &budget, registry)?);
         let services = HostServices {
+            assets: Arc::clone(&assets),
             clients: Arc::new(clients.clone()),
             files: Arc::new(storage.clone()),
             cache: Arc::new(cache.clone()),
@@ -184,8 +190,6 @@ impl Platform {
         };
         let host_for_tests = HostForTests::new(&services);
         let host_functions = host_functions(services);
-        let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
-        let budget = MemoryBudget::register(memory, registry)?;
         let runtime = Runtime::new(
             RuntimeOptions {
                 compiled_dir: options.compiled_dir.clone(),
@@ -217,8 +221,6 @@ impl Platform {
         };
         let gather = Arc::new(Gather::new(journal.clone(), journal_store.clone()));
         gather.serve(&cluster);
-        let blobs = BlobNet::start(blobs, cluster.clone(), registry)?;
-        let assets = crate::assets::AssetCache::new(blobs.clone(), &budget, registry)?;
         let modules = Arc::new(Modules::new(runtime.clone(), blobs.clone()));
         let metrics = Arc::new(worker::Metrics::register(registry)?);
         let limits = Limits {

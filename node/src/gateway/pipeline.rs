@@ -356,10 +356,22 @@ impl<B: Backend> Pipeline<B> {
             &Method::OPTIONS => &Method::GET,
             method => method,
         };
-        match self.table.find(method, request.uri().path()) {
+        let path = request.uri().path();
+        match self.table.find(method, path) {
+            _ if matches!(path, "/health" | "/.well-known/jwks.json")
+                && self.has_own_paths(request) =>
+            {
+                self.table.site(method)
+            }
             // On a namespace's own host, every path that is not an API endpoint belongs to its site.
             RouteMatch::Nothing if matches!(self.host_namespace(request), Ok(Some(_))) => {
-                self.table.site(method)
+                match self.table.site(method) {
+                    // Methods that the table lacks, such as WebDAV's.
+                    RouteMatch::Method(..) if self.has_own_paths(request) => {
+                        self.table.site(&Method::POST)
+                    }
+                    found => found,
+                }
             }
             found => found,
         }

@@ -16,6 +16,7 @@ use super::routes::RouteKind;
 const PREFIX_SLASHES: usize = 4;
 /// The initial buffer size, which fits the JSON of most request heads.
 const INITIAL_BYTES: usize = 1024;
+const CLIENT_IP: &str = "Cf-Connecting-Ip";
 
 /// The head as JSON. `Authorization` and `X-API-Key` are left out unless `is_shown` accepts their values, so that a
 /// function cannot read the API key of a caller from another namespace.
@@ -23,6 +24,7 @@ pub(super) fn to_json(
     request: &HttpRequest,
     kind: RouteKind,
     client: ClientAddress,
+    client_ip_header: bool,
     is_shown: &dyn Fn(&str) -> bool,
 ) -> Option<Arc<str>> {
     let head = RequestHead {
@@ -34,6 +36,7 @@ pub(super) fn to_json(
         headers: Headers {
             all: request.headers(),
             scheme: client.corrected_scheme(request),
+            client_ip: client_ip_header.then_some(client),
             is_shown,
         },
         client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
@@ -49,6 +52,8 @@ struct Headers<'a> {
     all: &'a HeaderMap,
     /// Replaces `X-Forwarded-Proto`.
     scheme: Option<&'static str>,
+    /// Replaces `CF-Connecting-IP`.
+    client_ip: Option<ClientAddress>,
     is_shown: &'a dyn Fn(&str) -> bool,
 }
 
@@ -57,6 +62,7 @@ impl Headers<'_> {
         let is_shown =
             |value: &HeaderValue| (self.is_shown)(&String::from_utf8_lossy(value.as_bytes()));
         (name == AUTHORIZATION || name == X_API_KEY) && !self.all.get_all(name).all(is_shown)
+            || self.client_ip.is_some() && name == CLIENT_IP
     }
 }
 
@@ -74,6 +80,9 @@ impl Serialize for Headers<'_> {
                 Some(scheme) => map.serialize_entry(&canonical_name, &[scheme])?,
                 None => map.serialize_entry(&canonical_name, &Values(self.all, name))?,
             }
+        }
+        if let Some(ip) = self.client_ip.and_then(|client| client.ip) {
+            map.serialize_entry(CLIENT_IP, &[ip.to_canonical()])?;
         }
         map.end()
     }
@@ -140,7 +149,7 @@ mod tests {
             .peer_addr("203.0.113.7:1234".parse().unwrap())
             .to_http_request();
         let client = ClientAddress::resolve(&request, &Default::default());
-        let head = to_json(&request, RouteKind::InvokeIn, client, &|_| false).unwrap();
+        let head = to_json(&request, RouteKind::InvokeIn, client, false, &|_| false).unwrap();
         let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({
             "method": "PATCH",

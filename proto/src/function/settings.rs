@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::{Origin, QueueConsumer};
 use crate::asset_archive::AssetArchive;
+use crate::asset_routing::AssetRouting;
 use crate::manifest::{self, ManifestError};
 use crate::rate_limit::RateLimit;
 use crate::topology::Release;
@@ -140,6 +141,7 @@ macro_rules! settings {
             pub fn since(&self) -> Release {
                 let used = [
                     (self.pages.is_some(), Release::STATIC_ASSETS),
+                    (self.pages.is_some_and(|pages| pages.bytes > limits::OLDER_ASSETS_MAX_BYTES), Release::BINDINGS),
                     $($((!is_default(&self.$key), Release::$release),)?)+
                 ];
                 let releases = used.into_iter().filter_map(|(used, release)| used.then_some(release));
@@ -151,6 +153,7 @@ macro_rules! settings {
                 $($($range.check(stringify!($key), self.$key)?;)?)+
                 self.rate_limit.validate()?;
                 QueueConsumer::validate_all(&self.queue_consumers)?;
+                self.asset_routing.iter().try_for_each(AssetRouting::validate)?;
                 self.validate_names()
             }
         }
@@ -230,6 +233,12 @@ settings! {
     reuse: bool, since REUSE;
     /// The queues whose messages invoke the function. The CLI takes them from the configuration of a Wrangler project.
     queue_consumers: Vec<QueueConsumer>, since BINDINGS;
+    /// If present, static assets follow Cloudflare's rules instead of `spa` and `asset_rules`.
+    asset_routing: Option<AssetRouting>, since BINDINGS;
+    /// Whether the platform sets the request header `CF-Connecting-IP` to the client's address.
+    client_ip_header: bool, since BINDINGS;
+    /// Whether a public site also gets `/health`, `/.well-known/jwks.json` and uncommon HTTP methods on its host.
+    own_paths: bool, since BINDINGS;
 }
 
 /// The rules that a JavaScript function follows for I/O and for the end of an invocation.

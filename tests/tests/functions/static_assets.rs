@@ -253,8 +253,8 @@ async fn assets_are_served_and_versioned_with_their_function() {
         async move { assert!(output.await.expect_code(1).stderr.contains(words)) }
     };
     let large = std::fs::File::create(dir.join("public/large")).unwrap();
-    large.set_len(33 << 20).unwrap();
-    rejected("more than 33554432 bytes").await;
+    large.set_len(65 << 20).unwrap();
+    rejected("more than 67108864 bytes").await;
     large.set_len(0).unwrap();
     std::os::unix::fs::symlink("../function.yaml", dir.join("public/link")).unwrap();
     rejected("is a symbolic link").await;

@@ -113,7 +113,7 @@ const ACTORS: &str = "
     metadata: errors
     instrumentation: errors last_uses metadata
     admission: instrumentation runtime
-    assets: budget errors keyed_semaphore media_type
+    assets: budget errors hostfn keyed_semaphore media_type runtime
     database: errors hostfn instrumentation runtime
     outbound: hostfn instrumentation keyed_semaphore runtime
     cache: database errors hostfn runtime

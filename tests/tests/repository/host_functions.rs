@@ -44,6 +44,8 @@ const LEFT_OUT: &[(&str, &[Sdk], &str)] = &[
     ("anyone_fetch", ALL, "it always returns an error"),
     ("ws_send", &[Sdk::Js], "the data type sets the frame type"),
     ("next_invocation", &[Sdk::Js], "`main.c` declares it"),
+    ("assets_fetch", COMPILED, "it serves `env.ASSETS`"),
+    ("assets_read", COMPILED, "it serves `env.ASSETS`"),
     ("find_env", COMPILED, "they read values by name"),
     ("fetch_start", &[Sdk::Go], "`httpclient` declares it"),
     ("response_cache_start", COMPILED, EVENT_LOOP),

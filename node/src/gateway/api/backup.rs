@@ -12,7 +12,7 @@ use orama_actors::secrets::MasterKeys;
 use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
 use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, PlatformRows};
 use orama_proto::invocation::Principal;
-use orama_proto::limits::{BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES, WASM_MAX_BYTES};
+use orama_proto::limits::{ASSETS_MAX_BYTES, BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, ContentId, Namespace, record};
@@ -93,7 +93,10 @@ impl Api {
     }
 
     pub(super) async fn restore_module(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (module, _share) = self.large_body(&mut call, WASM_MAX_BYTES, OPERATOR).await?;
+        // Asset archives are restored as modules, and may be larger.
+        let (module, _share) = self
+            .large_body(&mut call, ASSETS_MAX_BYTES, OPERATOR)
+            .await?;
         let cid = self
             .platform
             .admin()

@@ -23,7 +23,7 @@ use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
-use super::Api;
+use super::{Api, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::{
@@ -100,24 +100,23 @@ impl Api {
         let (name, version) = (&function.name, function.version);
         let mut resolved = self.platform.meta().resolve(&namespace, name, version);
         let mut site = None;
-        let is_get_or_head = matches!(*call.request.method(), Method::GET | Method::HEAD);
-        if is_get_or_head
-            && resolved
-                .as_ref()
-                .is_none_or(|resolved| resolved.spec.options.pages.is_some())
-        {
+        if static_assets::come_first(&call, resolved.as_deref()) {
             // Static assets have the same access rules as their function.
             let found = self
                 .platform
                 .invoker()
                 .target(&call.principal, &namespace, name, version);
             let found = Box::pin(found).await?;
-            site = Box::pin(self.load_site(&found)).await?;
+            // This may be a newer version, whose function guards the path.
+            if static_assets::come_first(&call, Some(&found)) {
+                site = Box::pin(self.load_site(&found)).await?;
+            }
             resolved = Some(found);
         }
         if let Some(site) = &site
             && let Some(asset) = Box::pin(site.serve(&call)).await
         {
+            body::drain(&mut call.body).await;
             return Ok(asset);
         }
         let mut response = self
@@ -140,6 +139,7 @@ impl Api {
         function: FunctionRef,
         resolved: Option<&FunctionVersion>,
     ) -> Result<HttpResponse, ApiError> {
+        let mut admitted = None;
         let may_be_limited = function.version.is_some()
             || resolved.is_none_or(|resolved| resolved.spec.options.rate_limit.is_set());
         if may_be_limited
@@ -148,11 +148,16 @@ impl Api {
             // Checks access before reading the body, so that unauthorized callers use up neither the rate limit nor
             // body memory.
             let admission = self.admit(call, &namespace, &function);
-            if let Err(error) = Box::pin(admission).await {
-                body::drain(&mut call.body).await;
-                return Err(error);
+            match Box::pin(admission).await {
+                Ok(function) => admitted = Some(function),
+                Err(error) => {
+                    body::drain(&mut call.body).await;
+                    return Err(error);
+                }
             }
         }
+        // A node that has only now learned of the function must apply its settings too.
+        let resolved = admitted.as_deref().or(resolved);
         let repeatable = is_repeatable(call.request.headers());
         let bodies = self.platform.bodies().for_namespace(&namespace);
         let queue_options = match async_options(call) {
@@ -241,7 +246,14 @@ impl Api {
         let own_auth = function
             .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
         let is_shown = |value: &str| own_auth && !self.platform.auth().is_in_header(value);
-        request_head::to_json(&call.request, call.route.kind, call.client, &is_shown)
+        let sets_ip = function.is_some_and(|function| function.spec.options.client_ip_header);
+        request_head::to_json(
+            &call.request,
+            call.route.kind,
+            call.client,
+            sets_ip,
+            &is_shown,
+        )
     }
 
     fn resolve_target(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {

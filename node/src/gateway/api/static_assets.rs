@@ -7,16 +7,18 @@ use std::sync::Arc;
 
 use actix_web::HttpResponse;
 use actix_web::body::SizedStream;
-use actix_web::http::StatusCode;
 use actix_web::http::header::{
     ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
     LOCATION, VARY, X_FRAME_OPTIONS,
 };
+use actix_web::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures::{Stream, stream};
-use orama_actors::assets::{Asset, Assets};
+use orama_actors::assets::routing::{AssetRequest, AssetResponse, runs_worker_first};
+use orama_actors::assets::{Asset, Assets, cache_control};
 use orama_actors::media_type;
 use orama_proto::ApiError;
+use orama_proto::asset_routing::AssetRouting;
 use orama_proto::asset_rules::{self, Action, AssetRules};
 use orama_proto::function::FunctionVersion;
 use orama_proto::limits::KIB;
@@ -26,6 +28,7 @@ use crate::gateway::download::{Download, set};
 use crate::gateway::headers::{CONTENT_ENCODING, RANGE};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond::OwnHeaders;
+use crate::gateway::routes::RouteKind;
 use crate::gateway::{path, request_head};
 
 const INDEX: &str = "index.html";
@@ -36,38 +39,54 @@ const CHUNK_BYTES: usize = 64 * KIB;
 /// The static assets of the version that a request is for.
 pub(super) struct Site {
     assets: Arc<Assets>,
-    is_public: bool,
-    is_spa: bool,
-    /// Whether `_headers` and `_redirects` are applied.
-    has_rules: bool,
+    function: Arc<FunctionVersion>,
+}
+
+/// Whether the static assets of a version get a request before its function does.
+pub(super) fn come_first(call: &Call, function: Option<&FunctionVersion>) -> bool {
+    let is_get_or_head = matches!(*call.request.method(), Method::GET | Method::HEAD);
+    let Some(options) = function.map(|function| &function.spec.options) else {
+        return is_get_or_head;
+    };
+    options.pages.is_some()
+        && options
+            .asset_routing
+            .as_ref()
+            .map_or(is_get_or_head, |routing| {
+                // A POST under `/v1/` is an invocation, even if its path has a file.
+                (is_get_or_head || call.route.kind == RouteKind::Site)
+                    && !runs_worker_first(routing, own_path(call))
+            })
+}
+
+fn own_path(call: &Call) -> &str {
+    request_head::own_path(call.request.uri().path(), call.route.kind)
 }
 
 impl Api {
     /// The static assets of a version that the caller may invoke, if it has any.
     pub(super) async fn load_site(
         &self,
-        function: &FunctionVersion,
+        function: &Arc<FunctionVersion>,
     ) -> Result<Option<Site>, ApiError> {
         let Some(archive) = function.spec.options.pages else {
             return Ok(None);
         };
         Ok(Some(Site {
             assets: self.platform.assets().get(archive).await?,
-            is_public: function.spec.is_public
-                && !function.spec.is_internal
-                && function.spec.options.invocable_by.is_empty(),
-            is_spa: function.spec.options.spa,
-            has_rules: function.spec.options.asset_rules,
+            function: Arc::clone(function),
         }))
     }
 }
 
 impl Site {
-    /// The response to a GET, unless the function must handle it.
+    /// The response to a request, unless the function must handle it.
     pub(super) async fn serve(&self, call: &Call) -> Option<HttpResponse> {
+        if let Some(routing) = self.routing() {
+            return self.serve_routed(call, routing).await;
+        }
         let (full_path, query) = (call.request.uri().path(), call.request.query_string());
-        let site_path =
-            path::decode(request_head::own_path(full_path, call.route.kind), false).ok()?;
+        let site_path = path::decode(own_path(call), false).ok()?;
         let (asset, folder) = (self.file(&site_path), self.file(&format!("{site_path}/")));
         let has_file = asset.or(folder).is_some();
         match self
@@ -75,12 +94,7 @@ impl Site {
             .and_then(|rules| rules.action(&site_path, query, has_file))
         {
             Some(Action::Redirect { status, location }) => {
-                let prefix = match location.starts_with('/') {
-                    true => request_head::prefix(full_path, call.route.kind),
-                    false => "",
-                };
-                let status = StatusCode::from_u16(status).ok()?;
-                return Some(redirect(status, &format!("{prefix}{location}")));
+                return redirect(call, status, &location);
             }
             Some(Action::Rewrite { status, path }) => {
                 let asset = self
@@ -104,17 +118,43 @@ impl Site {
             query => format!("./{last_segment}/?{query}"),
         };
         // The redirect is temporary, because the next version may have a file with this name.
-        has_file.then(|| redirect(StatusCode::TEMPORARY_REDIRECT, &location))
+        redirect(call, 307, &location).filter(|_| has_file)
+    }
+
+    async fn serve_routed(&self, call: &Call, routing: &AssetRouting) -> Option<HttpResponse> {
+        let request = AssetRequest {
+            assets: &self.assets,
+            routing,
+            method: call.request.method().as_str(),
+            path: own_path(call),
+            query: call.request.query_string(),
+        };
+        let mode = call.request.headers().get("sec-fetch-mode");
+        let mut response = match request
+            .before_function(mode.is_some_and(|mode| mode == "navigate"))?
+        {
+            AssetResponse::File(404, (_, asset)) => return Some(self.not_found(call, asset)),
+            AssetResponse::File(_, (_, asset)) => return Some(self.asset(call, asset).await),
+            AssetResponse::Redirect(status, location) => redirect(call, status, &location)?,
+            AssetResponse::Empty(status) => HttpResponse::new(StatusCode::from_u16(status).ok()?),
+        };
+        self.add_headers(call, &mut response);
+        Some(response)
+    }
+
+    fn routing(&self) -> Option<&AssetRouting> {
+        self.function.spec.options.asset_routing.as_ref()
     }
 
     fn rules(&self) -> Option<&AssetRules> {
-        self.has_rules.then_some(&self.assets.rules)
+        let has_rules = self.function.spec.options.asset_rules || self.routing().is_some();
+        has_rules.then_some(&self.assets.rules)
     }
 
     /// The file at a decoded path.
     fn file(&self, path: &str) -> Option<&Asset> {
         let (files, name) = (&self.assets.files, path.strip_prefix('/')?);
-        if self.has_rules && asset_rules::FILES.contains(&name) {
+        if self.rules().is_some() && asset_rules::FILES.contains(&name) {
             return None;
         }
         match path.ends_with('/') {
@@ -139,7 +179,7 @@ impl Site {
             tag: &format!("\"{:032x}{suffix}\"", asset.hash),
             bytes: content.len() as u64,
             content_type: &media_type::header(asset.media_type),
-            cache_control: self.cache_control(),
+            cache_control: cache_control(&self.function.spec),
         };
         let part = |from, until| chunks(content.slice(from as usize..until as usize));
         let mut response = download.to_response(call, part);
@@ -154,14 +194,6 @@ impl Site {
         response
     }
 
-    /// Clients cache assets and revalidate them each time, so a deploy shows at once.
-    fn cache_control(&self) -> &'static str {
-        match self.is_public {
-            true => "no-cache",
-            false => "private, no-cache",
-        }
-    }
-
     /// Gives a browser the single-page app or the site's 404 page, where the function has returned 404 without HTML.
     pub(super) async fn or_fallback(&self, call: &Call, response: HttpResponse) -> HttpResponse {
         let content_type = response.headers().get(CONTENT_TYPE);
@@ -169,11 +201,11 @@ impl Site {
             && accepts(call.request.headers(), ACCEPT, "text/html")
             && !content_type
                 .is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html"));
-        if !needs_fallback {
+        if !needs_fallback || self.routing().is_some() {
             return response;
         }
         let mut response = match (self.file("/"), self.assets.files.get(NOT_FOUND)) {
-            (Some(app), _) if self.is_spa => self.asset(call, app).await,
+            (Some(app), _) if self.function.spec.options.spa => self.asset(call, app).await,
             (_, Some(asset)) => self.not_found(call, asset),
             _ => return response,
         };
@@ -191,7 +223,11 @@ impl Site {
             CONTENT_TYPE,
             &media_type::header(asset.media_type),
         );
-        set(&mut response, CACHE_CONTROL, self.cache_control());
+        set(
+            &mut response,
+            CACHE_CONTROL,
+            cache_control(&self.function.spec),
+        );
         self.add_headers(call, &mut response);
         response
     }
@@ -200,11 +236,11 @@ impl Site {
     fn add_headers(&self, call: &Call, response: &mut HttpResponse) {
         set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
         let Some(rules) = self.rules() else { return };
-        let site_path = request_head::own_path(call.request.uri().path(), call.route.kind);
+        let site_path = own_path(call);
         let site_path = path::decode(site_path, false).unwrap_or(site_path.into());
         // Caches need the platform's `Vary`, so a rule only adds to it.
         let mut replaced = vec![VARY];
-        for (name, value) in rules.headers(&site_path) {
+        for (name, value) in rules.headers(&site_path, self.routing().is_some()) {
             // Names and values were checked by the deploy.
             let Ok(name) = HeaderName::try_from(name.as_str()) else {
                 continue;
@@ -221,10 +257,14 @@ impl Site {
     }
 }
 
-fn redirect(status: StatusCode, location: &str) -> HttpResponse {
-    let mut response = HttpResponse::new(status);
-    set(&mut response, LOCATION, location);
-    response
+fn redirect(call: &Call, status: u16, location: &str) -> Option<HttpResponse> {
+    let prefix = match location.starts_with('/') {
+        true => request_head::prefix(call.request.uri().path(), call.route.kind),
+        false => "",
+    };
+    let mut response = HttpResponse::new(StatusCode::from_u16(status).ok()?);
+    set(&mut response, LOCATION, &format!("{prefix}{location}"));
+    Some(response)
 }
 
 fn chunks(mut content: Bytes) -> impl Stream<Item = Result<Bytes, ApiError>> + use<> {

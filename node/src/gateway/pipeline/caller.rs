@@ -90,6 +90,13 @@ impl<B: Backend> Pipeline<B> {
         function.is_some_and(|function| function.spec.options.own_cors)
     }
 
+    /// Whether the request's host has a public site with `own_paths`.
+    pub(super) fn has_own_paths(&self, request: &HttpRequest) -> bool {
+        let namespace = self.host_namespace(request).unwrap_or_default();
+        let site = namespace.and_then(|namespace| self.backend.public_function(&namespace, None));
+        site.is_some_and(|site| site.spec.options.own_paths)
+    }
+
     /// The function that a request invokes, if it is public.
     fn public_function(&self, request: &HttpRequest) -> Option<Arc<FunctionVersion>> {
         let RouteMatch::Route(index, Ok(captures)) = self.find(request) else {

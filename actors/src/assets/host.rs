@@ -1,0 +1,99 @@
+//! Host functions for `env.ASSETS`. They read the archive of the version that runs, even if a newer one is deployed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use orama_proto::limits::KIB;
+use orama_proto::topology::Release;
+use serde_json::json;
+use wasmtime::Caller;
+
+use super::routing::{AssetRequest, AssetResponse, decode};
+use super::{AssetCache, Assets, cache_control};
+use crate::hostfn::bytes::{name, or_warn, return_bytes};
+use crate::media_type;
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
+use crate::runtime::slices;
+
+const CHUNK_BYTES: usize = 256 * KIB;
+
+type Cache = Arc<AssetCache>;
+
+pub(crate) const FAMILY: &[Import<Cache>] = &[
+    // Looks up a path and query in the version's [static assets](../guides/web-apps.md). Returns JSON with `status`,
+    // `headers`, and the `file` and `size` of the body.
+    import!(bytes assets_fetch(method: Slice, target: Slice) = fetch(cache))
+        .since(Release::BINDINGS),
+    // Up to 256 KiB of a `file` that `assets_fetch` has named.
+    import!(bytes assets_read(file: Slice, from: i64) = read(cache)).since(Release::BINDINGS),
+];
+
+async fn load(caller: &mut Caller<'_, Guest>, cache: &AssetCache) -> Option<Arc<Assets>> {
+    let Some(archive) = caller.data().function.spec.options.pages else {
+        return Some(Arc::default());
+    };
+    let loaded = slices::wait(caller, Box::pin(cache.get(archive))).await;
+    or_warn(caller, "assets", loaded.map_err(|error| error.to_string()))
+}
+
+async fn fetch(
+    mut caller: Caller<'_, Guest>,
+    cache: Cache,
+    method: Slice,
+    target: Slice,
+) -> HostResult {
+    let texts = [method, target].map(|text| name(&mut caller, "assets_fetch", text));
+    let ([Some(method), Some(target)], Some(assets)) = (texts, load(&mut caller, &cache).await)
+    else {
+        return Ok(0);
+    };
+    let spec = &caller.data().function.spec;
+    let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+    let request = AssetRequest {
+        assets: &assets,
+        routing: &spec.options.asset_routing.clone().unwrap_or_default(),
+        method: &method,
+        path,
+        query,
+    };
+    let mut headers = BTreeMap::<String, Vec<String>>::new();
+    for (name, value) in assets.rules.headers(&decode(path), true) {
+        let values = headers.entry(name.clone()).or_default();
+        match value {
+            Some(value) => values.push(value.clone()),
+            None => values.clear(),
+        }
+    }
+    let mut set_default = |name: &str, value: String| {
+        headers.entry(name.into()).or_insert(vec![value]);
+    };
+    let mut response = match request.fetch() {
+        AssetResponse::Empty(status) => json!({"status": status}),
+        AssetResponse::Redirect(status, location) => {
+            set_default("location", location);
+            json!({"status": status})
+        }
+        AssetResponse::File(status, (file, asset)) => {
+            set_default("content-type", media_type::header(asset.media_type));
+            set_default("cache-control", cache_control(spec).into());
+            set_default("etag", format!("\"{:032x}\"", asset.hash));
+            json!({"status": status, "file": file, "size": asset.content.len()})
+        }
+    };
+    headers.retain(|_, values| !values.is_empty());
+    response["headers"] = json!(headers);
+    return_bytes(&mut caller, response.to_string().as_bytes()).await
+}
+
+async fn read(mut caller: Caller<'_, Guest>, cache: Cache, file: Slice, from: i64) -> HostResult {
+    let file = name(&mut caller, "assets_read", file);
+    let (Some(file), Some(assets)) = (file, load(&mut caller, &cache).await) else {
+        return Ok(0);
+    };
+    let asset = assets.files.get(&file);
+    let rest = asset.and_then(|asset| asset.content.get(usize::try_from(from).ok()?..));
+    let chunk = rest.and_then(|rest| rest.chunks(CHUNK_BYTES).next());
+    return_bytes(&mut caller, chunk.unwrap_or_default()).await
+}
