@@ -13,7 +13,10 @@ const ECHO: &str = "export default {
 const PASS_ON: &str = "export default { fetch: (request, env) => env.ASSETS.fetch(request) };";
 
 async fn node() -> Node {
-    Node::builder().arg("--base-domain=example.com").start().await
+    Node::builder()
+        .arg("--base-domain=example.com")
+        .start()
+        .await
 }
 
 /// Runs a script of `tests/guests/workers/` that deploys to a new node and compares it with Miniflare.
@@ -22,7 +25,11 @@ pub(super) async fn compare(program: &Path, script: &str, argument: &str) {
     let tenant = node.tenant("shop").await;
     let home = tempfile::tempdir().unwrap();
     let status = tokio::process::Command::new(program)
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/workers").join(script))
+        .arg(
+            Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join("guests/workers")
+                .join(script),
+        )
         .arg(orama_binary())
         .arg(argument)
         .current_dir(&home)
@@ -36,8 +43,12 @@ pub(super) async fn compare(program: &Path, script: &str, argument: &str) {
 }
 
 async fn send(node: &Node, line: &str, headers: &str) -> Reply {
-    let request = format!("{line} HTTP/1.1\r\nHost: ns-shop.example.com\r\nConnection: close\r\n{headers}\r\n");
-    raw::exchange(node.addr(), request.as_bytes()).await.unwrap()
+    let request = format!(
+        "{line} HTTP/1.1\r\nHost: ns-shop.example.com\r\nConnection: close\r\n{headers}\r\n"
+    );
+    raw::exchange(node.addr(), request.as_bytes())
+        .await
+        .unwrap()
 }
 
 fn write(dir: &Path, files: &[(&str, &str)]) {
@@ -50,7 +61,10 @@ fn write(dir: &Path, files: &[(&str, &str)]) {
 
 fn write_worker(dir: &Path, code: &str, assets: &Value) {
     let config = json!({"name": "app", "main": "index.js", "assets": assets});
-    write(dir, &[("wrangler.json", &config.to_string()), ("index.js", code)]);
+    write(
+        dir,
+        &[("wrangler.json", &config.to_string()), ("index.js", code)],
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +75,11 @@ async fn generated_sites_respond_as_on_miniflare() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_gets_the_client_address_and_its_own_paths() {
-    let node = Node::builder().arg("--base-domain=example.com").arg("--trusted-proxies=127.0.0.0/8").start().await;
+    let node = Node::builder()
+        .arg("--base-domain=example.com")
+        .arg("--trusted-proxies=127.0.0.0/8")
+        .start()
+        .await;
     let tenant = node.tenant("shop").await;
     let orama = Orama::for_tenant(&tenant);
     let dir = orama.home().join("app");
@@ -69,18 +87,41 @@ async fn a_worker_gets_the_client_address_and_its_own_paths() {
     write(&dir, &[("public/health", "a source file")]);
     orama.ok_in(&dir, DEPLOY).await;
     let claimed = "cf-connecting-ip: 192.0.2.1\r\nCF-Connecting-IP: 192.0.2.2\r\n";
-    for line in ["GET /health", "DELETE /health", "GET /.well-known/jwks.json", "PROPFIND /a", "GET /v1/invoke/shop/app"] {
+    for line in [
+        "GET /health",
+        "DELETE /health",
+        "GET /.well-known/jwks.json",
+        "PROPFIND /a",
+        "GET /v1/invoke/shop/app",
+    ] {
         let method = line.split(' ').next().unwrap();
-        assert_eq!(send(&node, line, claimed).await.text(), format!("{method} from 127.0.0.1"));
+        assert_eq!(
+            send(&node, line, claimed).await.text(),
+            format!("{method} from 127.0.0.1")
+        );
     }
-    let proxied = send(&node, "GET /", "X-Forwarded-For: 192.0.2.1, 203.0.113.7\r\n").await;
+    let proxied = send(
+        &node,
+        "GET /",
+        "X-Forwarded-For: 192.0.2.1, 203.0.113.7\r\n",
+    )
+    .await;
     assert_eq!(proxied.text(), "GET from 203.0.113.7");
     assert!(tenant.get("/health").await.json()["status"].is_string());
     assert!(send(&node, "GET /v1/health", "").await.json()["status"].is_string());
 
-    write(&dir, &[("function.yaml", "wrangler: true\nown_paths: false\nclient_ip_header: false\n")]);
+    write(
+        &dir,
+        &[(
+            "function.yaml",
+            "wrangler: true\nown_paths: false\nclient_ip_header: false\n",
+        )],
+    );
     orama.ok_in(&dir, DEPLOY).await;
-    assert_eq!(send(&node, "GET /", claimed).await.text(), "GET from 192.0.2.1, 192.0.2.2");
+    assert_eq!(
+        send(&node, "GET /", claimed).await.text(),
+        "GET from 192.0.2.1, 192.0.2.2"
+    );
     assert!(send(&node, "GET /health", "").await.json()["status"].is_string());
     send(&node, "PROPFIND /a", "").await.expect(405);
 }
@@ -90,21 +131,33 @@ async fn a_pages_project_follows_its_routes_and_hides_its_code() {
     let node = node().await;
     let orama = Orama::for_tenant(&node.tenant("shop").await);
     let dir = orama.home().join("app");
-    write(&dir, &[
-        ("wrangler.toml", "name = 'app'\npages_build_output_dir = '.'"),
-        ("_worker.js/index.js", ECHO),
-        ("_routes.json", "\u{feff}{\"include\": [\"/admin/*\"], \"exclude\": [\"/admin/*.css\"]}"),
-        ("_headers", "/*\n X-A: b\nhttps://:name.pages.dev/*\n X-A: preview"),
-        (".assetsignore", "!_worker.js\n*.map"),
-        (".dev.vars", "A=b"),
-        ("functions/a.js", "code"),
-        ("a.map", "map"),
-        ("index.html", "app"),
-        ("a b.html", "page"),
-        ("docs/404.html", "lost"),
-        ("admin/a.css", "style"),
-        ("admin/a.txt", "guarded"),
-    ]);
+    write(
+        &dir,
+        &[
+            (
+                "wrangler.toml",
+                "name = 'app'\npages_build_output_dir = '.'",
+            ),
+            ("_worker.js/index.js", ECHO),
+            (
+                "_routes.json",
+                "\u{feff}{\"include\": [\"/admin/*\"], \"exclude\": [\"/admin/*.css\"]}",
+            ),
+            (
+                "_headers",
+                "/*\n X-A: b\nhttps://:name.pages.dev/*\n X-A: preview",
+            ),
+            (".assetsignore", "!_worker.js\n*.map"),
+            (".dev.vars", "A=b"),
+            ("functions/a.js", "code"),
+            ("a.map", "map"),
+            ("index.html", "app"),
+            ("a b.html", "page"),
+            ("docs/404.html", "lost"),
+            ("admin/a.css", "style"),
+            ("admin/a.txt", "guarded"),
+        ],
+    );
     let printed = orama.run_in(&dir, DEPLOY).await.expect_code(0).all();
     assert!(printed.contains("_headers, line 3"), "{printed}");
     for (line, status, text) in [
@@ -118,9 +171,16 @@ async fn a_pages_project_follows_its_routes_and_hides_its_code() {
         ("GET /docs/a/b", 404, "lost"),
         ("DELETE /other", 405, ""),
     ] {
-        assert_eq!(send(&node, line, "").await.expect(status).text(), text, "{line}");
+        assert_eq!(
+            send(&node, line, "").await.expect(status).text(),
+            text,
+            "{line}"
+        );
     }
-    for file in "_worker.js/index.js _routes.json _headers .dev.vars functions/a.js a.map wrangler.toml".split(' ') {
+    for file in
+        "_worker.js/index.js _routes.json _headers .dev.vars functions/a.js a.map wrangler.toml"
+            .split(' ')
+    {
         let page = send(&node, &format!("GET /{file}"), "").await;
         assert_eq!((page.text(), page.header("x-a")), ("app", "b"), "{file}");
     }
@@ -152,9 +212,16 @@ async fn the_binding_reads_its_own_version_on_every_node() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let orama = Orama::for_tenant(&cluster.node(0).tenant("shop").await);
     let dir = orama.home().join("app");
-    write_worker(&dir, PASS_ON, &json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true}));
+    write_worker(
+        &dir,
+        PASS_ON,
+        &json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true}),
+    );
     // In the full check, the file exceeds both a function's output limit and the archives of older releases.
-    let contents = ["first".to_owned(), "0123456".repeat(size(100_000, 5_000_000))];
+    let contents = [
+        "first".to_owned(),
+        "0123456".repeat(size(100_000, 5_000_000)),
+    ];
     for content in &contents {
         write(&dir, &[("dist/a.txt", content)]);
         orama.ok_in(&dir, DEPLOY).await;

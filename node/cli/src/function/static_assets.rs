@@ -1,4 +1,4 @@
-//! A project's `public/` directory: the static assets that are deployed with its function.
+//! The static assets that are deployed with a function: `public/`, or the directory that Wrangler's configuration names.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,11 +7,13 @@ use std::path::Path;
 use bytes::Bytes;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use orama_proto::asset_archive::{self, AssetArchiveError};
-use orama_proto::asset_rules;
+use orama_proto::asset_routing::WORKER;
+use orama_proto::asset_rules::{self, AssetRules};
 use orama_proto::limits::ASSETS_MAX_BYTES;
 use orama_proto::manifest::FILE_NAME;
 
 use super::project::Project;
+use super::wrangler::assets;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::prompt::file_bytes;
@@ -22,8 +24,6 @@ pub const PUBLIC: &str = "public";
 const WELL_KNOWN: &str = ".well-known";
 /// Lists the files to exclude, in the syntax of `.gitignore`.
 const IGNORE_FILE: &str = ".assetsignore";
-/// The server's code, which frameworks put next to their assets.
-const WORKER: &str = "_worker.js";
 
 /// The module of a project that has static assets and no code. It returns 404 for every other path.
 pub const NOT_FOUND_MODULE: &[u8] = b"\0asm\x01\0\0\0\
@@ -45,7 +45,8 @@ pub fn is_static_only(project: &Project) -> bool {
         entries
             .all(|entry| entry.is_ok_and(|entry| is_non_code(&entry.file_name().to_string_lossy())))
     };
-    project.manifest.build.command.is_none()
+    project.wrangler.is_none()
+        && project.manifest.build.command.is_none()
         && project.dir.join(PUBLIC).is_dir()
         && fs::read_dir(&project.dir).is_ok_and(has_no_code)
 }
@@ -55,10 +56,20 @@ pub fn is_static_only(project: &Project) -> bool {
 /// # Errors
 /// When they cannot be read, are over a limit, or have an unsupported rule.
 pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, CliError> {
-    let dir = project.dir.join(PUBLIC);
+    let (dir, hidden) = match &project.wrangler {
+        Some(config) if !assets::are_declared(config) => return Ok(None),
+        Some(config) => (assets::directory(config)?, assets::hidden(config)),
+        None => (project.dir.join(PUBLIC), Vec::new()),
+    };
     let (mut files, mut remaining) = (BTreeMap::new(), ASSETS_MAX_BYTES as u64);
     if dir.is_dir() {
-        collect(&dir, "", &ignored(&dir)?, &mut files, &mut remaining)?;
+        collect(
+            &dir,
+            "",
+            &ignored(&dir, &hidden)?,
+            &mut files,
+            &mut remaining,
+        )?;
     }
     if files
         .keys()
@@ -71,7 +82,13 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     }
     let options = &project.manifest.spec.options;
     for file in asset_rules::FILES {
-        if !options.asset_rules && files.contains_key(file) {
+        if options.asset_routing.is_some() {
+            // Nodes read rules as UTF-8.
+            let text = files
+                .get(file)
+                .and_then(|bytes| Some(crate::text::decode(bytes).ok()?.as_bytes().to_vec()));
+            files.extend(text.map(|text| (file.to_owned(), text)));
+        } else if !options.asset_rules && files.contains_key(file) {
             out.warn(format_args!(
                 "{} is published as a plain file: set `asset_rules: true` in {FILE_NAME} to apply its rules",
                 dir.join(file).display()
@@ -92,6 +109,12 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     if options.asset_rules {
         // Validate the rules now, because the node does so only after `orama deploy` has applied the migrations.
         asset_rules::check(&archive).map_err(|error| archive_error(&dir, &error))?;
+    } else if options.asset_routing.is_some() {
+        let rules =
+            asset_archive::index(&archive).and_then(|index| AssetRules::read(&archive, &index));
+        for problem in rules.map_err(|error| archive_error(&dir, &error))?.skipped {
+            out.warn(format_args!("ignoring {problem}"));
+        }
     }
     Ok(Some(archive.into()))
 }
@@ -100,7 +123,8 @@ fn archive_error(path: &Path, error: &AssetArchiveError) -> CliError {
     CliError::Failed(format!("{}: {error}", path.display()))
 }
 
-fn ignored(dir: &Path) -> Result<Gitignore, CliError> {
+/// The patterns of `.assetsignore`, and after them `hidden`, which it therefore cannot undo.
+fn ignored(dir: &Path, hidden: &[&str]) -> Result<Gitignore, CliError> {
     let (path, mut patterns) = (dir.join(IGNORE_FILE), GitignoreBuilder::new(dir));
     let invalid =
         |error: &dyn std::fmt::Display| CliError::Failed(format!("{}: {error}", path.display()));
@@ -112,6 +136,11 @@ fn ignored(dir: &Path) -> Result<Gitignore, CliError> {
                 .add_line(None, line)
                 .map_err(|error| invalid(&error))?;
         }
+    }
+    for name in hidden {
+        patterns
+            .add_line(None, name)
+            .map_err(|error| invalid(&error))?;
     }
     patterns.build().map_err(|error| invalid(&error))
 }
@@ -200,7 +229,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         }
-        let (ignored, mut files) = (ignored(dir.path()).unwrap(), BTreeMap::new());
+        let (ignored, mut files) = (ignored(dir.path(), &[]).unwrap(), BTreeMap::new());
         collect(dir.path(), "", &ignored, &mut files, &mut 1).unwrap();
         assert_eq!(Vec::from_iter(files.keys()), ["a/keep.map", "a/top.txt"]);
     }

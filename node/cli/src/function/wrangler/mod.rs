@@ -1,5 +1,6 @@
 //! Deploys a project from Wrangler's configuration. docs/reference/wrangler.md says how each key is treated.
 
+pub mod assets;
 pub mod bindings;
 pub mod config;
 mod cron;
@@ -56,6 +57,9 @@ pub fn manifest(
         "site": is_public,
         "own_auth": is_public,
         "own_cors": true,
+        "own_paths": true,
+        "client_ip_header": true,
+        "asset_routing": assets::routing(config)?,
         "d1_database": d1::name(config)?,
         "build": {"command": config.value("build.command")},
     });
