@@ -12,8 +12,9 @@ use crate::config::{Config, LogFormat};
 
 /// Lowers the level of noisy libraries; the user's filter takes precedence. openraft logs errors for unreachable peers
 /// and at shutdown, and our Raft groups log the relevant cases themselves. actix-http logs an error when a function
-/// fails in the middle of its response, which the function's log already records.
-const LIBRARY_FILTER: &str = "openraft=off,actix_http::h1::dispatcher=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
+/// fails in the middle of its response, which the function's log already records. So does the certificate verifier for
+/// a tenant's connection, whose caller gets that error.
+const LIBRARY_FILTER: &str = "openraft=off,actix_http::h1::dispatcher=off,rustls_platform_verifier=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
 
 /// Drops the error that actix-server logs when a client connects just as its workers stop. This hides no crash, because
 /// a worker that dies logs a different error.
