@@ -221,11 +221,12 @@ impl Outbound {
 
         let _slots = self.slots(namespace, deadline).await?;
 
-        let client = match mode {
-            Mode::Buffered => &self.client,
-            _ => &self.client_for_streams,
+        // Apple's push service requires HTTP/2, and its responses are too small to stall a shared connection.
+        let (client, kind) = match mode == Mode::Buffered || host.ends_with(".push.apple.com") {
+            true => (&self.client, Mode::Buffered),
+            false => (&self.client_for_streams, mode),
         };
-        let client = client.get_or_try_init(|| self.make_client(mode)).await?;
+        let client = client.get_or_try_init(|| self.make_client(kind)).await?;
         let is_idempotent = [Method::GET, Method::HEAD].contains(&method);
         let mut builder = client.request(method, url).headers(headers);
         if !request.body.is_empty() {
