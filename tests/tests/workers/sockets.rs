@@ -26,6 +26,8 @@ pub async fn deploy(tenant: &Tenant, name: &str) {
         config["compatibility_flags"] = json!(["nodejs_compat"]);
     }
     fs::write(dir.join("wrangler.json"), config.to_string()).unwrap();
+    let manifest = format!("name: app\nwrangler: true\ntimeout: {}", PATIENCE.as_secs());
+    fs::write(dir.join("function.yaml"), manifest).unwrap();
     for file in [main.as_str(), "cases.js"] {
         fs::copy(guests(file), dir.join(file)).unwrap();
     }

@@ -131,6 +131,17 @@ fn egress_allow_accepts_networks_and_hosts() {
 }
 
 #[test]
+fn no_tcp_port_is_open_unless_it_is_listed() {
+    let parse = |value: &str| Config::for_node(&with(&[("egress_tcp_ports", value)]), &environment);
+    assert_eq!(parse("5432, 6379").unwrap().egress_tcp_ports, [5432, 6379]);
+    for invalid in ["65536", "1-9", "*", "db:5432"] {
+        assert!(parse(invalid).is_err(), "{invalid}");
+    }
+    let dev = Config::for_dev(&Flags::default(), &|_| None).unwrap();
+    assert!(dev.egress_tcp_ports.is_empty());
+}
+
+#[test]
 fn push_settings_are_validated_and_tokens_hidden() {
     let environment = |name: &str| match name {
         "ORAMA_PUSH_NTFY_TOKEN" => Some("tk_1".to_owned()),

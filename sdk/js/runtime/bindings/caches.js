@@ -90,6 +90,7 @@ const cache = (name) => ({
     const age = Math.max(Number(response.headers.get("age")) || 0, 0);
     const ttl = Math.min(lifetime(request, response) - age, YEAR);
     const headers = { ...listsOf(response.headers), "set-cookie": undefined, "transfer-encoding": undefined };
+    /** @type {Uint8Array[]} */
     const chunks = [line({ status, headers, createdAt: Date.now() - age * 1000 })];
     const reader = response.body?.getReader();
     for (let size = chunks[0].length; ; ) {

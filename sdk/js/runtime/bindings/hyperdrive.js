@@ -1,5 +1,4 @@
 // A Hyperdrive binding: the parts of a connection string that is stored as a secret. Drivers connect directly.
-import { connect } from "../cloudflare/sockets.js";
 import { processEnvironment } from "../environment.js";
 import { URL } from "../url.js";
 
@@ -18,6 +17,5 @@ export default function hyperdrive({ secret }) {
     user: { get: () => decodeURIComponent(url().username) },
     password: { get: () => decodeURIComponent(url().password) },
     database: { get: () => decodeURIComponent(url().pathname.slice(1)) },
-    connect: { value: () => connect(`${url().hostname}:${port()}`) },
   });
 }

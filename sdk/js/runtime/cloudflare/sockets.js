@@ -43,7 +43,7 @@ function socketOf(connection, options, flushed) {
   const readable = new ReadableStream({
     type: "bytes",
     start: () => opened,
-    /** @param {ReadableByteStreamController} controller */
+    /** @param {import("../streams/byte-source.js").ReadableByteStreamController} controller */
     async pull(controller) {
       const chunk = await send(READ);
       if (chunk.length > 0) return controller.enqueue(chunk);
@@ -53,7 +53,7 @@ function socketOf(connection, options, flushed) {
     },
   });
   const writable = new WritableStream({
-    /** @param {WritableStreamDefaultController} controller */
+    /** @param {{ signal: AbortSignal }} controller */
     start({ signal }) {
       // Unlike a sink's `abort`, the signal does not wait for a write that is blocked.
       signal.addEventListener("abort", release);

@@ -32,6 +32,11 @@ const drivers = {
       await sql.end();
     }
   },
+  async "both report a closed port"({ unlisted }) {
+    const url = `postgres://app@127.0.0.1:${unlisted}/postgres`;
+    await fails(() => new Client(url).connect(), "--egress-tcp-ports");
+    await fails(() => postgres(url)`select 1`, "--egress-tcp-ports");
+  },
   async "the binding has the parts of its URL"(ports, { env }) {
     const { host, port, user, password, database } = env.HYPERDRIVE;
     equal([host, port, user, password, database], ["127.0.0.1", ports.postgres, "app", "p@ss/word", "postgres"]);

@@ -35,6 +35,7 @@ async function listen(name, handle, host = "127.0.0.1") {
   return server;
 }
 
+await listen("unlisted", echo);
 if (process.argv[2] === "postgres") {
   const debian = "/usr/lib/postgresql";
   const root = (fs.existsSync(debian) ? fs.readdirSync(debian) : [])
@@ -50,13 +51,14 @@ if (process.argv[2] === "postgres") {
   const server = spawn(`${root}/bin/postgres`, args.split(/\s+/), { cwd, ...user }).on("exit", stop);
   stop = () => server.kill("SIGQUIT");
   let log = "";
-  await new Promise((ready) => server.stderr.on("data", (text) => (log += text).includes("ready to accept") && ready()));
+  await new Promise((ready) =>
+    server.stderr.on("data", (text) => (log += text).includes("ready to accept") && ready()),
+  );
   secrets.HYPERDRIVE = `postgres://app:p%40ss%2Fword@127.0.0.1:${ports.postgres}/postgres`;
 } else {
   const untrusted = certificate("other");
   let received = "";
   await listen("echo", echo);
-  await listen("unlisted", echo);
   await listen("blocked", echo, "127.0.0.2");
   await listen("tls", (socket) => secure(socket, trusted));
   await listen("untrusted", (socket) => secure(socket, untrusted));

@@ -25,7 +25,8 @@ async function readyForTls(port) {
 const protocol = {
   async "generated chunks arrive in order on concurrent sockets"({ echo, tls }, { below }) {
     const size = () => [0, 1, 65535, 65536, 65537, below(150_000)][below(6)];
-    const chunks = () => Array.from({ length: below(6) }, (_, n) => `${n}abcdef`.padEnd(size(), "xyz").slice(0, size()));
+    const chunks = () =>
+      Array.from({ length: below(6) }, (_, n) => `${n}abcdef`.padEnd(size(), "xyz").slice(0, size()));
     await Promise.all(Array.from({ length: 40 }, (_, n) => echoes(n % 4 ? to(echo) : to(tls, TLS), chunks())));
   },
   async "closing frees the slot"({ echo }) {
