@@ -3,6 +3,7 @@ import { host, system } from "orama:native";
 import "./globals.js";
 import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
+import { consumeQueue, crons } from "./declared.js";
 import { deferFailure } from "./environment.js";
 import { forgetEntrypoint, handlersOf } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, settle, settleAll } from "./loop.js";
@@ -17,7 +18,7 @@ export { rejected } from "./loop.js";
 
 const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
-const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW] = [1, 2, 3, 5];
+const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW, QUEUE] = [1, 2, 3, 5, 6];
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER] = [256, 512];
@@ -77,6 +78,7 @@ export function call(input) {
     // Use `settleAll` for events, so that failed background work fails the event and causes a retry.
     if (trigger === TOPIC || trigger === SCHEDULE) output(settleAll(handleEvent(trigger, input)));
     else if (trigger === WORKFLOW) system.write(STDOUT, runWorkflow(handlers.workflow));
+    else if (trigger === QUEUE) system.write(STDOUT, handleBatch(input));
     else if (trigger === WEBSOCKET && handlers.frame)
       finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
     else if (handlers.fetch) serve(input, handlers.fetch);
@@ -105,6 +107,12 @@ function handleEvent(trigger, input) {
   throw new TypeError(`the script has no handler \`message\`${trigger === SCHEDULE ? " or `scheduled`" : ""}`);
 }
 
+/** @param {Uint8Array} input */
+function handleBatch(input) {
+  if (consumeQueue && handlers.queue) return consumeQueue(input, handlers.queue);
+  throw new TypeError("a consumer needs the handler `queue`, and `queues.consumers` in its Wrangler configuration");
+}
+
 function jsonOf(input) {
   try {
     return input.length > 0 ? JSON.parse(decode(input)) : {};
@@ -129,7 +137,7 @@ function eventOf(input) {
 function controllerOf(input) {
   const { cron = "", timestamp } = jsonOf(input);
   return {
-    cron,
+    cron: crons[cron] ?? cron,
     scheduledTime: timestamp * 1000,
     noRetry() {
       isRetryable = false;

@@ -6,6 +6,7 @@ pub mod config;
 mod cron;
 pub mod d1;
 pub mod entry;
+mod queues;
 pub mod unsupported;
 
 use std::path::{Path, PathBuf};
@@ -63,6 +64,7 @@ pub fn manifest(
         "d1_database": d1::name(config)?,
         "build": {"command": config.value("build.command")},
     });
+    let defaults = queues::with_consumers(config, defaults)?;
     let parsed = Manifest::parse_over(&defaults.to_string(), overrides, environment);
     let mut manifest = parsed.map_err(|error| {
         CliError::Failed(match overrides {

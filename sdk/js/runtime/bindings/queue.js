@@ -1,0 +1,27 @@
+// The producer binding of a queue.
+import { parsed } from "../platform.js";
+import { afterWrites } from "../sql-queue.js";
+import { serialize } from "./queue-body.js";
+
+/** @typedef {{ contentType?: string, delaySeconds?: number }} Options */
+
+/** @param {{ queue: string, delay?: number, contentType?: string }} options */
+export default function producer({ queue, delay, contentType }) {
+  /** @param {Iterable<Options & { body: unknown }>} batch @param {Options} [options] */
+  async function sendBatch(batch, options) {
+    const messages = [...batch].map((message) => {
+      const seconds = Math.trunc(message.delaySeconds ?? options?.delaySeconds ?? delay ?? 0) || 0;
+      if (seconds < 0) throw new Error("Queue send failed: delaySeconds cannot be negative");
+      return [serialize(message.body, message.contentType ?? contentType ?? "json"), seconds];
+    });
+    if (messages.length === 0) throw new TypeError("sendBatch needs at least one message");
+    const request = JSON.stringify({ op: "send", queue, messages });
+    const { error } = parsed("send", afterWrites().durable_request(request, ""));
+    if (error) throw new Error(`Queue send failed: ${error}`);
+  }
+  return {
+    /** @param {unknown} body @param {Options} [options] */
+    send: (body, options) => sendBatch([{ ...options, body }]),
+    sendBatch,
+  };
+}
