@@ -52,6 +52,8 @@ pub(super) struct Shared {
     altered_pages: AtomicU64,
     longest_value_bytes: AtomicU64,
     schema_changed: AtomicBool,
+    /// Whether the entry's rules keep ANALYZE away from the tables of files and objects.
+    pub(super) limits_analyze: AtomicBool,
     counting: AtomicBool,
     steps: AtomicU64,
     ended: AtomicU8,
@@ -71,6 +73,7 @@ impl Shared {
             altered_pages: AtomicU64::new(0),
             longest_value_bytes: AtomicU64::new(0),
             schema_changed: AtomicBool::new(false),
+            limits_analyze: AtomicBool::new(false),
             counting: AtomicBool::new(false),
             steps: AtomicU64::new(0),
             ended: AtomicU8::new(Ended::No as u8),
@@ -236,7 +239,15 @@ impl Shared {
                 if changes_schema {
                     self.schema_changed.store(true, Relaxed);
                 }
-                Authorization::Allow
+                match context.action {
+                    AuthAction::Analyze { table_name }
+                        if self.limits_analyze.load(Relaxed)
+                            && crate::object_tables::is_never_analyzed(table_name) =>
+                    {
+                        Authorization::Ignore
+                    }
+                    _ => Authorization::Allow,
+                }
             }
             Err(why) => {
                 // Keep the first reason, because later rejections may result from it.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use orama_proto::sql::{SqlLimits, SqlRules, Stamp};
@@ -30,6 +31,8 @@ impl Connection {
         if self.foreign_keys_off.get() {
             self.enforce_foreign_keys(true)?;
         }
+        let limits_analyze = stamp.rules >= SqlRules::Objects;
+        self.shared.limits_analyze.store(limits_analyze, Relaxed);
         let used_search = self.shared.search.begin_entry(stamp.rules);
         if self.shared.take_schema_changed() || used_search {
             // The cached schema (such as statistics of dropped indexes) may differ from a new connection's, and both

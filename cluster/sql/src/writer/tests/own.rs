@@ -165,6 +165,20 @@ fn newer_rules_add_their_platform_tables() {
 }
 
 #[test]
+fn analyze_skips_files_and_objects_only_under_newer_rules() {
+    let mut db = Db::new();
+    db.done(vec![
+        own("INSERT INTO _orama_files VALUES ('c', 'n', 5, 1, NULL, '')"),
+        own("INSERT INTO _orama_object_parts VALUES ('c', 'v', 0, 5)"),
+    ]);
+    let analyzed = "SELECT count(DISTINCT tbl) AS n FROM sqlite_stat1 WHERE tbl IN ('_orama_files', '_orama_object_parts')";
+    for (rules, tables) in [(SqlRules::Sessions, 2), (SqlRules::Objects, 0)].repeat(2) {
+        apply_under(&mut db, rules, vec![exec("ANALYZE")]);
+        assert_eq!(db.json(analyzed), format!("[{{\"n\":{tables}}}]"));
+    }
+}
+
+#[test]
 fn event_counts_include_rows_of_earlier_releases() {
     let mut db = Db::new();
     let letter = "INSERT INTO _orama_dead_letters VALUES (1, 'd', 'f', 2, 'cron', 't', '', 1, 0, '', 1, 1, 2, 'no', x'00')";
