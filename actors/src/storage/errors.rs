@@ -19,7 +19,7 @@ pub fn api_error(error: StorageError) -> ApiError {
         StorageError::Invalid(_) => ApiError::validation(text),
         StorageError::Address(_) => ApiError::new(ErrorCode::Forbidden, text),
         StorageError::Busy | StorageError::OlderRelease | StorageError::NoCopy => unavailable(text),
-        StorageError::File(FileError::Missing) => unavailable(text),
+        StorageError::File(FileError::Missing) | StorageError::Restoring => unavailable(text),
         StorageError::File(FileError::Full) => disk_full(),
         StorageError::File(FileError::Disk(cause)) => {
             static LIMITER: LogLimiter = LogLimiter::new();

@@ -70,6 +70,8 @@ pub enum StorageError {
     Churn(u64),
     #[error("the object was replaced or deleted more than an hour ago, or has no such range")]
     VersionGone,
+    #[error("the namespace is being restored")]
+    Restoring,
     /// A name, a key or an option is invalid.
     #[error("{0}")]
     Invalid(String),

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use orama_proto::limits::{OBJECT_KEY_MAX_BYTES, OBJECT_STORE_MAX_BYTES, OBJECTS_LISTED};
 use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
 use orama_proto::topology::Release;
-use orama_proto::{RequestId, Timestamp};
+use orama_proto::{Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
 use super::record::{number, text};
@@ -79,7 +79,7 @@ impl Storage {
             .iter()
             .map(|key| Ok(platform_op(DELETE, key_args(store, key)?)));
         let ops = ops.collect::<Result<Vec<SqlOp>, StorageError>>()?;
-        self.0.require(Release::BINDINGS)?;
+        self.0.check_writable(caller.namespace)?;
         let database = self.0.database(caller).await?;
         for batch in ops.chunks(DELETE_BATCH) {
             self.0.maintain(&database, batch.to_vec()).await?;
@@ -89,14 +89,21 @@ impl Storage {
 }
 
 impl Inner {
+    fn check_writable(&self, namespace: &Namespace) -> Result<(), StorageError> {
+        // A restore sends keys before their files, and a file that arrives after its key is gone would never be freed.
+        let setting = |name| self.cluster.meta().setting(namespace, &name);
+        match NamespaceFlag::RESTORING.name().and_then(setting) {
+            Some(_) => Err(StorageError::Restoring),
+            None => self.require(Release::BINDINGS),
+        }
+    }
+
     /// Frees the space of expired objects, which reads already skip.
     pub(super) async fn delete_expired_objects(
         &self,
         database: &DatabaseId,
     ) -> Result<(), StorageError> {
-        // A restore sends keys before their files, and a file that arrives after its key is gone would never be freed.
-        let setting = |name| self.cluster.meta().setting(&database.namespace, &name);
-        if NamespaceFlag::RESTORING.name().and_then(setting).is_some() {
+        if self.check_writable(&database.namespace).is_err() {
             return Ok(());
         }
         let request_id = RequestId::random();

@@ -61,6 +61,7 @@ impl Inner {
         caller: SqlCaller<'_>,
         request: Complete,
     ) -> Result<Option<ObjectInfo>, StorageError> {
+        self.check_writable(caller.namespace)?;
         check_length("the ETag", &request.etag, ETAG_MAX_BYTES)?;
         let upload = upload_args(&request.put.store, &request.upload)?;
         let stored: Vec<Part> = self.rows(caller, PARTS, upload.clone()).await?;
@@ -92,6 +93,7 @@ impl Inner {
         store: &str,
         upload: &str,
     ) -> Result<(), StorageError> {
+        self.check_writable(caller.namespace)?;
         let ops = delete_upload(&upload_args(store, upload)?);
         self.maintain(&self.database(caller).await?, ops.into())
             .await

@@ -9,7 +9,6 @@ use orama_proto::limits::{
     FILE_MAX_BYTES, OBJECT_INLINE_MAX_BYTES, OBJECT_METADATA_MAX_BYTES, OBJECT_UPLOAD_DAYS,
 };
 use orama_proto::sql::{SqlOp, SqlValue};
-use orama_proto::topology::Release;
 use ring::digest;
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
@@ -154,7 +153,7 @@ impl Storage {
         caller: SqlCaller<'a>,
         put: PutObject,
     ) -> Result<ObjectWriter<'a>, StorageError> {
-        self.0.require(Release::BINDINGS)?;
+        self.0.check_writable(caller.namespace)?;
         let sha = match put.checksum.as_ref().map(|sum| sum.algorithm.as_str()) {
             None | Some("md5") => None,
             Some("sha1") => Some(&digest::SHA1_FOR_LEGACY_USE_ONLY),

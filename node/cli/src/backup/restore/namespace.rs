@@ -83,12 +83,10 @@ impl<'a> Target<'a> {
                 self.file(&file).await?;
             }
         }
+        // Only a slow backup by an older CLI can lack parts. The rest of the namespace is still worth restoring.
         if !parts.is_empty() {
-            return Err(CliError::Failed(format!(
-                "the backup lacks {} file(s) of KV and R2 in {}",
-                parts.len(),
-                self.owner
-            )));
+            let (count, owner) = (parts.len(), &self.owner);
+            app.out.warn(format_args!("the backup lacks {count} file(s) of KV and R2 in {owner}: their keys cannot be read"));
         }
         let body = serde_json::json!({});
         let done = self.path(&["done"]);
