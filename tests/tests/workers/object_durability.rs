@@ -282,6 +282,7 @@ async fn worker_writes_are_atomic_and_abandoned_uploads_expire() {
         ("broken", json!(["broken", null])),
         ("multipart", json!([1, [1, 2, 2]])),
         ("abandon", json!(1)),
+        ("many", json!([true, 300, 0])),
     ] {
         assert_eq!(run_case(&shop, case).await, expected, "{case}");
     }
@@ -298,9 +299,10 @@ async fn worker_writes_are_atomic_and_abandoned_uploads_expire() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "moves 160 MiB; `./check --full` runs it"]
-async fn worker_streams_an_object_larger_than_its_memory() {
+async fn worker_streams_more_than_its_memory_and_many_objects_at_once() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     deploy_worker(&shop).await;
     assert_eq!(run_case(&shop, "large").await, json!(160 << 20));
+    assert_eq!(run_case(&shop, "streams").await, json!([600_000]));
 }

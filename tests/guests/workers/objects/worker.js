@@ -56,6 +56,24 @@ const cases = {
     const upload = await bucket.createMultipartUpload("abandoned");
     return (await upload.uploadPart(1, filled(1000, 1))).partNumber;
   },
+  async many(bucket) {
+    const keys = Array.from({ length: 1000 }, (_, n) => `${n}`.padStart(1024, "k"));
+    const customMetadata = { text: "m".repeat(8000) };
+    await Promise.all(keys.slice(700).map((key) => bucket.put(key, "", { customMetadata })));
+    const first = await bucket.list({ prefix: "k" });
+    const second = await bucket.list({ prefix: "k", cursor: first.cursor });
+    await bucket.delete(keys);
+    const left = await bucket.list({ prefix: "k" });
+    return [first.truncated, first.objects.length + second.objects.length, left.objects.length];
+  },
+  async streams(bucket) {
+    const keys = Array.from({ length: 40 }, (_, n) => `stream-${n}`);
+    await Promise.all(keys.map((key, n) => bucket.put(key, new Response(filled(600_000, n)).body)));
+    const copy = async (key) => bucket.put(key, (await bucket.get(key)).body);
+    await Promise.all(keys.map(copy));
+    const sizes = await Promise.all(keys.map(async (key, n) => verify((await bucket.get(key)).body, () => n)));
+    return [...new Set(sizes)];
+  },
   async large(bucket) {
     let sent = 0;
     const pull = (stream) => (sent < 160 ? stream.enqueue(filled(MIB, sent++)) : stream.close());

@@ -121,7 +121,7 @@ async fn backup_during_overwrites_restores_one_moment() {
     const KEYS: u64 = 5;
     let (node, new_node) = tokio::join!(Node::start(), Node::start());
     let shop = node.tenant("shop").await;
-    // The quota has no room for replaced content, here or in a restore.
+    // The quota has no room for replaced content.
     set_limits(&node, json!({"file_bytes": "1MiB"})).await;
     let dir = node.scratch().join("backup").display().to_string();
     let (writes, is_done) = (Cell::new(0u64), Cell::new(false));
