@@ -3,20 +3,22 @@
 // It prints `{ code, map }`, or `{ missing, uninstalled }` with the tools that it lacks and the dependencies of
 // package.json that are not installed. esbuild reports other errors on stderr.
 import { existsSync, readFileSync, realpathSync } from "node:fs";
-import { createRequire } from "node:module";
-import { dirname, join, relative } from "node:path";
+import { builtinModules, createRequire } from "node:module";
+import { delimiter, dirname, join, relative } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /** @type {{ entry: string, outfile: string, ownNodeEnv: boolean, builtins: string[], shims: Record<string, string> }} */
 const { entry, outfile, ownNodeEnv, builtins, shims } = JSON.parse(process.argv[1]);
+/** @type {Record<string, any> | undefined} The bundler's keys of Wrangler's configuration, in such a project. */
+const wrangler = JSON.parse(process.argv[1]).wrangler;
 const project = process.cwd();
 
-/** The packages that bundling uses: the oldest major version that works, and how to install it. */
+/** The packages that bundling uses: the versions that work, and how to install it. */
 const TOOLS = {
-  esbuild: [0, "esbuild"],
+  esbuild: [/^/, "esbuild"],
   // Pinned, because unenv's `latest` tag is still version 1.
-  unenv: [2, "unenv@2.0.0-rc.24"],
-  "readable-stream": [4, "readable-stream@4"],
+  unenv: [/^(?![01]\.|2\.0\.0-(?!rc\.\d\d))/, "unenv@2.0.0-rc.24"],
+  "readable-stream": [/^(?![0-3]\.)/, "readable-stream@4"],
 };
 
 /** Modules that need files, sockets, processes or threads. They can be imported, and fail when they are called. */
@@ -36,7 +38,24 @@ const SHORT_SHIMS = {
   "node:string_decoder": 'module.exports = require("string_decoder/");',
   "node:util/types": 'module.exports = require("node:util").types;',
   "node:zlib": completed("zlib"),
+  ...(wrangler && {
+    // Bundlers leave `createRequire` in their output for CommonJS code that needs Node's modules.
+    "node:module": `module.exports = { ...require("unenv/node/module").default, createRequire: () => (name) =>
+      process.getBuiltinModule(name) ?? (() => { throw new Error("Cannot find module " + name); })() };`,
+  }),
 };
+
+/** Defines `process.getBuiltinModule` for these modules. Each is evaluated on first use. @param {string[]} names */
+const builtinLoader = (names) => `
+  const loaders = new Map([${names.map((name) => `["${name}", () => require("node:${name}")]`)}]).set("process", () => process);
+  process.getBuiltinModule = (name) => loaders.get(name.replace(/^node:/, ""))?.();`;
+
+/** The modules that a bundle may ask for at run time. Minified code calls the loader under any name. @param {string} code */
+function requestedBuiltins(code) {
+  if (code.match(/getBuiltinModule/g)?.length === 1) return [];
+  const calls = code.matchAll(/(?:\(["'`]node:|(?:getBuiltinModule|require\d*)(?:\?\.)?\(["'`])([\w/]+)["'`]\)/g);
+  return [...new Set(Array.from(calls, (call) => call[1]))].filter((name) => builtinModules.includes(name));
+}
 
 const missing = new Set();
 
@@ -48,13 +67,13 @@ function installed(name, from) {
 }
 
 /** The directory of one of the `TOOLS`. With pnpm, Wrangler's dependencies are visible only from Wrangler. */
-function tool(name) {
-  const [major, specifier] = TOOLS[name];
-  const wrangler = installed("wrangler", project);
-  const found = [installed(name, project), wrangler && installed(name, wrangler)].find(
-    (dir) => dir && parseInt(JSON.parse(readFileSync(join(dir, "package.json"), "utf8")).version, 10) >= major,
-  );
-  if (!found) missing.add(specifier);
+function tool(name, isRequired = true) {
+  const [versions, specifier] = TOOLS[name];
+  const onPath = process.env.PATH?.split(delimiter).map((dir) => join(dir, "wrangler"));
+  const found = [project, installed("wrangler", project), wrangler && onPath?.find(existsSync)]
+    .map((from) => from && installed(name, realpathSync(from)))
+    .find((dir) => dir && versions.test(JSON.parse(readFileSync(join(dir, "package.json"), "utf8")).version));
+  if (!found && isRequired) missing.add(specifier);
   return found;
 }
 
@@ -71,6 +90,33 @@ function ownerOf(file) {
   return name ? `the package ${name}` : "this function";
 }
 
+/** @param {string} path */
+const dataModule = (path) => ({
+  contents: `export default Uint8Array.fromBase64("${readFileSync(path, "base64")}").buffer;`,
+});
+
+/** Sets up the plugin for Wrangler's `alias` and `rules`. @param {any} build */
+function wranglerImports(build) {
+  const escaped = (/** @type {string} */ text) => text.replace(/[^\w\s\x80-\uffff]/g, "\\$&");
+  /** Resolves the imports that match a pattern. The marker keeps that from calling this plugin again. */
+  const redirect = (/** @type {string} */ pattern, /** @type {Record<string, string>} */ to) =>
+    build.onResolve({ filter: new RegExp(`^${pattern}$`) }, async ({ path, kind, resolveDir, pluginData }) => {
+      if (pluginData === wranglerImports) return undefined;
+      const options = { kind, resolveDir: to.dir ?? resolveDir, pluginData: wranglerImports };
+      const found = await build.resolve(to.path ?? path, options);
+      return to.type && found.path ? { path: relative(project, found.path), namespace: to.type } : found;
+    });
+  for (const [name, path] of Object.entries(wrangler?.alias ?? {}))
+    redirect(escaped(name), { path, dir: wrangler?.config_dir ?? project });
+  for (const { type, globs } of wrangler?.rules ?? []) {
+    if (type !== "Text" && type !== "Data") continue;
+    // As in Wrangler, a glob is matched against the specifier, and a star also matches slashes.
+    for (const glob of globs) redirect(glob.split(/\*+/).map(escaped).join(".*"), { type });
+  }
+  build.onLoad({ filter: /^/, namespace: "Text" }, ({ path }) => ({ contents: readFileSync(path), loader: "text" }));
+  build.onLoad({ filter: /^/, namespace: "Data" }, ({ path }) => dataModule(path));
+}
+
 /** The plugin that provides Node's modules: from a shim, else from the runtime, else from unenv. */
 function nodeModules(unenv, aliases) {
   const unenvFile = (specifier) => createRequire(join(unenv, "package.json")).resolve(specifier);
@@ -79,6 +125,15 @@ function nodeModules(unenv, aliases) {
   function resolve({ path, kind, importer, namespace, resolveDir }) {
     const name = aliases[`node:${path}`] ? `node:${path}` : path === "process/" ? "node:process" : path;
     const isInShim = namespace === "shim";
+    if (
+      !unenv &&
+      name !== "node:process" &&
+      (name.startsWith("node:") || (builtinModules.includes(name) && !installed(name, resolveDir)))
+    ) {
+      // Early versions of Wrangler 3 have no unenv. A script that imports none of Node's modules does without `Buffer`.
+      tool("unenv", importer !== "globals:");
+      return generated(name, "module.exports = undefined;");
+    }
     if (isInShim && name.startsWith("unenv/")) return { path: unenvFile(name) };
     // Imports from inside unenv bypass these shims, which would form a cycle or needlessly require readable-stream.
     if (
@@ -101,12 +156,14 @@ function nodeModules(unenv, aliases) {
     const shim = isInShim && importer === name ? undefined : (shims[name] ?? SHORT_SHIMS[name]);
     if (shim) {
       const needsStreams = name === "node:stream" || name === "node:string_decoder";
-      return generated(name, shim, needsStreams ? tool("readable-stream") : resolveDir);
+      const dir = needsStreams ? tool("readable-stream", !wrangler) : resolveDir;
+      return generated(name, needsStreams && !dir ? shims["missing-streams:"] : shim, dir);
     }
 
     const isBuiltin = name === "orama" || builtins.includes(name);
     if (!isBuiltin && !aliases[name] && kind === "import-statement" && /^(node|cloudflare):/.test(name)) {
-      return { errors: [{ text: `${ownerOf(importer)} imports ${name}, which Orama does not provide` }] };
+      const messages = [{ text: `${ownerOf(importer)} imports ${name}, which Orama does not provide` }];
+      return wrangler ? { ...generated(name, "module.exports = {};"), warnings: messages } : { errors: messages };
     }
     // Like Wrangler, use the real `debug` package instead of unenv's replacement.
     if (!isBuiltin && (!aliases[name] || name === "debug")) return undefined;
@@ -121,16 +178,16 @@ function nodeModules(unenv, aliases) {
   return {
     name: "orama",
     setup(build) {
-      build.onResolve({ filter: /\.wasm(\?module)?$/ }, ({ importer }) => ({
-        errors: [{ text: `${ownerOf(importer)} imports WebAssembly, which a JavaScript function cannot run` }],
-      }));
+      build.onResolve({ filter: /\.wasm(\?module)?$/ }, ({ path, kind, importer }) => {
+        const text = `${ownerOf(importer)} imports WebAssembly, which a JavaScript function cannot run: deploy that code as a Rust or Go function, and call it with invoke`;
+        if (!wrangler || kind !== "dynamic-import") return { errors: [{ text }] };
+        return { ...generated(path, `throw new Error(${JSON.stringify(text)});`), warnings: [{ text }] };
+      });
       build.onResolve({ filter: /^[^./]/ }, resolve);
       build.onLoad({ filter: /^/, namespace: "shim" }, ({ pluginData }) =>
         missing.size > 0 ? { contents: "module.exports = {};" } : pluginData,
       );
-      build.onLoad({ filter: /\.bin$/ }, ({ path }) => ({
-        contents: `export default Uint8Array.fromBase64("${readFileSync(path, "base64")}").buffer;`,
-      }));
+      build.onLoad({ filter: /\.bin$/ }, ({ path }) => dataModule(path));
     },
   };
 }
@@ -183,11 +240,13 @@ function thinned({ version, sources, mappings }, code) {
 }
 
 async function bundle() {
-  const [esbuild, unenv] = [tool("esbuild"), tool("unenv")];
+  const [esbuild, unenv] = [tool("esbuild"), tool("unenv", !wrangler)];
   if (missing.size > 0) return undefined;
-  const { defineEnv } = await import(pathToFileURL(createRequire(join(unenv, "package.json")).resolve("unenv")).href);
+  const presets =
+    unenv && (await import(pathToFileURL(createRequire(join(unenv, "package.json")).resolve("unenv")).href));
   const production = '"production"';
-  const { outputFiles } = await createRequire(join(esbuild, "package.json"))("./").build({
+  const { build } = createRequire(join(esbuild, "package.json"))("./");
+  const options = {
     entryPoints: [`./${entry}`],
     outfile,
     write: false,
@@ -195,11 +254,17 @@ async function bundle() {
     format: "esm",
     target: "es2022",
     conditions: ["workerd", "worker", "browser"],
-    keepNames: true,
+    // The engine needs a bundle even with `no_bundle`, but then the text of functions stays as it is.
+    keepNames: !wrangler?.no_bundle && wrangler?.keep_names !== false,
+    tsconfig: wrangler?.tsconfig,
+    jsxFactory: wrangler?.jsx_factory,
+    jsxFragment: wrangler?.jsx_fragment,
     inject: ["globals:"],
     define: Object.fromEntries([
       ...["", "global.", "globalThis."].map((on) => [`${on}process.env.NODE_ENV`, production]),
       ["ORAMA_OWN_NODE_ENV", String(ownNodeEnv)],
+      ...(wrangler ? ["compile", "instantiate"].map((name) => [`WebAssembly.${name}`, "oramaRejectWebAssembly"]) : []),
+      ...Object.entries(wrangler?.define ?? {}),
     ]),
     loader: Object.fromEntries([
       ...[".js", ".mjs", ".cjs"].map((extension) => [extension, "jsx"]),
@@ -208,10 +273,23 @@ async function bundle() {
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "warning",
-    plugins: [nodeModules(unenv, defineEnv({ npmShims: true }).env.alias)],
-  });
+    plugins: [
+      { name: "wrangler", setup: wranglerImports },
+      nodeModules(unenv, presets?.defineEnv({ npmShims: true }).env.alias ?? {}),
+    ],
+  };
+  const globals = shims["globals:"];
+  if (wrangler) shims["globals:"] += builtinLoader([]);
+  let { outputFiles } = await build(options);
   const text = (name) => outputFiles.find((file) => file.path.endsWith(name)).text;
-  const code = text(outfile);
+  const requested = wrangler ? requestedBuiltins(text(outfile)) : [];
+  if (requested.length > 0) {
+    shims["globals:"] = globals + builtinLoader(requested);
+    ({ outputFiles } = await build({ ...options, logLevel: "error" }));
+  }
+  let code = text(outfile);
+  // esbuild gives a CommonJS entry point a default export, but Wrangler takes it for a service worker.
+  if (wrangler && code.includes("addEventListener")) code = code.replace(/^export default (?=require_\w+\(\);$)/m, "");
   return { code, map: JSON.stringify(thinned(JSON.parse(text(`${outfile}.map`)), code)) };
 }
 

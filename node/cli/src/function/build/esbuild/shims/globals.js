@@ -11,3 +11,7 @@ env.NODE_ENV = (ORAMA_OWN_NODE_ENV && env.NODE_ENV) || "production";
 globalThis.global ??= globalThis;
 globalThis.setImmediate ??= (callback, ...args) => setTimeout(callback, 0, ...args);
 globalThis.clearImmediate ??= clearTimeout;
+
+// Replaces `WebAssembly.compile` and `instantiate`. Workers reject these calls too, so code that makes them at the top
+// level, as Astro 5 does, still loads there.
+export const oramaRejectWebAssembly = async () => WebAssembly;
