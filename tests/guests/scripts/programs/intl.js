@@ -71,3 +71,22 @@ export const localeOptions = {
       ].map(outcome),
     ),
 };
+
+export const segmentsAndNames = {
+  inputs: twenty((n) => n),
+  run(n) {
+    const granularity = ["grapheme", "word", "sentence"][n % 3];
+    const segments = new Intl.Segmenter("en", { granularity }).segment(
+      "It's 3.5 km, Zoe\u0308! Go 👨‍👩‍👧 🇩🇪.\r\nДа?".slice(n),
+    );
+    const name = (type, code) =>
+      new Intl.DisplayNames(LOCALES[n % 4], { type, fallback: n % 2 ? "none" : "code" }).of(code);
+    return [
+      [...segments],
+      segments.containing(n * 2 - 1) ?? null,
+      name("region", ["DE", "US", "419", "XX", "JP"][n % 5]) ?? null,
+      name("language", ["fr", "en-GB", "xx", "de-IT", "zh"][n % 5]) ?? null,
+      name("script", "Cyrl"),
+    ];
+  },
+};

@@ -109,12 +109,12 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
         ],
     )
     .await;
-    write_entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:email'");
+    write_entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:node'");
     let words = [
         "\"absent\"",
         "src/index.ts:1:",
         "imports WebAssembly",
-        "cloudflare:email, which Orama",
+        "cloudflare:node, which Orama",
     ];
     assert_build_fails(&orama, &words).await;
 

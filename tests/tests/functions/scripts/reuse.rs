@@ -227,7 +227,6 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
     for (route, status, reason) in [
         ("throws", 500, "failure"),
         ("uncaught", 200, "exit"),
-        ("timer", 200, "exit"),
         ("unfinished", 200, "cancelled"),
     ] {
         let before = discarded(&node, reason).await;
@@ -235,6 +234,9 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
         assert_eq!(discarded(&node, reason).await, before + 1.0, "{route}");
         assert_eq!(served(&tenant, "app").await, 1, "{route}");
     }
+
+    get(&tenant, "app/timer").await.expect(200);
+    assert!(served(&tenant, "app").await > 1, "a timer is only dropped");
 
     for key in ["first", "second"] {
         tenant.set_secret("KEY", key).await;
