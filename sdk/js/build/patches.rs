@@ -66,6 +66,11 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         "retval = em->get_property(ctx, obj1, prop, this_obj);",
         "$0 if (throw_ref_error && JS_IsUndefined(retval)) retval = JS_ThrowReferenceErrorNotDefined(ctx, prop);",
     ),
+    // QuickJS tells a module through `this` whether to link or to run, so a sloppy module must not box it.
+    (
+        "if (!b->is_strict_mode) {",
+        "if (!b->is_strict_mode && !(b->func_kind == JS_FUNC_ASYNC && b->func_name == JS_ATOM__eval_)) {",
+    ),
     // The source text that `Function.prototype.toString` returns.
     (
         "b->source = fd->source;",
