@@ -23,16 +23,17 @@ import { FormData } from "./form-data.js";
 import * as scope from "./global-scope.js";
 import { Headers } from "./headers.js";
 import { intl } from "./intl/intl.js";
-import { clearTimeout, setImmediate, setInterval, setTimeout } from "./loop.js";
+import { clearTimeout, ignoreTopLevelRejections, setImmediate, setInterval, setTimeout } from "./loop.js";
 import { MessageChannel, MessagePort } from "./message-channel.js";
 import { Performance, performance } from "./performance.js";
-import { Request } from "./request.js";
+import { Request, provideCf } from "./request.js";
 import { Response } from "./response.js";
 import * as streams from "./streams/globals.js";
 import { URLSearchParams } from "./search-params.js";
 import { URL } from "./url.js";
 import { WebSocket } from "./websocket.js";
 import { URLPattern } from "./url-pattern.js";
+import { isWrangler } from "./declared.js";
 
 const globals = {
   ...{ TextDecoder, TextDecoderStream, TextEncoder, TextEncoderStream, CompressionStream, DecompressionStream },
@@ -50,3 +51,12 @@ for (const [name, value] of Object.entries(globals)) {
   Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
 }
 Math.random = system.random;
+
+// Set from here, because declared.js imports the bindings, which import most of the runtime.
+if (isWrangler) {
+  // Packages such as pg choose their code for Workers by this name.
+  scope.navigator.userAgent = "Cloudflare-Workers";
+  globalThis.scheduler = { wait: (/** @type {number} */ delay) => new Promise((done) => setTimeout(done, delay)) };
+  ignoreTopLevelRejections();
+  provideCf();
+}

@@ -54,8 +54,12 @@ export function leaveTopLevel(newHooks) {
 /** Whether the function has `compatibility: workers`. False at the top level, which all functions share. */
 export const isWorkers = () => !atTopLevel && (isWorkersCache ??= host.get_compatibility() === WORKERS);
 
+let ignoresTopLevel = false;
+/** As on Cloudflare, an unhandled rejection at the top level then does not fail the deploy. */
+export const ignoreTopLevelRejections = () => (ignoresTopLevel = true);
+
 export function rejected(promise, reason, isHandled) {
-  if (isHandled) unhandled.delete(promise);
+  if (isHandled || (atTopLevel && ignoresTopLevel)) unhandled.delete(promise);
   else unhandled.set(promise, reason);
 }
 

@@ -24,6 +24,18 @@ const OPTIONS = [...Object.keys(CHOICES), "cf", "integrity", "keepalive", "refer
 
 /** Incoming requests do not follow redirects, so that a proxying `fetch(request)` passes them on to the client. */
 const INCOMING_OPTIONS = { redirect: "manual" };
+/** There is no geolocation. "XX" is Cloudflare's code for an unknown country. */
+const CF = {
+  asn: 0,
+  asOrganization: "",
+  colo: "",
+  country: "XX",
+  httpProtocol: "HTTP/1.1",
+  tlsCipher: "",
+  tlsVersion: "",
+};
+let hasCf = false;
+export const provideCf = () => (hasCf = true);
 
 /** Returns `options` with the changes in `init`. Copies of a request share the object, so it is never modified. */
 function withOptions(options, init) {
@@ -68,7 +80,7 @@ export class Request extends Body {
     incomingRequest = (head, body) => {
       const request = new Request(EMPTY);
       request.#head = head ?? { method: "POST", url: "http://function/", headers: {} };
-      if (isWorkers()) request.#options = INCOMING_OPTIONS;
+      if (isWorkers()) request.#options = hasCf ? { ...INCOMING_OPTIONS, cf: { ...CF } } : INCOMING_OPTIONS;
       if (body.length > 0) setContent(request, body);
       return request;
     };
@@ -146,7 +158,7 @@ export class Request extends Body {
     return (this.#signal ??= new AbortSignal());
   }
 
-  /** The option of Cloudflare Workers. It has no effect, and an incoming request has none. */
+  /** The option of Cloudflare Workers. It has no effect, and an incoming request has it only in a Wrangler project. */
   get cf() {
     return this.#options?.cf;
   }

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-use orama_tests::{Node, Orama, until};
+use orama_tests::{Node, Orama, PATIENCE};
 use serde_json::json;
 
 /// Links packages that `scripts/install-test-tools.sh` has installed into the project.
@@ -25,10 +25,20 @@ async fn a_bundle_follows_wrangler_and_names_missing_apis() {
     let orama = Orama::for_tenant(&tenant);
     let dir = orama.home().join("worker");
     let guest = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/workers/runtime");
-    assert!(Command::new("cp").arg("-r").args([&guest, &dir]).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-r")
+            .args([&guest, &dir])
+            .status()
+            .unwrap()
+            .success()
+    );
     install(&dir, &["esbuild", "unenv"]);
     orama.ok_in(&dir, &["function", "deploy"]).await;
-    assert_eq!(tenant.invoke("bundled", "").await.expect(200).json(), json!([]));
+    assert_eq!(
+        tenant.invoke("bundled", "").await.expect(200).json(),
+        json!([])
+    );
 }
 
 const CONFIG: &str = r#"name = "listener"
@@ -64,7 +74,10 @@ async fn a_service_worker_is_sloppy_and_has_bindings_as_globals() {
 
     orama.ok_in(&dir, &["function", "deploy"]).await;
     assert_eq!(call().await["values"], values(None));
-    until("an instance with a pending timer is reused", async || call().await["served"] != 1).await;
+    let reused = tokio::time::timeout(PATIENCE, async { while call().await["served"] == 1 {} });
+    reused
+        .await
+        .expect("an instance with a pending timer is reused");
 
     // Early versions of Wrangler 3 have esbuild, but no unenv.
     install(&dir, &["esbuild"]);
@@ -74,7 +87,11 @@ async fn a_service_worker_is_sloppy_and_has_bindings_as_globals() {
     assert_eq!(call().await["values"], values(Some("hidden")));
 
     // A module stays strict, even if it has a listener.
-    fs::write(dir.join("index.js"), format!("{SERVICE_WORKER}\nexport default {{ fetch: handle }};")).unwrap();
+    fs::write(
+        dir.join("index.js"),
+        format!("{SERVICE_WORKER}\nexport default {{ fetch: handle }};"),
+    )
+    .unwrap();
     let output = orama.run_in(&dir, &["function", "deploy"]).await;
     assert!(output.stderr.contains("early is not defined"), "{output:?}");
 }

@@ -44,7 +44,11 @@ enum Outcome {
 
 pub fn has_own_node_env(project: &Project) -> bool {
     let node_env = project.manifest.spec.env_vars.get("NODE_ENV");
-    node_env.is_some_and(|value| value != "production")
+    let declared = || project.wrangler.as_ref()?.value("vars.NODE_ENV").as_str();
+    node_env
+        .map(String::as_str)
+        .or_else(declared)
+        .is_some_and(|value| value != "production")
 }
 
 /// Bundles the script with the entry point `entry`. `reason` explains why bundling is needed, and is shown if a tool is

@@ -120,7 +120,12 @@ function wranglerImports(build) {
 /** The plugin that provides Node's modules: from a shim, else from the runtime, else from unenv. */
 function nodeModules(unenv, aliases) {
   const unenvFile = (specifier) => createRequire(join(unenv, "package.json")).resolve(specifier);
-  const generated = (path, contents, resolveDir) => ({ path, namespace: "shim", pluginData: { contents, resolveDir } });
+  // Not `pluginData`, which Wrangler 3's esbuild drops for an injected file.
+  const sources = new Map();
+  function generated(path, contents, resolveDir) {
+    sources.set(path, { contents, resolveDir });
+    return { path, namespace: "shim" };
+  }
 
   function resolve({ path, kind, importer, namespace, resolveDir }) {
     const name = aliases[`node:${path}`] ? `node:${path}` : path === "process/" ? "node:process" : path;
@@ -184,8 +189,8 @@ function nodeModules(unenv, aliases) {
         return { ...generated(path, `throw new Error(${JSON.stringify(text)});`), warnings: [{ text }] };
       });
       build.onResolve({ filter: /^[^./]/ }, resolve);
-      build.onLoad({ filter: /^/, namespace: "shim" }, ({ pluginData }) =>
-        missing.size > 0 ? { contents: "module.exports = {};" } : pluginData,
+      build.onLoad({ filter: /^/, namespace: "shim" }, ({ path }) =>
+        missing.size > 0 ? { contents: "module.exports = {};" } : sources.get(path),
       );
       build.onLoad({ filter: /\.bin$/ }, ({ path }) => dataModule(path));
     },
