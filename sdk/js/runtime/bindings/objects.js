@@ -29,8 +29,21 @@ async function resultOf(operation) {
   return result;
 }
 
+/** Calls wait for a slot, because a `get` for each key of a list would exceed the limit of open operations. */
+let freeSlots = 100;
+const queued = [];
+
 /** @param {object} request @param {Uint8Array} [data] */
-export const call = (request, data) => resultOf(start(request, data));
+export async function call(request, data) {
+  if (freeSlots <= 0) data = data?.slice();
+  if (--freeSlots < 0) await new Promise((resolve) => queued.push(resolve));
+  try {
+    return await resultOf(start(request, data));
+  } finally {
+    freeSlots++;
+    queued.shift()?.();
+  }
+}
 
 /** A value as a stream. Nothing is opened until it is read, so it can be ignored. @param {Info} info */
 export function bodyOf({ content, version, size }, offset = 0, length = size) {
@@ -80,8 +93,9 @@ export async function upload(request, value, checkSize) {
         operation ??= start({ ...request, stream: true });
         if (!(await write())) return await resultOf(operation);
       }
-    if (operation) await write(true);
-    return await resultOf(operation ?? start(request, concat(pending)));
+    if (!operation) return await call(request, concat(pending));
+    await write(true);
+    return await resultOf(operation);
   } finally {
     operation?.cancel();
   }

@@ -109,6 +109,6 @@ export function rangeOf(range, size) {
     throw new TypeError("Suffix is incompatible with offset and length.");
   if (![offset, length].every((value) => value >= 0 && Math.trunc(value) === +value))
     throw new RangeError("Invalid range. Its numbers must be integers of at least 0.");
-  check(offset <= size && length > 0, "get", "range");
+  check(offset < size && length > 0, "get", "range");
   return { offset: +offset, length: Math.min(length, size - offset) };
 }

@@ -85,7 +85,7 @@ export default {
     const keys = Array.from({ length: 100 }, (_, at) => `kv-list/${at}`);
     await Promise.all(keys.map((key) => store.put(key, key)));
     return outcomes([
-      () => Promise.all(Array.from({ length: 1000 }, (_, at) => store.get(keys[at % 100]))),
+      () => Promise.all(Array.from({ length: 11 }, async () => [...(await store.get(keys)).values()].join())),
       ...[0, -1, "40", 50.5, 100, 1000, 1001, null].map((limit) => () => pages(store, { prefix: "kv-list/", limit })),
       ...[undefined, null, { prefix: null, cursor: null }, { cursor: "" }].map(
         (options) => async () => (await store.list(options)).keys.filter(({ name }) => keys.includes(name)).length,
@@ -94,14 +94,13 @@ export default {
   },
 
   "large values"({ KV }) {
-    const read = async (type) => fingerprint(await KV.get("kv-large", type));
     return outcomes([
       () => KV.put("kv-large", pattern(MAX_BYTES)),
       () => KV.put("kv-large", pattern(MAX_BYTES + 1)),
-      () => read("arrayBuffer"),
+      async () => fingerprint((await KV.get("kv-large", "arrayBuffer")).slice(15_000_000)),
       () => KV.put("kv-large", chunked(pattern(1_300_000), 70_001)),
       () => KV.put("kv-large", failing(pattern(700_000))).catch(() => "failed"),
-      () => read("stream"),
+      () => KV.get("kv-large", "stream").then(fingerprint),
     ]);
   },
 

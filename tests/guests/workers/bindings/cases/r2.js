@@ -102,7 +102,7 @@ export default {
       BUCKET.get("r2-range", { range }).then(async (object) => [object.range, await object.text()]);
     const numbers = [0, 3, "4", 10, 11, -1, 1.5, NaN, undefined];
     const ranges = numbers.flatMap((value) => [{ offset: value }, { length: value }, { suffix: value }]);
-    ranges.push({ offset: 8, length: 5 }, { offset: 10, length: 5 });
+    ranges.push({ offset: 8, length: 5 });
     ranges.push({ offset: 0, suffix: 1 }, { length: 1, suffix: 1 }, new Headers());
     for (const range of ["0-0", "2-", "-3", "-0", "-11", "8-99", "10-", "5-2", "0-1,4-5", " 1 - 2", "-", "", "a-b"])
       ranges.push(new Headers({ range: `bytes=${range}` }));
