@@ -13,7 +13,7 @@ async fn deploy(node: &Node) -> (Tenant, Orama) {
     let tenant = node.tenant("shop").await;
     let orama = Orama::for_tenant(&tenant);
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/workers/stores");
-    for file in ["wrangler.toml", "index.js"] {
+    for file in ["function.yaml", "wrangler.toml", "index.js"] {
         write(
             &orama,
             &format!("app/{file}"),

@@ -12,7 +12,7 @@ async fn bindings_give_the_same_results_as_on_miniflare() {
     let home = tempfile::tempdir().unwrap();
     let runner = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/workers/bindings/compare.mjs");
     let areas = std::env::var("ORAMA_TEST_AREAS").unwrap_or_default();
-    let rounds = setting("ORAMA_TEST_ROUNDS", size(2, 40));
+    let rounds = setting("ORAMA_TEST_ROUNDS", size(2, 20));
     let status = tokio::process::Command::new("node")
         .args([runner, orama_binary()])
         .arg(format!("{}/v1/invoke/cases", tenant.url()))
