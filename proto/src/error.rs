@@ -141,6 +141,9 @@ pub struct ApiError {
     /// Seconds to wait before retrying. Also sent as the `Retry-After` header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<f64>,
+    /// Whether an otherwise valid credential has expired. It is never sent: clients get `UNAUTHORIZED`.
+    #[serde(skip)]
+    pub credential_expired: bool,
 }
 
 impl ApiError {
@@ -151,6 +154,7 @@ impl ApiError {
             retryable: code.retryable(),
             request_id: None,
             retry_after: None,
+            credential_expired: false,
         }
     }
     /// A 400 error with this message.

@@ -231,11 +231,9 @@ impl From<ApiError> for WireError {
 impl From<WireError> for ApiError {
     fn from(error: WireError) -> Self {
         Self {
-            code: error.code,
-            message: error.message,
             retryable: error.retryable,
-            request_id: None,
             retry_after: error.retry_after,
+            ..Self::new(error.code, error.message)
         }
     }
 }

@@ -21,7 +21,7 @@ use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, Namespace};
 
-pub use identity::{is_expiry, mask_key};
+pub use identity::mask_key;
 pub use tokens::EndUsers;
 pub use topic_access::TopicUse;
 pub use wallet_sign_in::SignInSite;

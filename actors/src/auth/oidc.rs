@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::Auth;
 use super::access_rules::{Rule, rules};
-use super::identity::{OidcRejection, OidcToken, is_expiry};
+use super::identity::{OidcRejection, OidcToken};
 
 const NAME_MAX_BYTES: usize = 32;
 /// The maximum size of an issuer's URL, audience and JWKS URL.
@@ -169,7 +169,7 @@ impl Auth {
                             "the token now has another subject",
                         );
                     }
-                    Err(error) if !is_expiry(&error) => return error,
+                    Err(error) if !error.credential_expired => return error,
                     _ => verified_with = current,
                 }
             }

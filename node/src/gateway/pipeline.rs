@@ -14,7 +14,6 @@ use actix_web::http::header::{HOST, HeaderValue};
 use actix_web::http::{ConnectionType, Method, StatusCode};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use futures::FutureExt;
-use orama_actors::auth::is_expiry;
 use orama_actors::instrumentation::metering::Metering;
 use orama_actors::instrumentation::telemetry::Span;
 use orama_actors::invoke::{Bodies, Share};
@@ -298,7 +297,7 @@ impl<B: Backend> Pipeline<B> {
         }
         let ((principal, host_namespace), captures) = match admitted {
             Ok(found) => found,
-            Err(error) if route.kind.is_socket() && is_expiry(&error) => {
+            Err(error) if route.kind.is_socket() && error.credential_expired => {
                 return sockets::reject_expired(&request, frames).await.ok_or(error);
             }
             Err(error) => {

@@ -57,13 +57,11 @@ enum Rejection {
 
 impl From<Rejection> for ApiError {
     fn from(rejection: Rejection) -> Self {
-        Self::new(ErrorCode::Unauthorized, rejection.to_string())
+        Self {
+            credential_expired: rejection == Rejection::Expired,
+            ..Self::new(ErrorCode::Unauthorized, rejection.to_string())
+        }
     }
-}
-
-/// Whether an error means that an otherwise valid credential has expired.
-pub fn is_expiry(error: &ApiError) -> bool {
-    error.code == ErrorCode::Unauthorized && error.message == Rejection::Expired.to_string()
 }
 
 /// The metadata that checking a credential needs.
@@ -190,7 +188,7 @@ impl Identity {
         F: Future<Output = Result<(), ApiError>>,
     {
         match self.authenticate(directory, credential) {
-            Err(error) if !is_expiry(&error) && self.may_be_new(directory, credential) => {
+            Err(error) if !error.credential_expired && self.may_be_new(directory, credential) => {
                 confirm().await?;
                 self.authenticate(directory, credential)
             }

@@ -53,7 +53,10 @@ pub(crate) enum OidcRejection {
 
 impl From<OidcRejection> for ApiError {
     fn from(rejection: OidcRejection) -> Self {
-        Self::new(ErrorCode::Unauthorized, rejection.to_string())
+        Self {
+            credential_expired: rejection == OidcRejection::Expired,
+            ..Self::new(ErrorCode::Unauthorized, rejection.to_string())
+        }
     }
 }
 

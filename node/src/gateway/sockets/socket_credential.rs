@@ -9,7 +9,6 @@ use std::time::Duration;
 use actix_ws::{CloseCode, CloseReason};
 use bytes::Bytes;
 use orama_actors::Platform;
-use orama_actors::auth::is_expiry;
 use orama_proto::invocation::Principal;
 use orama_proto::{ErrorCode, KeyLimits, Namespace, Timestamp};
 use parking_lot::RwLock;
@@ -269,7 +268,10 @@ impl SocketCredential {
                 .filter(|_| current.expires_at.is_none());
             let checked = key.map(|key| self.platform.auth().authenticate(key));
             let rejection = checked.and_then(Result::err);
-            if rejection.as_ref().is_some_and(is_expiry) {
+            if rejection
+                .as_ref()
+                .is_some_and(|error| error.credential_expired)
+            {
                 return expired();
             }
             if rejection.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
