@@ -30,6 +30,17 @@ impl Interrupt {
         ]))
     }
 
+    /// Runs `work` until it ends or a signal arrives.
+    pub async fn run_until_signal<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, CliError>>,
+    ) -> Result<T, CliError> {
+        tokio::select! {
+            result = work => result,
+            () = self.next() => Err(CliError::Interrupted("interrupted".into())),
+        }
+    }
+
     pub async fn next(&mut self) {
         match self {
             Self::Signals([interrupt, terminate, hangup]) => {

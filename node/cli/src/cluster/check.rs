@@ -54,10 +54,8 @@ pub(super) async fn run(
     let request = CreateNamespaceRequest { name };
     let created = operator.json(Method::POST, &["admin", "namespaces"], &request);
     let created: CreateNamespaceResponse = created.await?.parse()?;
-    let checked = tokio::select! {
-        checked = check_all(app, urls, Token::new(created.api_key)) => checked,
-        () = interrupt.next() => Err(CliError::Interrupted("interrupted".into())),
-    };
+    let checks = check_all(app, urls, Token::new(created.api_key));
+    let checked = interrupt.run_until_signal(checks).await;
     let name = request.name.as_str();
     if let Err(error) = operator.delete(&["admin", "namespaces", name]).await {
         app.out.warn(format_args!(

@@ -17,7 +17,7 @@ use self::columns::Column;
 use self::file::{CsvFile, CsvOptions, TableColumn};
 use self::staged::Transfer;
 use super::import::blocking;
-use super::staging::AbortOutcome;
+use super::staging::{self, AbortOutcome};
 use super::{Statement, progress, query, values};
 use crate::App;
 use crate::args::{ImportArgs, ReadArgs};
@@ -117,14 +117,19 @@ async fn import_atomically(
     interrupt: &mut Interrupt,
 ) -> Result<bool, CliError> {
     transfer.begin().await?;
-    let result = tokio::select! {
-        result = transfer.run(app) => result,
-        () = interrupt.next() => Err(CliError::Interrupted("interrupted".into())),
+    let mut is_loaded = false;
+    let import = async {
+        transfer.load(app).await?;
+        is_loaded = true;
+        transfer.commit().await
     };
-    let Err(error) = result else { return Ok(true) };
-    match transfer.abort().await {
+    let Err(error) = interrupt.run_until_signal(import).await else {
+        return Ok(true);
+    };
+    let is_too_large = matches!(&error, CliError::Api(failure) if staging::is_too_large(failure));
+    match transfer.stage.abort().await {
         AbortOutcome::Committed => Ok(true),
-        AbortOutcome::Aborted if transfer.is_too_large(&error) => {
+        AbortOutcome::Aborted if is_loaded && transfer.table_exists && is_too_large => {
             app.out.warn(
                 "too many rows for one transaction: importing in chunks, each committed separately",
             );
@@ -133,7 +138,7 @@ async fn import_atomically(
         AbortOutcome::Aborted => Err(error.and(NOT_IMPORTED)),
         AbortOutcome::Unknown(cause) => Err(error.and(format_args!(
             "cannot remove the staged rows ({cause}): if table {} still exists, {NOT_IMPORTED}, and you can drop it",
-            transfer.stage()
+            transfer.stage.table
         ))),
     }
 }

@@ -263,3 +263,10 @@ async fn table_option_must_match_the_file_type() {
         assert!(error.to_string().contains(expected), "{error}");
     }
 }
+
+#[tokio::test]
+async fn rejected_commit_fails_even_if_the_staging_table_is_gone() {
+    let outcome = import(vec![NO_TABLE, OK, OK, NO_STAGING_TABLE, NO_STAGING_TABLE]).await;
+    let error = outcome.result.unwrap_err().to_string();
+    assert!(error.contains("nothing was imported"), "{error}");
+}

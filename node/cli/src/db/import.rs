@@ -17,6 +17,7 @@ pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
 pub(super) use self::source::Kind;
 use self::source::{FileSummary, OneTable, ReadError, Source};
 use super::progress::{self, Progress};
+use super::sqlite_error::SqliteError;
 use super::{STATEMENT_TIMEOUT, Statement, csv_import, query};
 use crate::App;
 use crate::args::{ImportArgs, ReadArgs};
@@ -29,8 +30,6 @@ const TRANSACTION: [&str; 2] = ["rqlite", "transaction"];
 /// Transactions that are read in advance.
 const READ_AHEAD: usize = 2;
 
-/// Part of SQLite's message for a foreign key violation.
-pub(super) const FOREIGN_KEY_FAILED: &str = "FOREIGN KEY";
 const FOREIGN_KEYS_ADVICE: &str = "if rows refer to later rows, begin the file with `PRAGMA foreign_keys=OFF;`, as \
     sqlite3's .dump does";
 const EXISTS_ADVICE: &str = "to import one table of an SQLite file, add --table NAME; with --replace, it replaces the \
@@ -359,14 +358,12 @@ impl<'a> Import<'a> {
                     Some(position) => position.to_string(),
                     None => format!("{first} to {last}"),
                 };
-                failure.advice = match &failure.message {
-                    text if !keys.off && text.contains(FOREIGN_KEY_FAILED) => {
-                        Some(FOREIGN_KEYS_ADVICE.to_owned())
-                    }
-                    text if text.contains("table") && text.contains("already exists") => {
-                        Some(EXISTS_ADVICE.to_owned())
-                    }
-                    _ => None,
+                failure.advice = if !keys.off && SqliteError::ForeignKey.caused(&failure) {
+                    Some(FOREIGN_KEYS_ADVICE.to_owned())
+                } else if SqliteError::TableExists.caused(&failure) {
+                    Some(EXISTS_ADVICE.to_owned())
+                } else {
+                    None
                 };
                 CliError::Api(failure).at(position).and(outcome)
             }

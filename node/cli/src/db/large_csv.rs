@@ -34,10 +34,8 @@ pub(super) async fn write(
     app.out
         .progress("The result is too large for one response; downloading a copy of the database.");
     let (copy, mut copy_file) = temporary("db")?;
-    tokio::select! {
-        fetched = history::download(client, at, &mut copy_file, &copy.0) => drop(fetched?),
-        () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into())),
-    }
+    let download = history::download(client, at, &mut copy_file, &copy.0);
+    interrupt.run_until_signal(download).await?;
     drop(copy_file);
     let args = match &statement.args {
         Some(args) => values::parsed(args)?,

@@ -15,6 +15,7 @@ mod response;
 mod scrub;
 mod shell;
 mod slow;
+mod sqlite_error;
 mod staging;
 mod values;
 

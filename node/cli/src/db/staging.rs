@@ -4,9 +4,12 @@
 //! staging table. So the outcome is known even if its response is lost: if the staging table can still be dropped, the
 //! final transaction did not commit, and no longer can.
 
+use std::cell::Cell;
+
+use super::sqlite_error::SqliteError;
 use super::{Statement, exec};
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{ApiFailure, CliError};
 
 /// The state of an import after an attempt to abort it.
 pub(super) enum AbortOutcome {
@@ -18,16 +21,58 @@ pub(super) enum AbortOutcome {
     Unknown(CliError),
 }
 
-/// Aborts an import by dropping its staging table. `table` is already quoted if it needs to be.
-pub(super) async fn abort(client: &Client, table: &str, may_have_committed: bool) -> AbortOutcome {
-    match exec(client, &Statement::plain(&format!("DROP TABLE {table}"))).await {
-        Ok(_) => AbortOutcome::Aborted,
-        Err(CliError::Api(failure)) if failure.message.contains("no such table") => {
-            match may_have_committed {
-                true => AbortOutcome::Committed,
-                false => AbortOutcome::Aborted,
-            }
+/// The staging table of one import.
+pub(super) struct Stage<'a> {
+    client: &'a Client,
+    /// Already quoted if it needs to be.
+    pub(super) table: String,
+    /// Whether the final transaction was sent, and is not known to have been rolled back.
+    may_have_committed: Cell<bool>,
+}
+
+impl<'a> Stage<'a> {
+    pub(super) fn new(client: &'a Client, table: String) -> Self {
+        Self {
+            client,
+            table,
+            may_have_committed: Cell::new(false),
         }
-        Err(error) => AbortOutcome::Unknown(error),
     }
+
+    /// Runs the final transaction, which must remove the staging table.
+    pub(super) async fn commit(
+        &self,
+        transaction: impl Future<Output = Result<(), CliError>>,
+    ) -> Result<(), CliError> {
+        self.may_have_committed.set(true);
+        let result = transaction.await;
+        if matches!(&result, Err(CliError::Api(failure)) if failure.changed_nothing()) {
+            self.may_have_committed.set(false);
+        }
+        result
+    }
+
+    pub(super) fn may_have_committed(&self) -> bool {
+        self.may_have_committed.get()
+    }
+
+    /// Aborts the import by dropping the staging table.
+    pub(super) async fn abort(&self) -> AbortOutcome {
+        let statement = Statement::plain(&format!("DROP TABLE {}", self.table));
+        match exec(self.client, &statement).await {
+            Ok(_) => AbortOutcome::Aborted,
+            Err(CliError::Api(failure)) if SqliteError::NoSuchTable.caused(&failure) => {
+                match self.may_have_committed() {
+                    true => AbortOutcome::Committed,
+                    false => AbortOutcome::Aborted,
+                }
+            }
+            Err(error) => AbortOutcome::Unknown(error),
+        }
+    }
+}
+
+/// Whether a transaction exceeded its step or memory limit.
+pub(super) fn is_too_large(failure: &ApiFailure) -> bool {
+    matches!(&*failure.code, "DEADLINE_EXCEEDED" | "PAYLOAD_TOO_LARGE")
 }

@@ -1,8 +1,7 @@
-//! Inserts the rows of a CSV file atomically, through a staging table (see [`staging`]).
+//! Inserts the rows of a CSV file atomically, through a staging table (see [`Stage`]).
 //!
 //! If the rows do not fit in one transaction, they go straight to the target table in separately committed chunks.
 
-use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 use orama_proto::limits::{SQL_OPS_MAX, SQL_PARAMETERS_MAX};
@@ -13,9 +12,10 @@ use super::file::CsvFile;
 use super::query_rows;
 use crate::App;
 use crate::client::Client;
-use crate::db::import::{Batch, FOREIGN_KEY_FAILED, ForeignKeys, StatementPosition};
+use crate::db::import::{Batch, ForeignKeys, StatementPosition};
 use crate::db::progress::Progress;
-use crate::db::staging::{self, AbortOutcome};
+use crate::db::sqlite_error::SqliteError;
+use crate::db::staging::Stage;
 use crate::db::{Statement, exec};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -25,8 +25,6 @@ const INSERT_BYTES: usize = 64 << 10;
 const INSERT_ROWS: usize = 100;
 /// The error code of a row that violates a constraint.
 const CONSTRAINT_VIOLATION: &str = "CONSTRAINT_VIOLATION";
-/// The error codes of a transaction that exceeds its step or memory limit.
-const TOO_LARGE: [&str; 2] = ["DEADLINE_EXCEEDED", "PAYLOAD_TOO_LARGE"];
 
 /// Rows that are being added to a table.
 pub(super) struct Transfer<'a> {
@@ -34,10 +32,9 @@ pub(super) struct Transfer<'a> {
     csv_file: &'a CsvFile,
     table: &'a str,
     /// Whether the table exists.
-    table_exists: bool,
+    pub(super) table_exists: bool,
     columns: &'a [Column],
-    /// Whether the final transaction was sent.
-    commit_sent: Cell<bool>,
+    pub(super) stage: Stage<'a>,
 }
 
 impl<'a> Transfer<'a> {
@@ -55,7 +52,7 @@ impl<'a> Transfer<'a> {
             table,
             table_exists,
             columns,
-            commit_sent: Cell::new(false),
+            stage: Stage::new(client, quote_identifier(&format!("orama_import_{table}"))),
         }
     }
 
@@ -64,18 +61,13 @@ impl<'a> Transfer<'a> {
         names.map(quote_identifier).collect()
     }
 
-    /// The quoted name of the staging table.
-    pub(super) fn stage(&self) -> String {
-        quote_identifier(&format!("orama_import_{}", self.table))
-    }
-
     /// Creates the staging table. For a new table it has the final columns. For an existing table it also stores each
     /// row's line number, so that a constraint violation can be located.
     ///
     /// # Errors
     /// When the table exists already or cannot be created.
     pub(super) async fn begin(&self) -> Result<(), CliError> {
-        let stage = self.stage();
+        let stage = &self.stage.table;
         let columns: Vec<String> = match self.table_exists {
             true => std::iter::once("line INTEGER PRIMARY KEY".to_owned())
                 .chain((0..self.columns.len()).map(staging_column))
@@ -84,7 +76,7 @@ impl<'a> Transfer<'a> {
         };
         let sql = format!("CREATE TABLE {stage}({})", columns.join(", "));
         match exec(self.client, &Statement::plain(&sql)).await {
-            Err(CliError::Api(mut failure)) if failure.message.contains("already exists") => {
+            Err(CliError::Api(mut failure)) if SqliteError::NameInUse.caused(&failure) => {
                 failure.advice = Some(format!(
                     "another import into {} is in progress; if it was killed, `orama db exec 'DROP TABLE {stage}'` \
                      removes its staging table",
@@ -96,11 +88,8 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// Sends all rows and copies them to their table.
-    ///
-    /// # Errors
-    /// No row was added, unless [`Transfer::abort`] says otherwise.
-    pub(super) async fn run(&self, app: &mut App) -> Result<(), CliError> {
+    /// Sends all rows to the staging table.
+    pub(super) async fn load(&self, app: &mut App) -> Result<(), CliError> {
         let mut rows = self.csv_file.rows(self.columns);
         let mut batch = Batch::new(ForeignKeys::default());
         let mut progress = Progress::begin(app, "rows", self.csv_file.rows);
@@ -116,27 +105,36 @@ impl<'a> Transfer<'a> {
         if !batch.positions.is_empty() {
             batch.send(self.client).await?;
         }
-        self.commit_sent.set(true);
+        Ok(())
+    }
+
+    /// Moves the staged rows to their table.
+    ///
+    /// # Errors
+    /// No row was added, unless [`Stage::abort`] says otherwise.
+    pub(super) async fn commit(&self) -> Result<(), CliError> {
         match self.table_exists {
-            true => self.copy_to_table().await,
-            false => {
-                let sql = format!(
-                    "ALTER TABLE {} RENAME TO {}",
-                    self.stage(),
-                    quote_identifier(self.table)
-                );
-                match exec(self.client, &Statement::plain(&sql)).await {
-                    // A view or trigger uses the name.
-                    Err(CliError::Api(mut failure)) if failure.message.contains("error in ") => {
-                        failure.advice = Some(format!(
-                            "something else already uses a table {}: create it first, then import into it",
-                            self.table
-                        ));
-                        Err(CliError::Api(failure))
-                    }
-                    renamed => renamed.map(drop),
-                }
+            true => self.stage.commit(self.copy_to_table()).await,
+            false => self.stage.commit(self.rename_to_table()).await,
+        }
+    }
+
+    async fn rename_to_table(&self) -> Result<(), CliError> {
+        let sql = format!(
+            "ALTER TABLE {} RENAME TO {}",
+            self.stage.table,
+            quote_identifier(self.table)
+        );
+        match exec(self.client, &Statement::plain(&sql)).await {
+            // A view or trigger uses the name.
+            Err(CliError::Api(mut failure)) if SqliteError::BrokenDependent.caused(&failure) => {
+                failure.advice = Some(format!(
+                    "something else already uses a table {}: create it first, then import into it",
+                    self.table
+                ));
+                Err(CliError::Api(failure))
             }
+            renamed => renamed.map(drop),
         }
     }
 
@@ -252,7 +250,7 @@ impl<'a> Transfer<'a> {
         }
         let row = format!("({})", vec!["?"; width].join(","));
         let rows = vec![row; count].join(",");
-        let sql = format!("INSERT INTO {} VALUES {rows}", self.stage());
+        let sql = format!("INSERT INTO {} VALUES {rows}", self.stage.table);
         let kind = OpKind::Exec;
         Ok((SqlOp { kind, sql, args }, count))
     }
@@ -272,7 +270,7 @@ impl<'a> Transfer<'a> {
             };
             // Do not search for the line in a self-referencing table: a valid row that refers to a later row would fail
             // when inserted alone.
-            if failure.message.contains(FOREIGN_KEY_FAILED) && self.is_self_referencing().await? {
+            if SqliteError::ForeignKey.caused(&failure) && self.is_self_referencing().await? {
                 return Err(CliError::Api(failure));
             }
             if part.start() == part.end() {
@@ -285,7 +283,7 @@ impl<'a> Transfer<'a> {
 
     /// Copies the rows of these lines in one transaction, part by part.
     async fn copy_line_ranges(&self, parts: &[RangeInclusive<usize>]) -> Result<(), CliError> {
-        let stage = self.stage();
+        let stage = &self.stage.table;
         let names = self.column_names();
         let staged: Vec<String> = (0..names.len()).map(staging_column).collect();
         let insert = format!(
@@ -310,18 +308,6 @@ impl<'a> Transfer<'a> {
         let found: Vec<serde::de::IgnoredAny> =
             query_rows(self.client, sql, &[self.table, self.table]).await?;
         Ok(!found.is_empty())
-    }
-
-    /// Whether the rows were rejected because they are too many for one transaction.
-    pub(super) fn is_too_large(&self, error: &CliError) -> bool {
-        let commit_sent = self.table_exists && self.commit_sent.get();
-        commit_sent
-            && matches!(error, CliError::Api(failure) if TOO_LARGE.contains(&failure.code.as_str()))
-    }
-
-    /// Removes rows that were sent and not copied yet.
-    pub(super) async fn abort(&self) -> AbortOutcome {
-        staging::abort(self.client, &self.stage(), self.commit_sent.get()).await
     }
 }
 

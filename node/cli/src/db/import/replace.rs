@@ -13,19 +13,13 @@ use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition};
 use crate::App;
 use crate::client::Client;
 use crate::db::progress::Progress;
-use crate::db::staging::{self, AbortOutcome};
+use crate::db::staging::{self, AbortOutcome, Stage};
 use crate::db::{Statement, exec};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
 /// The table through which a dump passes long values. Its name may have a suffix.
 const CHUNK_TABLE: &str = "orama_import_pieces";
-/// The error codes of a table that is too large for a second copy, or for one transaction.
-const TOO_LARGE: [&str; 3] = [
-    "DEADLINE_EXCEEDED",
-    "PAYLOAD_TOO_LARGE",
-    "STORAGE_QUOTA_EXCEEDED",
-];
 const TOO_LARGE_ADVICE: &str =
     "--chunked replaces a table of any size, but drops the existing table first";
 
@@ -39,37 +33,35 @@ pub(super) async fn run(
 ) -> Result<usize, CliError> {
     let random = getrandom::u32()
         .map_err(|e| CliError::Failed(format!("the system has no random numbers: {e}")))?;
-    let stage = format!("orama_import_{random:08x}");
-    let loaded = load(app, client, source, &stage, statements, interrupt).await;
+    let table = format!("orama_import_{random:08x}");
+    let stage = Stage::new(client, table.clone());
+    let loaded = load(app, client, source, &table, statements, interrupt).await;
     let transactions = loaded.as_ref().map_or(0, |(_, sent)| sent + 1);
-    let (mut error, may_be_replaced) = match loaded {
-        Ok((swap, _)) => match swap.send(client).await {
-            Ok(()) => return Ok(transactions),
-            Err(error) => {
-                let is_rolled_back =
-                    matches!(&error, CliError::Api(failure) if failure.changed_nothing());
-                (error, !is_rolled_back)
-            }
-        },
-        Err(error) => (error, false),
+    let result = match loaded {
+        Ok((swap, _)) => stage.commit(swap.send(client)).await,
+        Err(error) => Err(error),
     };
+    let Err(mut error) = result else {
+        return Ok(transactions);
+    };
+    // The table may be too large for one transaction, or for a second copy.
     if let CliError::Api(failure) = &mut error
-        && TOO_LARGE.contains(&failure.code.as_str())
+        && (staging::is_too_large(failure) || failure.code == "STORAGE_QUOTA_EXCEEDED")
     {
         failure.advice = Some(TOO_LARGE_ADVICE.to_owned());
     }
-    let is_unknown = match staging::abort(client, &stage, may_be_replaced).await {
+    let is_unknown = match stage.abort().await {
         AbortOutcome::Committed => return Ok(transactions),
         AbortOutcome::Aborted => false,
         AbortOutcome::Unknown(_) => true,
     };
-    let drop_chunks = Statement::plain(&format!("DROP TABLE IF EXISTS {stage}_pieces"));
+    let drop_chunks = Statement::plain(&format!("DROP TABLE IF EXISTS {table}_pieces"));
     if is_unknown || exec(client, &drop_chunks).await.is_err() {
         app.out.warn(format_args!(
-            "staging tables may be left: drop the tables whose names begin with {stage}"
+            "staging tables may be left: drop the tables whose names begin with {table}"
         ));
     }
-    Err(error.and(match may_be_replaced && is_unknown {
+    Err(error.and(match stage.may_have_committed() && is_unknown {
         true => "the table is either unchanged or completely replaced",
         false => "the existing table is unchanged",
     }))
