@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{ErrorKind, IsTerminal, Write};
+use std::path::Path;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -128,6 +129,13 @@ impl Output {
     /// Prints a value with `--json`, and otherwise `line`.
     pub fn value_or_line(&mut self, value: &Value, line: impl Display) -> Result<(), CliError> {
         self.json_or(value.to_string().as_bytes(), |out| out.line(line))
+    }
+
+    /// Reports a file that the command has written.
+    pub fn wrote_file(&mut self, file: &Path, bytes: u64) -> Result<(), CliError> {
+        let file = file.display().to_string();
+        let json = serde_json::json!({"file": file, "bytes": bytes});
+        self.value_or_line(&json, format!("Wrote {file} ({bytes} bytes)."))
     }
 
     /// Prints a table, or `empty` when it has no rows.

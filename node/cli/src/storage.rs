@@ -220,16 +220,12 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
             return Err(CliError::Failed(text));
         }
     };
-    let file = file.display().to_string();
-    let json = serde_json::json!({"file": file, "bytes": bytes});
-    app.out
-        .value_or_line(&json, format!("Wrote {file} ({bytes} bytes)."))
+    app.out.wrote_file(file, bytes)
 }
 
 async fn list(app: &mut App) -> Result<(), CliError> {
     let client = app.client()?;
-    let mut table = Table::new(&["CID", "NAME", "BYTES", "STORED", "LAST USED", "STATUS"]);
-    let (mut after, mut all_files) = (String::new(), Vec::new());
+    let (mut after, mut files) = (String::new(), Vec::new());
     loop {
         let query = [("after", after.as_str()), ("used", "1")];
         let response = client.get(&["storage", "files"], &query).await?;
@@ -239,24 +235,23 @@ async fn list(app: &mut App) -> Result<(), CliError> {
         }
         let has_more = list.count == FILES_LISTED;
         after = list.files.last().map_or(String::new(), |f| f.cid.clone());
-        if app.out.json() {
-            all_files.extend(list.files);
-            if has_more {
-                continue;
-            }
-            let list = serde_json::json!({ "count": all_files.len(), "files": all_files });
-            return app.out.value(&list);
-        }
-        for file in list.files {
-            let status = status(&file);
-            let (size, stored) = (file.size.to_string(), short_time(file.created_at));
-            let used = last_used(file.last_used);
-            table.row([file.cid, file.name, size, stored, used, status]);
-        }
+        files.extend(list.files);
         if !has_more {
-            return app.out.table(&table, "No files stored.");
+            break;
         }
     }
+    if app.out.json() {
+        let list = serde_json::json!({ "count": files.len(), "files": files });
+        return app.out.value(&list);
+    }
+    let mut table = Table::new(&["CID", "NAME", "BYTES", "STORED", "LAST USED", "STATUS"]);
+    for file in files {
+        let status = status(&file);
+        let (size, stored) = (file.size.to_string(), short_time(file.created_at));
+        let used = last_used(file.last_used);
+        table.row([file.cid, file.name, size, stored, used, status]);
+    }
+    app.out.table(&table, "No files stored.")
 }
 
 fn status(file: &FileStatus) -> String {

@@ -64,10 +64,8 @@ pub(super) async fn run(
         checked?;
         return Err(error);
     }
-    match (checked?, app.out.json()) {
-        (urls, true) => app.out.value(&json!({ "checked": urls })),
-        (_, false) => app.out.line("Everything works."),
-    }
+    let json = json!({ "checked": checked? });
+    app.out.value_or_line(&json, "Everything works.")
 }
 
 /// Parses the `--through` URLs, expanding `{name}` once per cluster member.

@@ -102,10 +102,8 @@ async fn leave(
             tokio::time::sleep(timings.poll_interval).await;
         }
     }
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    app.out.line(format!("Node {node:?} has left the cluster."))
+    let text = format!("Node {node:?} has left the cluster.");
+    app.out.body_or_line(&response, text)
 }
 
 /// Reports that the leaving node, which also served the request, stopped responding. This is how a successful removal
@@ -115,12 +113,11 @@ fn report_stopped(app: &mut App, node: &str, response: Option<&Response>) -> Res
         "Node {node:?} served this request and has stopped responding. To confirm that it has left, run \
          `orama --api-url URL cluster status` against another node."
     ));
+    let text = format!("Node {node:?} has stopped, as expected after leaving.");
     match response {
-        Some(response) if app.out.json() => app.out.raw(&response.body),
+        Some(response) => app.out.body_or_line(response, text),
         None if app.out.json() => Ok(()),
-        _ => app.out.line(format!(
-            "Node {node:?} has stopped, as expected after leaving."
-        )),
+        None => app.out.line(text),
     }
 }
 

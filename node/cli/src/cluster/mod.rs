@@ -115,23 +115,21 @@ async fn read_status(client: &Client) -> Result<(Response, ClusterStatus), CliEr
 /// Prints the cluster status. The health verdict comes first, so that it is seen at once during an incident.
 fn show(app: &mut App, response: &Response, status: &ClusterStatus) -> Result<(), CliError> {
     let verdict = Verdict::new(status);
-    if app.out.json() {
-        app.out.raw(&response.body)?;
-    } else {
+    app.out.json_or(&response.body, |out| {
         for line in verdict.lines() {
-            app.out.line(line)?;
+            out.line(line)?;
         }
-        app.out.line("")?;
-        app.out.table(&view::nodes(status), "No nodes.")?;
-        app.out.line("")?;
+        out.line("")?;
+        out.table(&view::nodes(status), "No nodes.")?;
+        out.line("")?;
         if let Some(locations) = view::locations(status) {
-            app.out.table(&locations, "No nodes.")?;
-            app.out.line("")?;
+            out.table(&locations, "No nodes.")?;
+            out.line("")?;
         }
-        app.out.table(&view::groups(status), "No groups.")?;
-        app.out.line("")?;
-        app.out.line(view::footer(status))?;
-    }
+        out.table(&view::groups(status), "No groups.")?;
+        out.line("")?;
+        out.line(view::footer(status))
+    })?;
     match verdict.into_problem() {
         None => Ok(()),
         Some(first) => Err(CliError::Unhealthy(first)),

@@ -62,8 +62,7 @@ pub(super) async fn until_gateway_ready(app: &mut App, timeout: Duration) -> Res
     let mut last_reason = String::new();
     loop {
         match client.get(&["health"], &[]).await {
-            Ok(response) if app.out.json() => return app.out.raw(&response.body),
-            Ok(_) => return app.out.line("The gateway is ready."),
+            Ok(response) => return app.out.body_or_line(&response, "The gateway is ready."),
             Err(error) if error.exit() != Some(Exit::Unavailable) => return Err(error),
             Err(error) if Instant::now() + POLL_INTERVAL >= deadline => {
                 return Err(error.at(waited(timeout)));

@@ -183,8 +183,8 @@ fn report(
     if app.out.json() {
         let mut response =
             serde_json::json!({"table": table, "rows": rows, "created": new_columns.is_some()});
-        if dry_run && let Some(response) = response.as_object_mut() {
-            response.insert("dry_run".into(), true.into());
+        if dry_run {
+            response["dry_run"] = true.into();
         }
         return app.out.value(&response);
     }

@@ -40,10 +40,7 @@ pub(super) async fn run(
             )));
         }
     };
-    let file = file.display().to_string();
-    let json = serde_json::json!({"file": file, "bytes": bytes});
-    app.out
-        .value_or_line(&json, format!("Wrote {file} ({bytes} bytes)."))
+    app.out.wrote_file(file, bytes)
 }
 
 /// Creates a temporary file for a copy of a database.

@@ -142,8 +142,7 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     let parameters = command.search.parameters();
     let page = collect(&client, parameters, command.limit as usize).await?;
     if app.out.json() {
-        let page = serde_json::to_value(&page).map_err(|e| CliError::Failed(e.to_string()))?;
-        return app.out.value(&page);
+        return app.out.value(&serde_json::json!(page));
     }
     if let Some(text) = silent_nodes_warning(&page.silent) {
         app.out.warn(text);
@@ -232,11 +231,7 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
         }
         for record in &cursor.take(update.0, usize::MAX).records {
             match app.out.json() {
-                true => {
-                    let record = serde_json::to_value(record);
-                    app.out
-                        .value(&record.map_err(|e| CliError::Failed(e.to_string()))?)?;
-                }
+                true => app.out.value(&serde_json::json!(record))?,
                 false => print(&mut app.out, record, true)?,
             }
         }

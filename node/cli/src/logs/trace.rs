@@ -45,9 +45,7 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
         )
         .await?;
         if app.out.json() {
-            let page = serde_json::to_value(&page);
-            app.out
-                .value(&page.map_err(|e| CliError::Failed(e.to_string()))?)?;
+            app.out.value(&serde_json::json!(page))?;
             continue;
         }
         if let Some(text) = silent_nodes_warning(&page.silent) {
