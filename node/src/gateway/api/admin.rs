@@ -12,7 +12,7 @@ use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
@@ -38,14 +38,13 @@ impl Api {
         respond::ok(&self.platform.admin().usage(&call.request_id).await?)
     }
 
-    pub(super) async fn create_namespace(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let request_id = call.request_id.clone();
-        let request: CreateNamespaceRequest = read_json(call, "namespace").await?;
+    pub(super) async fn create_namespace(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let request: CreateNamespaceRequest = call.json("namespace").await?;
         let namespace = Namespace::parse(&request.name)?;
         let key = self
             .platform
             .admin()
-            .create_namespace(&request_id, &namespace)
+            .create_namespace(&call.request_id, &namespace)
             .await?;
         respond::json(
             StatusCode::CREATED,
@@ -97,8 +96,7 @@ impl Api {
 
     pub(super) async fn create_key(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = self.existing_namespace(&call).await?;
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
+        let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         // Every field has a default, so the body may be empty.
         let request = if body.is_empty() {
             CreateKeyRequest::default()
@@ -148,9 +146,9 @@ impl Api {
         })
     }
 
-    pub(super) async fn create_token(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn create_token(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = self.existing_namespace(&call).await?;
-        let request: CreateTokenRequest = read_json(call, "token").await?;
+        let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
         let token = self.platform.auth().issue_token(&namespace, request)?;
         respond::json(StatusCode::CREATED, &token)
@@ -219,13 +217,4 @@ pub(super) fn message(text: &str) -> Result<HttpResponse, ApiError> {
     respond::ok(&Message {
         message: text.to_owned(),
     })
-}
-
-pub(super) async fn read_json<T: serde::de::DeserializeOwned>(
-    mut call: Call,
-    body_name: &str,
-) -> Result<T, ApiError> {
-    body::reject_encoding(call.request.headers())?;
-    let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-    parse_json(body_name, &body)
 }

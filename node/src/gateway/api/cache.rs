@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
@@ -127,10 +127,7 @@ impl Api {
         call: &mut Call,
         limit: usize,
     ) -> Result<T, ApiError> {
-        body::reject_encoding(call.request.headers())?;
-        let namespace = call.namespace()?;
-        let bodies = self.platform.bodies().for_namespace(&namespace);
-        let (body, _share) = call.read_counted(limit, bodies).await?;
+        let (body, _share) = self.counted_body(call, limit).await?;
         parse_json("cache", &body)
     }
 }

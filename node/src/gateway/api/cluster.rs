@@ -13,8 +13,8 @@ use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
 
 use super::Api;
-use super::admin::{message, read_json};
-use crate::gateway::body::{self, parse_json};
+use super::admin::message;
+use crate::gateway::body::parse_json;
 use crate::gateway::path;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -26,8 +26,7 @@ impl Api {
 
     pub(super) async fn drain_node(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let undo_in_query = parse_undo(path::query(call.request.query_string(), "undo")?)?;
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
+        let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         let request = if body.is_empty() {
             DrainRequest::default()
         } else {
@@ -58,15 +57,17 @@ impl Api {
         respond::json(status, &body)
     }
 
-    pub(super) async fn set_data_groups(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let request_id = call.request_id.clone();
-        let DataGroupsRequest { count } = read_json(call, "data groups").await?;
+    pub(super) async fn set_data_groups(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let DataGroupsRequest { count } = call.json("data groups").await?;
         if !(1..=DATA_GROUPS_MAX).contains(&(count as usize)) {
             return Err(ApiError::validation(format!(
                 "count: must be from 1 to {DATA_GROUPS_MAX}"
             )));
         }
-        let is_replicated = self.platform.admin().grow_data_groups(&request_id, count);
+        let is_replicated = self
+            .platform
+            .admin()
+            .grow_data_groups(&call.request_id, count);
         message(&match is_replicated.await? {
             true => format!("The cluster has {count} data groups"),
             false => format!(
@@ -75,17 +76,16 @@ impl Api {
         })
     }
 
-    pub(super) async fn transfer_group(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn transfer_group(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let group = parse_group(call.capture(0))?;
-        let request_id = call.request_id.clone();
-        let request: TransferRequest = read_json(call, "transfer").await?;
+        let request: TransferRequest = call.json("transfer").await?;
         AuditScope::describe(|record| record.detail("to", &request.node));
         if request.node.is_empty() {
             return Err(ApiError::validation("node: must not be empty"));
         }
         self.platform
             .admin()
-            .transfer(&request_id, group, &request.node)
+            .transfer(&call.request_id, group, &request.node)
             .await?;
         message(&format!("Node \"{}\" leads {group}", request.node))
     }
@@ -101,13 +101,12 @@ impl Api {
         )
     }
 
-    pub(super) async fn set_register(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_register(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let group = parse_group(call.capture(0))?;
-        let key = call.capture(1).to_owned();
-        let request = validate_register(read_json(call, "register").await?)?;
+        let request = validate_register(call.json("register").await?)?;
         self.platform
             .admin()
-            .set_register(group, &key, request)
+            .set_register(group, call.capture(1), request)
             .await?;
         message("Register set")
     }

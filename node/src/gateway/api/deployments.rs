@@ -6,13 +6,10 @@ use orama_actors::deploy::{FunctionSettings, Publication, StoredModule};
 use orama_proto::api::sites::PagesStored;
 use orama_proto::api::{ModuleStored, NewVersion, PublishTogetherRequest, PublishTogetherResponse};
 use orama_proto::function::FunctionInfo;
-use orama_proto::limits::{
-    ASSETS_MAX_BYTES, FUNCTIONS_PER_DEPLOYMENT, JSON_BODY_MAX_BYTES, WASM_MAX_BYTES,
-};
+use orama_proto::limits::{ASSETS_MAX_BYTES, FUNCTIONS_PER_DEPLOYMENT, WASM_MAX_BYTES};
 use orama_proto::{ApiError, ContentId};
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{deploy, respond};
 
@@ -51,9 +48,7 @@ impl Api {
 
     pub(super) async fn deploy_atomically(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let request: PublishTogetherRequest = parse_json("deployment", &body)?;
+        let request: PublishTogetherRequest = call.json("deployment").await?;
         let count = request.functions.len();
         if !(1..=FUNCTIONS_PER_DEPLOYMENT).contains(&count) {
             return Err(ApiError::validation(format!(

@@ -1,13 +1,13 @@
 //! `/v1/admin/domains`: custom domains that point at the sites of namespaces.
 
 use actix_web::HttpResponse;
-use orama_proto::api::Message;
 use orama_proto::api::sites::{DomainInfo, DomainList};
 use orama_proto::domain::Domain;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, Namespace};
 
 use super::Api;
+use super::admin::message;
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -35,8 +35,9 @@ impl Api {
             .admin()
             .add_domain(&call.request_id, &domain, &namespace)
             .await?;
-        let message = format!("{domain} points at the site of namespace {namespace}");
-        respond::ok(&Message { message })
+        message(&format!(
+            "{domain} points at the site of namespace {namespace}"
+        ))
     }
 
     pub(super) async fn remove_domain(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -45,7 +46,6 @@ impl Api {
             .admin()
             .remove_domain(&call.request_id, &domain)
             .await?;
-        let message = format!("Domain {domain} removed");
-        respond::ok(&Message { message })
+        message(&format!("Domain {domain} removed"))
     }
 }

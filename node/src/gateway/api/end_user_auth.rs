@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::{Call, host};
 use crate::gateway::respond;
 
@@ -110,9 +110,5 @@ fn site(call: &Call) -> SignInSite<'_> {
 }
 
 async fn read<T: DeserializeOwned>(call: &mut Call, body_name: &str) -> Result<T, ApiError> {
-    body::reject_encoding(call.request.headers())?;
-    parse_json(
-        body_name,
-        &call.read(BODY_MAX_BYTES, "the request body").await?,
-    )
+    parse_json(body_name, &call.read_uncompressed(BODY_MAX_BYTES).await?)
 }

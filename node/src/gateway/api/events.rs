@@ -9,17 +9,18 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_actors::auth::TopicUse;
 use orama_actors::events::DeadLetterPage;
-use orama_proto::api::Message;
 use orama_proto::api::events::{
     AddTriggerRequest, AddTriggerResponse, DeadLetterChoice, DeadLettersMoved, NotPublished,
     PublishBatchRequest, PublishRequest, Published, PublishedBatch, ResultsDeleted, TriggerList,
 };
-use orama_proto::limits::{JSON_BODY_MAX_BYTES, MESSAGES_PER_BATCH, MIB};
+use orama_proto::limits::{MESSAGES_PER_BATCH, MIB};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName, Scope, Timestamp, Topic};
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use super::functions::not_found;
+use super::logs::number;
+use crate::gateway::body::parse_json;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -35,13 +36,7 @@ const PAGE_SIZE_MAX: u64 = 1_000;
 impl Api {
     pub(super) async fn publish(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::reject_encoding(call.request.headers())?;
-        let (body, _reservation) = call
-            .read_counted(
-                PUBLISH_BODY_MAX_BYTES,
-                self.platform.bodies().for_namespace(&namespace),
-            )
-            .await?;
+        let (body, _share) = self.counted_body(&mut call, PUBLISH_BODY_MAX_BYTES).await?;
         let request: PublishRequest = parse_json("publish", &body)?;
         let (topic, data) = decode_message(&request)?;
         self.platform
@@ -62,13 +57,7 @@ impl Api {
 
     pub(super) async fn publish_batch(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::reject_encoding(call.request.headers())?;
-        let (body, _reservation) = call
-            .read_counted(
-                BATCH_BODY_MAX_BYTES,
-                self.platform.bodies().for_namespace(&namespace),
-            )
-            .await?;
+        let (body, _share) = self.counted_body(&mut call, BATCH_BODY_MAX_BYTES).await?;
         let request: PublishBatchRequest = parse_json("publish", &body)?;
         let count = request.messages.len();
         if !(1..=MESSAGES_PER_BATCH).contains(&count) {
@@ -79,20 +68,14 @@ impl Api {
         let quotas = self.platform.quotas();
         quotas.admit_messages(namespace.as_str(), count)?;
         let messages = request.messages.iter().enumerate();
+        let topics = self.platform.events().topics();
+        let publish =
+            |batch| topics.publish_request(&call.request_id, &call.principal, &namespace, batch);
         let mut failed = Vec::new();
         if request.best_effort {
             for (index, message) in messages {
                 let published = match decode_message(message) {
-                    Ok(message) => {
-                        let message = vec![message];
-                        let publish = self.platform.events().topics().publish_request(
-                            &call.request_id,
-                            &call.principal,
-                            &namespace,
-                            message,
-                        );
-                        publish.await
-                    }
+                    Ok(message) => publish(vec![message]).await,
                     Err(error) => Err(error),
                 };
                 failed.extend(published.err().map(|error| NotPublished {
@@ -108,11 +91,7 @@ impl Api {
                 })
             };
             let messages = messages.map(decode_message).collect::<Result<_, _>>()?;
-            self.platform
-                .events()
-                .topics()
-                .publish_request(&call.request_id, &call.principal, &namespace, messages)
-                .await?;
+            publish(messages).await?;
         }
         respond::ok(&PublishedBatch {
             status: if failed.is_empty() { "ok" } else { "partial" }.into(),
@@ -124,9 +103,7 @@ impl Api {
     pub(super) async fn add_trigger(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let function = FunctionRef::without_version(call.capture(0))?;
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let request: AddTriggerRequest = parse_json("trigger", &body)?;
+        let request: AddTriggerRequest = call.json("trigger").await?;
         let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
         let (topic, cron_expression) =
             (non_empty(request.topic), non_empty(request.cron_expression));
@@ -184,9 +161,7 @@ impl Api {
             .triggers()
             .delete(&call.request_id, &namespace, &function, id)
             .await?;
-        respond::ok(&Message {
-            message: "Trigger removed".into(),
-        })
+        super::admin::message("Trigger removed")
     }
 
     pub(super) async fn queues(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -247,9 +222,7 @@ impl Api {
         mut call: Call,
         retry: bool,
     ) -> Result<HttpResponse, ApiError> {
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let filter: DeadLetterChoice = parse_json("dead letters", &body)?;
+        let filter: DeadLetterChoice = call.json("dead letters").await?;
         if filter == DeadLetterChoice::default() {
             return Err(ApiError::validation(
                 "no filter given: event_id, since, until or error is required",
@@ -265,18 +238,12 @@ impl Api {
         retry: bool,
     ) -> Result<HttpResponse, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
-        let (platform, namespace) = (&self.platform, call.namespace()?);
+        let (queue, namespace) = (self.platform.events().queue(), call.namespace()?);
         let (action, count) = if retry {
-            let moved = platform
-                .events()
-                .queue()
-                .retry_dead_letters(&namespace, &function, filter);
+            let moved = queue.retry_dead_letters(&namespace, &function, filter);
             ("sent again", moved.await?)
         } else {
-            let moved = platform
-                .events()
-                .queue()
-                .discard_dead_letters(&namespace, &function, filter);
+            let moved = queue.discard_dead_letters(&namespace, &function, filter);
             ("discarded", moved.await?)
         };
         respond::ok(&DeadLettersMoved {
@@ -336,9 +303,7 @@ impl Api {
         self.await_consistency(call).await?;
         match self.platform.meta().versions(&call.namespace()?, &function) {
             Some(_) => Ok(function),
-            None => Err(ApiError::not_found(format!(
-                "Function not found: \"{function}\""
-            ))),
+            None => Err(not_found(&function, None)),
         }
     }
 }
@@ -353,12 +318,6 @@ fn decode_message(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> 
 
 /// Parses the filter and the page of a request that lists dead letters.
 fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage), ApiError> {
-    let number = |name: &str| {
-        let text = path::query(query, name)?;
-        let number = text.map(|text| text.parse::<u64>());
-        let number = number.transpose();
-        number.map_err(|_| ApiError::validation(format!("{name} must be a whole number")))
-    };
     let time = |name: &str| match path::query(query, name)? {
         None => Ok(None),
         Some(text) => Timestamp::parse(&text).map(Some).ok_or_else(|| {
@@ -373,8 +332,8 @@ fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage),
         error: path::query(query, "error")?.map(Cow::into_owned),
     };
     let page = DeadLetterPage {
-        after: number("after")?,
-        limit: number("limit")?
+        after: number(query, "after")?,
+        limit: number(query, "limit")?
             .unwrap_or(PAGE_SIZE_DEFAULT)
             .clamp(1, PAGE_SIZE_MAX),
         with_input: path::flag(query, "input")?,

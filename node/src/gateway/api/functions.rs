@@ -6,7 +6,7 @@ use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::deploy::{Deploy, FunctionSettings, Published};
 use orama_proto::api::{
-    DeployResponse, EnabledResponse, FunctionList, Message, RollbackRequest, RollbackResponse,
+    DeployResponse, EnabledResponse, FunctionList, RollbackRequest, RollbackResponse,
     TriggerChanges, VersionList,
 };
 use orama_proto::function::{FunctionInfo, FunctionVersion, VersionSettings};
@@ -16,7 +16,7 @@ use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName};
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use crate::gateway::body::parse_json;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{deploy, respond};
@@ -106,14 +106,7 @@ impl Api {
     }
 
     pub(super) async fn get_function(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let requested = FunctionRef::parse(call.capture(0))?;
-        self.await_consistency(call).await?;
-        let found =
-            self.platform
-                .meta()
-                .function(&call.namespace()?, &requested.name, requested.version);
-        let missing = || not_found(&requested.name, requested.version);
-        let found = found.ok_or_else(missing)?;
+        let found = self.named_version(call).await?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         respond::ok(&FunctionInfo {
             start: Some(self.platform.deployer().start_info(&found)),
@@ -155,9 +148,7 @@ impl Api {
                 requested.version,
             )
             .await?;
-        respond::ok(&Message {
-            message: "Function deleted successfully".into(),
-        })
+        super::admin::message("Function deleted successfully")
     }
 
     pub(super) async fn versions(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -205,8 +196,7 @@ impl Api {
     pub(super) async fn rollback(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let FunctionRef { name, version, .. } = FunctionRef::parse(call.capture(0))?;
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
+        let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         let requested = match version {
             Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => {
                 RollbackRequest { version }

@@ -5,7 +5,7 @@ use orama_proto::ApiError;
 use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
@@ -15,9 +15,7 @@ const BODY_MAX_BYTES: usize = FILE_CALL_MAX_BYTES / 3 * 4 + MIB;
 impl Api {
     pub(super) async fn host_call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::reject_encoding(call.request.headers())?;
-        let bodies = self.platform.bodies().for_namespace(&namespace);
-        let (body, _share) = call.read_counted(BODY_MAX_BYTES, bodies).await?;
+        let (body, _share) = self.counted_body(&mut call, BODY_MAX_BYTES).await?;
         let request = parse_json("host call", &body)?;
         drop(body);
         let host = self.platform.host_for_tests();

@@ -10,7 +10,6 @@ use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, KeyLimits, Timestamp};
 
 use super::Api;
-use super::admin::read_json;
 use crate::gateway::credential::{Credentials, forbidden};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -76,9 +75,9 @@ impl Api {
     }
 
     /// Issues a token for an end user whom the namespace's own backend has authenticated.
-    pub(super) async fn issue_users_token(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn issue_users_token(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let request: CreateTokenRequest = read_json(call, "token").await?;
+        let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
         let token = self.platform.auth().issue_token(&namespace, request)?;
         respond::json(StatusCode::CREATED, &token)

@@ -22,6 +22,7 @@ mod public_files;
 mod push;
 mod quotas;
 mod read_consistency;
+mod request_body;
 mod secrets;
 mod static_assets;
 mod stats;

@@ -14,7 +14,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace};
 use serde::de::DeserializeOwned;
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
+use crate::gateway::body::parse_json;
 use crate::gateway::credential::unauthorized;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -102,8 +102,7 @@ impl Api {
 }
 
 async fn read<T: DeserializeOwned>(call: &mut Call, limit: usize) -> Result<T, ApiError> {
-    body::reject_encoding(call.request.headers())?;
-    let body = call.read(limit, "the request body").await?;
+    let body = call.read_uncompressed(limit).await?;
     parse_json("request", &body)
 }
 

@@ -8,7 +8,7 @@ use orama_proto::quotas::Limit;
 use orama_proto::{ApiError, Namespace};
 
 use super::Api;
-use super::admin::{message, read_json};
+use super::admin::message;
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::LimitClass;
 use crate::gateway::{body, respond};
@@ -66,15 +66,14 @@ impl Api {
         respond::ok(&admin.limits(&call.request_id, namespace.as_ref()).await)
     }
 
-    pub(super) async fn set_limits(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let (namespace, request_id) = (
-            self.namespace_in_path(&call).await?,
-            call.request_id.clone(),
-        );
-        let request: SetLimitsRequest = read_json(call, "limits").await?;
+    pub(super) async fn set_limits(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let namespace = self.namespace_in_path(&call).await?;
+        let request: SetLimitsRequest = call.json("limits").await?;
         let (admin, namespace) = (self.platform.admin(), namespace.as_ref());
-        admin.set_limits(&request_id, namespace, &request).await?;
-        respond::ok(&admin.limits(&request_id, namespace).await)
+        admin
+            .set_limits(&call.request_id, namespace, &request)
+            .await?;
+        respond::ok(&admin.limits(&call.request_id, namespace).await)
     }
 
     pub(super) async fn set_suspended(

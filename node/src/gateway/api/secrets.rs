@@ -3,12 +3,10 @@
 use actix_web::HttpResponse;
 use orama_proto::api::{SecretList, SecretResponse, SetSecretRequest};
 use orama_proto::journal::UsedResource;
-use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, SecretName};
 use zeroize::Zeroizing;
 
 use super::Api;
-use crate::gateway::body::{self, parse_json};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
@@ -35,9 +33,7 @@ impl Api {
 
     pub(super) async fn set_secret(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        body::reject_encoding(call.request.headers())?;
-        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let request: SetSecretRequest = parse_json("secret", &body)?;
+        let request: SetSecretRequest = call.json("secret").await?;
         let value = Zeroizing::new(request.value.into_bytes());
         if request.name.is_empty() {
             return Err(ApiError::validation("secret name required"));

@@ -19,7 +19,6 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::Api;
-use super::admin::read_json;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential};
@@ -140,13 +139,13 @@ impl Api {
         self.allowed(&call.namespace()?)
     }
 
-    pub(super) async fn open_topic(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let (namespace, request_id) = (call.namespace()?, call.request_id.clone());
-        let open: OpenTopic = read_json(call, "topic").await?;
+    pub(super) async fn open_topic(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        let open: OpenTopic = call.json("topic").await?;
         super::audited::name_resource(&open.pattern);
         self.platform
             .auth()
-            .open_topic(&request_id, &namespace, &open)
+            .open_topic(&call.request_id, &namespace, &open)
             .await?;
         self.allowed(&namespace)
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
-use bytes::Bytes;
 use orama_actors::events::RunFilter;
 use orama_actors::invoke::Invoke;
 use orama_actors::reports::audit::AuditScope;
@@ -21,15 +20,9 @@ use crate::gateway::{body, respond};
 /// The default size of a page of runs.
 const PAGE_SIZE_DEFAULT: u64 = 100;
 
-async fn read_body(call: &mut Call) -> Result<Bytes, ApiError> {
-    body::reject_encoding(call.request.headers())?;
-    call.read(WORKFLOW_VALUE_MAX_BYTES, "the request body")
-        .await
-}
-
 impl Api {
     pub(super) async fn start_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let input = read_body(&mut call).await?;
+        let input = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let (namespace, function) = (call.namespace()?, FunctionRef::parse(call.capture(0))?);
         let id = path::query(call.request.query_string(), "id")?;
         self.admit(&call, &namespace, &function).await?;
@@ -79,7 +72,7 @@ impl Api {
     }
 
     pub(super) async fn signal_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let payload = read_body(&mut call).await?;
+        let payload = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         let (id, name) = (call.capture(0), call.capture(1));
         respond::ok(&workflows.signal_run(&namespace, id, name, &payload).await?)
@@ -91,7 +84,8 @@ impl Api {
     }
 
     pub(super) async fn retry_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let RetryRunRequest { version } = match read_body(&mut call).await?.trim_ascii() {
+        let body = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
+        let RetryRunRequest { version } = match body.trim_ascii() {
             [] => RetryRunRequest::default(),
             json => body::parse_json("retry", json)?,
         };

@@ -4,6 +4,7 @@ use actix_web::HttpResponse;
 use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
 use orama_proto::api::database::DatabaseRestored;
+use orama_proto::limits::SQL_BODY_MAX_BYTES;
 
 use super::{Api, bodies, database_file, responses, to_api_error};
 use crate::gateway::api::logs::reject_unknown_parameters;
@@ -23,7 +24,7 @@ impl Api {
         &self,
         mut call: Call,
     ) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (at, query) = bodies::past_query(&body)?;
         AuditScope::describe(|record| record.detail("at", at));
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
@@ -48,7 +49,7 @@ impl Api {
         &self,
         mut call: Call,
     ) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (at, tables) = bodies::restore(&body)?;
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
         let preview = admin.preview_restore((&namespace, &call.request_id), at, &tables);
@@ -59,7 +60,7 @@ impl Api {
         &self,
         mut call: Call,
     ) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (at, tables) = bodies::restore(&body)?;
         AuditScope::describe(|record| {
             record.resource = tables.join(", ");

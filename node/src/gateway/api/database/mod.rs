@@ -13,10 +13,8 @@ use actix_web::HttpResponse;
 use actix_web::body::SizedStream;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
-use bytes::Bytes;
 use futures::stream;
 use orama_actors::database::{self, SqlCaller};
-use orama_actors::invoke::Share;
 use orama_cluster::{Export, SqlQuery};
 use orama_proto::api::database::{
     DatabaseInfo, DatabaseList, DatabaseScrubbed, StatementInfo, StatementList,
@@ -28,7 +26,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 use super::Api;
 use super::cluster::parse_group;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{body, respond};
+use crate::gateway::respond;
 use freshness::RequestedFreshness;
 
 /// Lists the schema for users and tools, without the platform's own tables.
@@ -81,7 +79,7 @@ fn deadline_in(seconds: u64) -> Instant {
 
 impl Api {
     pub(super) async fn db_query(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (query, requested) = bodies::query(&body)?;
         responses::items(self.rows(&call, query, requested).await?, "items")
     }
@@ -91,7 +89,7 @@ impl Api {
         mut call: Call,
         is_single_row: bool,
     ) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (query, requested) = bodies::find(&body, is_single_row)?;
         let rows = self.rows(&call, query, requested).await?;
         if is_single_row {
@@ -102,7 +100,7 @@ impl Api {
     }
 
     pub(super) async fn db_select(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (query, requested, is_single_row) = bodies::select(&body)?;
         let rows = self.rows(&call, query, requested).await?;
         if is_single_row {
@@ -133,27 +131,27 @@ impl Api {
     }
 
     pub(super) async fn db_exec(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let op = bodies::exec(&body)?;
         responses::executed(self.execute_one(&call, op).await?)
     }
 
     pub(super) async fn db_create_table(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let op = bodies::create_table(&body)?;
         self.execute_one(&call, op).await?;
         respond::json(StatusCode::CREATED, &serde_json::json!({"status": "ok"}))
     }
 
     pub(super) async fn db_drop_table(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let op = bodies::drop_table(&body)?;
         self.execute_one(&call, op).await?;
         respond::ok(&serde_json::json!({"status": "ok"}))
     }
 
     pub(super) async fn db_transaction(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let (body, _share) = self.sql_body(&mut call).await?;
+        let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (ops, return_results) = bodies::transaction(&body)?;
         match self.execute(&call, ops).await? {
             SqlOutcome::Committed(op_results) => responses::committed(op_results, return_results),
@@ -207,14 +205,6 @@ impl Api {
             count: databases.len(),
             databases,
         })
-    }
-
-    /// Reads a body, which counts against the memory for all bodies.
-    async fn sql_body(&self, call: &mut Call) -> Result<(Bytes, Option<Share>), ApiError> {
-        body::reject_encoding(call.request.headers())?;
-        let namespace = call.namespace()?;
-        let bodies = self.platform.bodies().for_namespace(&namespace);
-        call.read_counted(SQL_BODY_MAX_BYTES, bodies).await
     }
 
     async fn rows(
