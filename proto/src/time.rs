@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ::time::OffsetDateTime;
 use ::time::format_description::well_known::Rfc3339;
@@ -21,6 +21,12 @@ impl Timestamp {
             .unwrap_or_default();
         Self(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
     }
+    /// The time `age` before now, but not before the epoch.
+    pub fn ago(age: Duration) -> Self {
+        let micros = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
+        Self(Self::now().0.saturating_sub(micros))
+    }
+
     /// Whole seconds since the epoch.
     pub fn secs(self) -> u64 {
         self.0 / 1_000_000

@@ -142,11 +142,8 @@ impl OutgoingSnapshots {
 
 /// Removes a file. After a failure, the next startup removes it.
 fn remove(path: &Path) {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::debug!(path = %path.display(), %error, "cannot delete an outgoing snapshot file yet");
-        }
-        _ => {}
+    if let Err(error) = orama_sql::disk::remove_file(path) {
+        tracing::debug!(path = %path.display(), %error, "cannot delete an outgoing snapshot file yet");
     }
 }
 

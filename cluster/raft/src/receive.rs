@@ -80,10 +80,7 @@ impl Incoming {
             return Ok(partial.written);
         }
         slot.partial = None;
-        match fs::remove_file(&self.path) {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e.into()),
-            _ => {}
-        }
+        disk::remove_file(&self.path)?;
         if !disk::has_room(&self.dir, id.length.saturating_mul(self.copies)) {
             return Err(ReceiveError::DiskFull(id.length));
         }

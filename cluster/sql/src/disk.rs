@@ -66,8 +66,17 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
 
 /// Deletes a directory with its contents, if it exists.
 pub fn remove_dir(dir: &Path) -> io::Result<()> {
-    match std::fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+    ignore_missing(std::fs::remove_dir_all(dir))
+}
+
+/// Deletes a file, if it exists.
+pub fn remove_file(path: &Path) -> io::Result<()> {
+    ignore_missing(std::fs::remove_file(path))
+}
+
+pub(crate) fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }

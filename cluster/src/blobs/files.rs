@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use super::layout::{Header, OpenBlob, Split};
 use super::metrics::Metrics;
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
-use orama_sql::disk::{leaves_free, make_dir, sync_dir};
+use orama_sql::disk::{leaves_free, make_dir, remove_file, sync_dir};
 
 /// The number of locks. It is large enough that two blobs in use at once seldom share a lock.
 const STRIPES: usize = 64;
@@ -203,10 +203,7 @@ impl Files {
     /// Reads and verifies a blob.
     pub(super) fn get(&self, cid: ContentId) -> Result<Bytes, BlobError> {
         let path = self.path(cid);
-        let to_blob_error = |e: io::Error| match e.kind() {
-            ErrorKind::NotFound => BlobError::Missing(cid),
-            _ => failure(cid, e),
-        };
+        let to_blob_error = |e| read_failure(cid, e);
         let bytes = self.read(cid, &path).map_err(to_blob_error)?;
         if ContentId::of(&bytes) == cid {
             return Ok(bytes.into());
@@ -239,10 +236,7 @@ impl Files {
         offset: u64,
         len: usize,
     ) -> Result<(Vec<u8>, u64), BlobError> {
-        let to_blob_error = |e: io::Error| match e.kind() {
-            ErrorKind::NotFound => BlobError::Missing(cid),
-            _ => failure(cid, e),
-        };
+        let to_blob_error = |e| read_failure(cid, e);
         let stored =
             OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(to_blob_error)?;
         Ok((
@@ -255,10 +249,7 @@ impl Files {
     pub(super) fn verify_and_refresh(&self, cid: ContentId) -> Result<(), BlobError> {
         let path = self.path(cid);
         let shard = path.parent().unwrap_or(&self.dir);
-        let to_blob_error = |e: io::Error| match e.kind() {
-            ErrorKind::NotFound => BlobError::Missing(cid),
-            _ => failure(cid, e),
-        };
+        let to_blob_error = |e| read_failure(cid, e);
         let _guard = self.lock(cid);
         let found = ContentId::of(&self.read(cid, &path).map_err(to_blob_error)?);
         if found == cid {
@@ -320,10 +311,7 @@ impl Files {
         let surplus = corrupt_files.len().saturating_sub(CORRUPT_KEPT);
         for (_, path) in corrupt_files.drain(..surplus) {
             // A concurrent call may have removed the file already.
-            match fs::remove_file(&path) {
-                Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
-                _ => {}
-            }
+            remove_file(&path)?;
         }
         Ok(())
     }
@@ -370,10 +358,7 @@ impl Files {
         let puts_now = self.split_puts.lock();
         if *puts_now == split_puts {
             for (_, path) in unused_parts {
-                match fs::remove_file(path) {
-                    Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
-                    _ => {}
-                }
+                remove_file(&path)?;
             }
         }
         Ok(removed)
@@ -403,6 +388,13 @@ fn failure(cid: ContentId, source: io::Error) -> BlobError {
     match source.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => BlobError::Full(cid),
         _ => BlobError::Io { cid, source },
+    }
+}
+
+fn read_failure(cid: ContentId, error: io::Error) -> BlobError {
+    match error.kind() {
+        ErrorKind::NotFound => BlobError::Missing(cid),
+        _ => failure(cid, error),
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, NodeId};
+use orama_sql::disk::{remove_dir, remove_file};
 use prometheus::IntGauge;
 
 use super::limiter::{ConcurrencyLimiter, Limits, Permit};
@@ -65,9 +66,7 @@ impl Drop for TempCopy {
     fn drop(&mut self) {
         let (path, permit) = (std::mem::take(&mut self.path), self.permit.take());
         let delete = move || {
-            if let Err(error) = std::fs::remove_file(&path)
-                && error.kind() != io::ErrorKind::NotFound
-            {
+            if let Err(error) = remove_file(&path) {
                 tracing::warn!(path = %path.display(), %error, "a copy was not deleted");
             }
             // Release the permit only after the disk space is free.
@@ -103,10 +102,7 @@ impl Copies {
 
     /// Deletes the copies of an earlier process. Blocks.
     pub(super) fn sweep(&self) -> io::Result<()> {
-        match std::fs::remove_dir_all(&self.dir) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        remove_dir(&self.dir)
     }
 
     /// A path for a new file. Blocks.

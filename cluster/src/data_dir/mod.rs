@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use orama_mesh::NodeKey;
 use orama_proto::NodeId;
 use orama_raft::Paths;
-use orama_sql::disk::{make_dir, sync_dir};
+use orama_sql::disk::{make_dir, remove_dir, sync_dir};
 use xxhash_rust::xxh3::xxh3_64;
 use zeroize::Zeroizing;
 
@@ -132,10 +132,7 @@ impl DataDir {
         }
         let aside = path.with_added_extension("left");
         let io = |e| DataDirError::io(&aside, e);
-        match fs::remove_dir_all(&aside) {
-            Err(e) if e.kind() != ErrorKind::NotFound => return Err(io(e)),
-            _ => {}
-        }
+        remove_dir(&aside).map_err(io)?;
         fs::rename(path, &aside).map_err(io)?;
         tracing::warn!(from = %path.display(), to = %aside.display(), "this node had left its cluster: it starts as a new node, and its old data is set aside");
         Ok(())

@@ -9,13 +9,12 @@ use std::io::ErrorKind;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::RwLock;
 use redb::{Database, WriteTransaction};
 
 use super::{JournalError, tables};
-use orama_sql::disk::sync_dir;
+use orama_sql::disk::{remove_file, sync_dir};
 
 /// The size of the page cache in bytes. Most queries read the newest records.
 const CACHE_BYTES: usize = 32 * 1024 * 1024;
@@ -210,10 +209,7 @@ impl JournalFile {
     }
 
     pub(super) fn remove_copy(&self) -> Result<(), JournalError> {
-        match fs::remove_file(self.copy_path()) {
-            Err(e) if e.kind() != ErrorKind::NotFound => Err(self.failed(&e)),
-            _ => Ok(()),
-        }
+        remove_file(&self.copy_path()).map_err(|e| self.failed(&e))
     }
 
     /// Durably replaces the journal with the copy from [`Self::begin_copy`]. The caller's lock `guard` is
@@ -241,10 +237,7 @@ impl JournalFile {
     fn move_aside(&self, reason: &str) -> Result<(), JournalError> {
         let failed = |e: std::io::Error| self.failed(&e);
         let stem = self.damaged_stem();
-        let mut at = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_secs();
+        let mut at = orama_proto::Timestamp::now().secs();
         let mut aside = self.path.with_file_name(format!("{stem}{at}"));
         while aside.exists() {
             at += 1;

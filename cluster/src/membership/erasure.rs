@@ -67,7 +67,7 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
     loop {
         tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
         let work = eraser.find_work();
-        let due_before = ago(deadline / 2);
+        let due_before = Timestamp::ago(deadline / 2);
         let is_due = |id: &GroupId| {
             eraser
                 .pending
@@ -88,11 +88,6 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
             }
         }
     }
-}
-
-fn ago(time: Duration) -> Timestamp {
-    let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-    Timestamp(Timestamp::now().0.saturating_sub(micros))
 }
 
 fn parse_line(line: &str) -> Option<(GroupId, Deletions)> {
@@ -129,7 +124,7 @@ impl Eraser {
     fn find_work(&mut self) -> Vec<(GroupId, Option<Deletions>)> {
         let (core, now) = (Arc::clone(&self.core), Timestamp::now());
         // After a start, the age of a deletion is unknown, so it is due at once.
-        let assumed_since = ago(core.erasure.deadline() / 2);
+        let assumed_since = Timestamp::ago(core.erasure.deadline() / 2);
         let mut work = Vec::new();
         for id in (0..=core.meta.topology().data_groups).map(GroupId) {
             let is_current = core.groups.get(id).is_some_and(|group| {

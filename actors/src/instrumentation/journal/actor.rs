@@ -175,8 +175,7 @@ pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
 
 /// Deletes records beyond the retention period or the size limit.
 async fn prune(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
-    let retention_micros = u64::try_from(shared.options.retention.as_micros()).unwrap_or(u64::MAX);
-    let cutoff = Timestamp(Timestamp::now().0.saturating_sub(retention_micros));
+    let cutoff = Timestamp::ago(shared.options.retention);
     match tokio::task::spawn_blocking(move || sink.prune(cutoff)).await {
         Ok(Ok(removed)) => {
             shared.metrics.pruned.inc_by(removed);

@@ -253,13 +253,7 @@ impl CallSlot {
             }
             Ok(body) => (Outcome::Done, body),
             Err(Declined(mut why)) => {
-                if why.len() > limit {
-                    let mut end = limit;
-                    while !why.is_char_boundary(end) {
-                        end -= 1;
-                    }
-                    why.truncate(end);
-                }
+                why.truncate(why.floor_char_boundary(limit));
                 (Outcome::Declined, Bytes::from(why))
             }
         };

@@ -242,11 +242,7 @@ fn without_values(message: String) -> String {
 
 fn truncated(mut message: String) -> String {
     if message.len() > MESSAGE_MAX_BYTES {
-        let mut end = MESSAGE_MAX_BYTES - 3;
-        while !message.is_char_boundary(end) {
-            end -= 1;
-        }
-        message.truncate(end);
+        message.truncate(message.floor_char_boundary(MESSAGE_MAX_BYTES - 3));
         message.push('…');
     }
     message

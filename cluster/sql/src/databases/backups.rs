@@ -14,7 +14,7 @@ use super::manifest::{Entry, Manifest, Pair, Pairs};
 use super::metrics::Timer;
 use super::slot::Slot;
 use super::{Backup, Databases, SaveFault, layout, points};
-use crate::disk::sync_dir;
+use crate::disk::{remove_file, sync_dir};
 
 /// Serial numbers of backups. Its lock is held while backups are made and deleted.
 pub(super) struct Backups {
@@ -88,7 +88,7 @@ impl Databases {
                     }
                 });
                 // The next `keep` deletes leftovers.
-                let _ = files::remove_one(&self.backup_path(&slot.id, saved));
+                let _ = remove_file(&self.backup_path(&slot.id, saved));
             }
             return Err(fault);
         }
@@ -254,7 +254,7 @@ impl Databases {
         let mut deleted = BTreeSet::new();
         for name in layout::names(&dir)? {
             if !referenced.contains(&name) && !backups.unpacked.contains(&name) {
-                files::remove_one(&dir.join(&name))?;
+                remove_file(&dir.join(&name))?;
                 deleted.insert(name);
             }
         }

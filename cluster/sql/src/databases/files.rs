@@ -17,6 +17,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::{EngineFault, Mark, raw};
 use super::SaveFault;
+use crate::disk::remove_file;
 
 /// How long to wait for a lock that another connection holds during recovery or while closing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -105,17 +106,9 @@ pub(super) fn sizes(path: &Path) -> (u64, u64) {
 /// Deletes a database's sidecar files, and then the database.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     for suffix in SIDECAR_SUFFIXES.into_iter().rev() {
-        remove_one(&sidecar(path, suffix))?;
+        remove_file(&sidecar(path, suffix))?;
     }
-    remove_one(path)
-}
-
-/// Deletes a file if it exists.
-pub(super) fn remove_one(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
-        _ => Ok(()),
-    }
+    remove_file(path)
 }
 
 /// The database file that a file in a directory belongs to, by its name.
@@ -165,7 +158,7 @@ pub(super) fn merge_log(path: &Path) -> Result<(), EngineFault> {
     }
     for suffix in SIDECAR_SUFFIXES {
         let sidecar = sidecar(path, suffix);
-        remove_one(&sidecar).map_err(|e| io_fault(&sidecar, &e))?;
+        remove_file(&sidecar).map_err(|e| io_fault(&sidecar, &e))?;
     }
     Ok(())
 }

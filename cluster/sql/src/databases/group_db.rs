@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::super::{EngineFault, Mark};
 use super::files::{self, fault};
 use super::{Floor, layout};
-use crate::disk::sync_dir;
+use crate::disk::{remove_file, sync_dir};
 
 /// The version of its records.
 const VERSION: u8 = 1;
@@ -127,7 +127,7 @@ impl GroupDb {
         let (new, path) = (layout::group_db_new(dir), layout::group_db(dir));
         files::remove(&new)?;
         for suffix in ["-wal", "-shm", "-journal"] {
-            files::remove_one(&files::sidecar(&path, suffix))?;
+            remove_file(&files::sidecar(&path, suffix))?;
         }
         let conn = files::create(&new).map_err(io::Error::other)?;
         let schema = "CREATE TABLE state (id INTEGER PRIMARY KEY, record BLOB NOT NULL, sum INTEGER NOT NULL);

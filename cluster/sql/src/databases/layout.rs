@@ -10,7 +10,7 @@ use orama_proto::Namespace;
 use orama_proto::sql::DatabaseId;
 
 use super::files;
-use crate::disk::{make_dir, sync_dir};
+use crate::disk::{make_dir, remove_file, sync_dir};
 
 /// How many quarantined files are kept. The oldest are deleted first.
 const QUARANTINED_MAX: usize = 4;
@@ -106,7 +106,7 @@ pub(super) fn sweep(dir: &Path, referenced: &BTreeSet<String>) -> io::Result<usi
     let (live, mut swept) = (live(dir), 0);
     for name in names(&live)? {
         if !referenced.contains(files::owner(&name)) {
-            files::remove_one(&live.join(&name))?;
+            remove_file(&live.join(&name))?;
             swept += 1;
         }
     }
@@ -126,10 +126,7 @@ pub(super) fn move_to_quarantine(dir: &Path, file: &Path) -> io::Result<()> {
         let Some(name) = from.file_name() else {
             continue;
         };
-        match fs::rename(&from, quarantine_dir.join(name)) {
-            Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
-            _ => {}
-        }
+        crate::disk::ignore_missing(fs::rename(&from, quarantine_dir.join(name)))?;
     }
     files::remove(file)
 }

@@ -62,7 +62,7 @@ use self::slot::{Info, Slot};
 use self::table::{Registers, Table};
 use self::template::Template;
 use super::{EngineFault, Mark};
-use crate::disk::{make_dir, sync_dir};
+use crate::disk::{make_dir, remove_dir, remove_file, sync_dir};
 
 /// A group checkpoint. All entries up to `index` are durable in the files, and replay after a restart begins there.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,11 +165,8 @@ impl Databases {
             }
             GroupDb::create(dir, &State::new(), &[])?;
         }
-        files::remove_one(&layout::group_db_damaged(dir))?;
-        match fs::remove_dir_all(layout::staged(dir)) {
-            Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
-            _ => {}
-        }
+        remove_file(&layout::group_db_damaged(dir))?;
+        remove_dir(&layout::staged(dir))?;
         let (mut group_db, loaded) = match GroupDb::open(dir)? {
             Ok(opened) => opened,
             Err(why) => return Ok(Err(why)),
@@ -316,8 +313,5 @@ fn io_error(fault: EngineFault) -> io::Error {
 }
 
 fn remove_erased(dir: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(layout::erased(dir)) {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
-        _ => Ok(()),
-    }
+    remove_dir(&layout::erased(dir))
 }

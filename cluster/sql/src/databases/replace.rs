@@ -18,7 +18,7 @@ use super::slot::{Info, Slot};
 use super::table::Registers;
 use super::{Databases, Floor, SaveFault, files, layout, points, remove_erased};
 use crate::disk;
-use crate::disk::{make_dir, sync_dir};
+use crate::disk::{make_dir, remove_file, sync_dir};
 
 /// The write-ahead log of a staged file is emptied at this length.
 const STAGED_LOG_BYTES: u64 = 8 << 20;
@@ -327,7 +327,7 @@ impl Databases {
         let registers = manifest.registers.iter();
         changes.extend(registers.map(|(k, v)| Change::Register(k, v)));
         GroupDb::create(dir, &state, &changes)?;
-        files::remove_one(&damaged)?;
+        remove_file(&damaged)?;
         sync_dir(dir)
     }
 }

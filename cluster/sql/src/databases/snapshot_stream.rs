@@ -16,12 +16,12 @@ use orama_proto::sql::DatabaseId;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::backups::{Backups, verify};
-use super::files::{self, CHUNK};
+use super::files::CHUNK;
 use super::group_db::Saved;
 use super::manifest::{Entry, Manifest, Pair, Pairs};
 use super::{Databases, layout};
 use crate::disk;
-use crate::disk::sync_dir;
+use crate::disk::{remove_file, sync_dir};
 
 const MAGIC: &[u8; 8] = b"ORAMASQL";
 const VERSION: u8 = 1;
@@ -165,7 +165,7 @@ impl Databases {
         if let Err(error) = read {
             for (id, saved) in manifest.saved() {
                 // The next `keep` deletes leftovers.
-                let _ = files::remove_one(&self.backup_path(id, saved));
+                let _ = remove_file(&self.backup_path(id, saved));
             }
             return Err(error);
         }
@@ -243,7 +243,7 @@ impl Databases {
         if !disk::leaves_free(&self.dir, saved.bytes, disk::BULK_RESERVED_BYTES) {
             return Err(ErrorKind::StorageFull.into());
         }
-        files::remove_one(&path)?;
+        remove_file(&path)?;
         let mut file = File::create_new(&path)?;
         let sum = body.copy(saved.bytes, &mut file)?;
         if sum != saved.sum {

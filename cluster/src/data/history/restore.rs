@@ -327,10 +327,7 @@ impl Restores<'_> {
             return Err(io::Error::new(io::ErrorKind::TimedOut, why));
         }
         for path in unneeded().await?? {
-            match tokio::task::spawn_blocking(move || std::fs::remove_file(path)).await? {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            tokio::task::spawn_blocking(move || orama_sql::disk::remove_file(&path)).await??;
         }
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! Searches and deletes invocation logs.
 
-use std::time::Duration;
-
 use actix_web::HttpResponse;
 use orama_proto::api::{LogsDeleted, LogsPage, LogsResponse};
 use orama_proto::id::trace_named;
@@ -209,16 +207,12 @@ fn id_bound(query: &str, name: &str) -> Result<Option<String>, ApiError> {
 
 /// Parses the parameter `name` as a time, a day or an age.
 pub(super) fn time(text: &str, name: &str) -> Result<Timestamp, ApiError> {
-    let ago = |time: Duration| {
-        let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        Timestamp(Timestamp::now().0.saturating_sub(micros))
-    };
     // An age needs a unit, because a bare number might be meant as a Unix timestamp.
     let time = parse_duration(text).filter(|_| text.ends_with(|c: char| c.is_alphabetic()));
     let day = || Timestamp::parse(&format!("{text}T00:00:00Z"));
     let at = Timestamp::parse(text)
         .or_else(day)
-        .or_else(|| time.map(ago));
+        .or_else(|| time.map(Timestamp::ago));
     at.ok_or_else(|| {
         ApiError::validation(format!(
             "{name} must be a time such as 2026-01-31T18:00:00Z, a day such as 2026-01-31, or an age \

@@ -295,7 +295,7 @@ impl Histories<'_> {
         remove: impl FnOnce(&mut Store) -> io::Result<Vec<PathBuf>>,
     ) {
         let removed = self.with_store(slot, remove).unwrap_or_default();
-        if let Err(error) = removed.iter().try_for_each(|path| files::remove_one(path)) {
+        if let Err(error) = removed.iter().try_for_each(|path| disk::remove_file(path)) {
             self.with_store(slot, |_| Err::<(), _>(error));
         }
     }

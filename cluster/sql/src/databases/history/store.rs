@@ -17,7 +17,7 @@ use orama_proto::Timestamp;
 use orama_proto::sql::SqlOutcome;
 
 use super::super::group_db::Saved;
-use super::super::{files, layout};
+use super::super::layout;
 use super::changes::Changes;
 use super::record::Pin;
 use super::segment::{self, Record};
@@ -169,15 +169,15 @@ impl Store {
             return Err(gap());
         }
         for segment in self.segments.drain(position..) {
-            files::remove_one(&segment.path(&self.dir))?;
+            disk::remove_file(&segment.path(&self.dir))?;
         }
         let first = self.bases[0].index;
         for segment in self.segments.extract_if(.., |s| s.after < first) {
-            files::remove_one(&segment.path(&self.dir))?;
+            disk::remove_file(&segment.path(&self.dir))?;
         }
         let valid_bases = self.bases.partition_point(|base| base.index <= last);
         for base in self.bases.drain(valid_bases..) {
-            files::remove_one(&base.path(&self.dir))?;
+            disk::remove_file(&base.path(&self.dir))?;
         }
         (self.last, self.last_written, self.next_at) = (last, last, next_at);
         self.last_base_at = self.bases.last().map_or(next_at, |base| base.since);
@@ -434,7 +434,7 @@ impl Store {
         self.dir_changed();
         forgotten
             .iter()
-            .try_for_each(|path| files::remove_one(path))
+            .try_for_each(|path| disk::remove_file(path))
     }
 
     /// Removes the first of several bases, and the segments before the next.
