@@ -2,14 +2,9 @@
 
 use std::fmt;
 
-use cid::Cid;
-use multihash_codetable::{Code, MultihashDigest};
 use serde::{Deserialize, Serialize};
 
-/// The code for raw bytes in CIDs.
-const RAW: u64 = 0x55;
-/// The code for sha2-256 in CIDs.
-const SHA2_256: u64 = 0x12;
+use crate::file::{FileId, sha256};
 
 /// The text is not a content id of this form.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -23,10 +18,7 @@ pub struct ContentId([u8; 32]);
 
 impl ContentId {
     pub fn of(bytes: &[u8]) -> Self {
-        let hash = Code::Sha2_256.digest(bytes);
-        let mut digest = [0; 32];
-        digest.copy_from_slice(hash.digest());
-        Self(digest)
+        Self(sha256(bytes))
     }
 
     pub fn digest(&self) -> &[u8; 32] {
@@ -36,29 +28,19 @@ impl ContentId {
     /// # Errors
     /// [`ContentIdError`] for anything but CIDv1, raw, sha2-256, in base32.
     pub fn parse(text: &str) -> Result<Self, ContentIdError> {
-        let invalid = || ContentIdError(text.chars().take(100).collect());
-        let cid = Cid::try_from(text).map_err(|_| invalid())?;
-        if cid.codec() != RAW || cid.hash().code() != SHA2_256 {
-            return Err(invalid());
-        }
-        let digest = <[u8; 32]>::try_from(cid.hash().digest()).map_err(|_| invalid())?;
-        let id = Self(digest);
         // Accepts only the canonical spelling, because ids are used as file names and keys.
-        if id.to_string() != text {
-            Err(invalid())
-        } else {
-            Ok(id)
+        match FileId::parse(text) {
+            Ok(id) if !id.list => Ok(Self(id.digest)),
+            _ => Err(ContentIdError(text.chars().take(100).collect())),
         }
     }
 }
 
 impl fmt::Display for ContentId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match cid::multihash::Multihash::<64>::wrap(SHA2_256, &self.0) {
-            Ok(hash) => fmt::Display::fmt(&Cid::new_v1(RAW, hash), f),
-            // A 32-byte digest always fits a 64-byte multihash.
-            Err(_) => Err(fmt::Error),
-        }
+        // A blob has the id of a file with one chunk.
+        let (list, digest) = (false, self.0);
+        fmt::Display::fmt(&FileId { list, digest }, f)
     }
 }
 

@@ -29,8 +29,8 @@ pub struct FileIdError(pub String);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FileId {
     /// Whether it has more than one chunk.
-    list: bool,
-    digest: [u8; 32],
+    pub(crate) list: bool,
+    pub(crate) digest: [u8; 32],
 }
 
 /// A part of the file while its id is computed.

@@ -33,8 +33,8 @@ pub enum RecordError {
     Trailing(usize),
 }
 
-fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<DECODE_LIMIT>()
+fn config<const LIMIT: usize>() -> impl bincode::config::Config {
+    bincode::config::standard().with_limit::<LIMIT>()
 }
 
 /// Writes a version byte and the value.
@@ -51,13 +51,21 @@ pub fn encode_into<T: Serialize>(
     out: &mut Vec<u8>,
 ) -> Result<(), RecordError> {
     out.push(version);
-    bincode::serde::encode_into_std_write(value, out, config())
+    bincode::serde::encode_into_std_write(value, out, config::<DECODE_LIMIT>())
         .map(drop)
         .map_err(|e| RecordError::Encode(e.to_string()))
 }
 
 /// Reads a value that [`encode`] wrote with the same `version`.
 pub fn decode<T: DeserializeOwned>(version: u8, bytes: &[u8]) -> Result<T, RecordError> {
+    decode_at_most::<T, DECODE_LIMIT>(version, bytes)
+}
+
+/// Like [`decode`], for a record of at most `LIMIT` bytes.
+pub fn decode_at_most<T: DeserializeOwned, const LIMIT: usize>(
+    version: u8,
+    bytes: &[u8],
+) -> Result<T, RecordError> {
     let (&found, body) = bytes.split_first().ok_or(RecordError::Empty)?;
     if found != version {
         return Err(RecordError::Version {
@@ -65,7 +73,7 @@ pub fn decode<T: DeserializeOwned>(version: u8, bytes: &[u8]) -> Result<T, Recor
             known: version,
         });
     }
-    let (value, used) = bincode::serde::decode_from_slice(body, config())
+    let (value, used) = bincode::serde::decode_from_slice(body, config::<LIMIT>())
         .map_err(|e| RecordError::Decode(e.to_string()))?;
     match body.len() - used {
         0 => Ok(value),

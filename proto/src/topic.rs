@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::limits::{PATTERN_MAX_CHARS, TOPIC_MAX_BYTES};
 use crate::name::Topic;
 
@@ -27,8 +25,7 @@ impl Topic {
 /// | `[ab0-9]`, `[!ab]` | one of these; one that is none of these and no `:` |
 ///
 /// Text without any of these is exactly one topic.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq)]
 pub struct TopicPattern {
     text: String,
     /// Empty when the text is a single topic.
@@ -174,19 +171,6 @@ fn set(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Part, Stri
 impl fmt::Debug for TopicPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.text, f)
-    }
-}
-
-impl TryFrom<String> for TopicPattern {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text)
-    }
-}
-
-impl From<TopicPattern> for String {
-    fn from(pattern: TopicPattern) -> String {
-        pattern.text
     }
 }
 

@@ -3,7 +3,7 @@
 
 use libp2p::Multiaddr;
 use orama_proto::ClusterId;
-use orama_proto::record::RecordError;
+use orama_proto::record::{self, RecordError};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
@@ -34,32 +34,14 @@ pub(super) struct Hello {
     pub(super) cluster: Option<ClusterId>,
 }
 
-fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<MESSAGE_MAX>()
-}
-
 impl ControlMessage {
     pub(super) fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        let mut out = vec![VERSION];
-        bincode::serde::encode_into_std_write(self, &mut out, config())
-            .map_err(|e| RecordError::Encode(e.to_string()))?;
-        Ok(out)
+        record::encode(VERSION, self)
     }
 
     /// Decodes a hello. The peer's description of itself is truncated to its limits, because operators see it.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let (&found, body) = bytes.split_first().ok_or(RecordError::Empty)?;
-        if found != VERSION {
-            return Err(RecordError::Version {
-                found,
-                known: VERSION,
-            });
-        }
-        let (message, used) = bincode::serde::decode_from_slice(body, config())
-            .map_err(|e| RecordError::Decode(e.to_string()))?;
-        if used < body.len() {
-            return Err(RecordError::Trailing(body.len() - used));
-        }
+        let message = record::decode_at_most::<Self, MESSAGE_MAX>(VERSION, bytes)?;
         Ok(match message {
             Self::Hello(hello) => Self::Hello(hello.bounded()),
             other => other,
