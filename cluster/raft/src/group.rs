@@ -11,6 +11,7 @@ use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use orama_proto::{GroupId, NodeId};
 use prometheus::IntCounter;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 
 use super::acknowledgements::AckTracker;
@@ -43,8 +44,8 @@ pub struct GroupOptions {
     pub heartbeat: Duration,
 }
 
-/// A group as this replica sees it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// A group as this replica sees it. Members exchange it, so its fields and their order are a wire format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupView {
     pub leader: Option<NodeId>,
     pub term: u64,

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::starts::Start;
-use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response, View};
+use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
 use crate::golden::{Golden, has_every_variant};
 use orama_raft::GroupView;
 
@@ -126,10 +126,7 @@ fn golden_membership_messages() {
         ("elsewhere", Response::Redirect(known())),
         ("later", Response::RetryLater("why".into())),
         ("refused", Response::Rejected("why".into())),
-        (
-            "viewed",
-            Response::Views(vec![(GroupId(5), View::from(view))]),
-        ),
+        ("viewed", Response::Views(vec![(GroupId(5), view)])),
         (
             "healthy",
             Response::Health {

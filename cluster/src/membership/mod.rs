@@ -44,9 +44,9 @@ mod workers;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use orama_proto::NodeId;
 use orama_proto::api::ClusterStatus;
 use orama_proto::topology::{Location, Member, Topology};
-use orama_proto::{GroupId, NodeId, RequestId};
 
 use crate::data::DataGroups;
 use crate::data_dir::{DataDir, recovery_marker};
@@ -325,46 +325,6 @@ impl Cluster {
     /// The state of the cluster, gathered from all reachable members. It omits the nodes' `load`.
     pub async fn status(&self, deadline: Instant) -> ClusterStatus {
         status::status(&self.core, deadline).await
-    }
-    /// Stops a member from leading and from taking forwarded work; `undo` makes it active again.
-    pub async fn drain(
-        &self,
-        request_id: &RequestId,
-        node: &str,
-        undo: bool,
-    ) -> Result<(), OperationError> {
-        operations::drain(&self.core, request_id, node, undo).await
-    }
-    /// Moves all replicas off a member and removes it. Returns when that is done, or at the deadline, after which the
-    /// removal continues in the background. `node` is an id or a name.
-    pub async fn leave(
-        &self,
-        request_id: &RequestId,
-        node: &str,
-        deadline: Instant,
-    ) -> Result<Departure, OperationError> {
-        operations::leave(&self.core, request_id, node, deadline).await
-    }
-    /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If
-    /// not, their setup continues in the background.
-    pub async fn grow_data_groups(
-        &self,
-        request_id: &RequestId,
-        total: u32,
-        deadline: Instant,
-    ) -> Result<bool, OperationError> {
-        operations::grow_data_groups(&self.core, request_id, total, deadline).await
-    }
-    /// Makes `node` lead a group.
-    pub async fn transfer(
-        &self,
-        request_id: &RequestId,
-        group: GroupId,
-        node: &str,
-        deadline: Instant,
-    ) -> Result<(), OperationError> {
-        tracing::info!(%request_id, %group, node, "leadership transfer requested");
-        operations::transfer(&self.core, group, node, deadline).await
     }
     /// Whether data that the metadata does not list must be kept, as after a recovery.
     pub fn orphan_cleanup_paused(&self) -> bool {

@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId, RequestId};
 use super::core::Core;
 use super::quorum::has_quorum;
 use super::wire::{Request, Response};
-use super::{Departure, OperationError};
+use super::{Cluster, Departure, OperationError};
 use super::{replicas, status};
 use crate::meta::ProposeError;
 
@@ -56,32 +56,6 @@ async fn set_state(
     let command = MetaCommand::SetMemberState { node, state };
     let proposed = core.meta.propose(request_id, command).await;
     proposed.map(drop).map_err(operation_error)
-}
-
-/// See `Cluster::drain`.
-pub(super) async fn drain(
-    core: &Core,
-    request_id: &RequestId,
-    node: &str,
-    undo: bool,
-) -> Result<(), OperationError> {
-    let topology = confirmed(core).await?;
-    let member = find(&topology, node)?;
-    let name = &member.name;
-    if member.state == NodeState::Leaving {
-        return Err(OperationError::Rejected(format!("{name} is leaving")));
-    }
-    let mut others = topology.nodes.values().filter(|m| m.id != member.id);
-    if !undo && !others.any(|m| m.state == NodeState::Active) {
-        return Err(OperationError::Rejected(format!(
-            "{name} is the only active node"
-        )));
-    }
-    let state = match undo {
-        true => NodeState::Active,
-        false => NodeState::Draining,
-    };
-    set_state(core, request_id, member.id, state).await
 }
 
 /// Why a member must stay, or `None` if it may leave. `voters` covers `meta` and the data groups that have a leader.
@@ -132,145 +106,182 @@ pub(super) fn reason_to_stay(
     None
 }
 
-/// See `Cluster::leave`.
-pub(super) async fn leave(
-    core: &Core,
-    request_id: &RequestId,
-    node: &str,
-    deadline: Instant,
-) -> Result<Departure, OperationError> {
-    let topology = confirmed(core).await?;
-    let member = find(&topology, node)?;
-    let id = member.id;
-    if member.state != NodeState::Leaving {
-        let mut voters: BTreeMap<_, _> = status::leaders(core, CONFIRM_TIMEOUT)
-            .await
-            .into_iter()
-            .map(|(group, view)| (group, view.voters))
-            .collect();
-        voters.insert(GroupId::META, core.meta_group.view().voters);
-        if let Some(why) = reason_to_stay(&topology, &voters, &core.linked(&topology), id) {
-            let name = &member.name;
+impl Cluster {
+    /// Stops a member from leading and from taking forwarded work; `undo` makes it active again.
+    pub async fn drain(
+        &self,
+        request_id: &RequestId,
+        node: &str,
+        undo: bool,
+    ) -> Result<(), OperationError> {
+        let core = &*self.core;
+        let topology = confirmed(core).await?;
+        let member = find(&topology, node)?;
+        let name = &member.name;
+        if member.state == NodeState::Leaving {
+            return Err(OperationError::Rejected(format!("{name} is leaving")));
+        }
+        let mut others = topology.nodes.values().filter(|m| m.id != member.id);
+        if !undo && !others.any(|m| m.state == NodeState::Active) {
             return Err(OperationError::Rejected(format!(
-                "{name} cannot leave: {why}"
+                "{name} is the only active node"
             )));
         }
-        set_state(core, request_id, id, NodeState::Leaving).await?;
+        let state = match undo {
+            true => NodeState::Active,
+            false => NodeState::Draining,
+        };
+        set_state(core, request_id, member.id, state).await
     }
-    let mut changes = core.meta.changes();
-    let mut removed = core.removed.subscribe();
-    let departure = async {
-        while core.meta.topology().nodes.contains_key(&id) {
-            tokio::select! {
-                changed = changes.changed() => if changed.is_err() { return false },
-                // Also watch the removal signal, because a node that removes itself may never apply the final entry.
-                signal = removed.wait_for(|removed| *removed) => return signal.is_ok(),
+
+    /// Moves all replicas off a member and removes it. Returns when that is done, or at the deadline, after which the
+    /// removal continues in the background. `node` is an id or a name.
+    pub async fn leave(
+        &self,
+        request_id: &RequestId,
+        node: &str,
+        deadline: Instant,
+    ) -> Result<Departure, OperationError> {
+        let core = &*self.core;
+        let topology = confirmed(core).await?;
+        let member = find(&topology, node)?;
+        let id = member.id;
+        if member.state != NodeState::Leaving {
+            let mut voters: BTreeMap<_, _> = status::leaders(core, CONFIRM_TIMEOUT)
+                .await
+                .into_iter()
+                .map(|(group, view)| (group, view.voters))
+                .collect();
+            voters.insert(GroupId::META, core.meta_group.view().voters);
+            if let Some(why) = reason_to_stay(&topology, &voters, &core.linked(&topology), id) {
+                let name = &member.name;
+                return Err(OperationError::Rejected(format!(
+                    "{name} cannot leave: {why}"
+                )));
             }
+            set_state(core, request_id, id, NodeState::Leaving).await?;
         }
-        true
-    };
-    // After the deadline, the removal continues in the background.
-    let departure = tokio::time::timeout_at(deadline.into(), departure).await;
-    Ok(Departure {
-        id,
-        has_left: departure.unwrap_or(false),
-    })
-}
-
-/// See `Cluster::grow_data_groups`.
-pub(super) async fn grow_data_groups(
-    core: &Core,
-    request_id: &RequestId,
-    total: u32,
-    deadline: Instant,
-) -> Result<bool, OperationError> {
-    let current = confirmed(core).await?.data_groups;
-    if total < current {
-        let why = format!("the cluster has {current} data groups, and groups cannot be removed");
-        return Err(OperationError::Rejected(why));
+        let mut changes = core.meta.changes();
+        let mut removed = core.removed.subscribe();
+        let departure = async {
+            while core.meta.topology().nodes.contains_key(&id) {
+                tokio::select! {
+                    changed = changes.changed() => if changed.is_err() { return false },
+                    // Also watch the removal signal, because a node that removes itself may never apply the final entry.
+                    signal = removed.wait_for(|removed| *removed) => return signal.is_ok(),
+                }
+            }
+            true
+        };
+        // After the deadline, the removal continues in the background.
+        let departure = tokio::time::timeout_at(deadline.into(), departure).await;
+        Ok(Departure {
+            id,
+            has_left: departure.unwrap_or(false),
+        })
     }
-    if total > current {
-        if core.mesh.is_none() {
-            let why = "a standalone node gains nothing from more data groups";
-            return Err(OperationError::Rejected(why.into()));
+
+    /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If
+    /// not, their setup continues in the background.
+    pub async fn grow_data_groups(
+        &self,
+        request_id: &RequestId,
+        total: u32,
+        deadline: Instant,
+    ) -> Result<bool, OperationError> {
+        let core = &*self.core;
+        let current = confirmed(core).await?.data_groups;
+        if total < current {
+            let why =
+                format!("the cluster has {current} data groups, and groups cannot be removed");
+            return Err(OperationError::Rejected(why));
         }
-        let command = MetaCommand::GrowDataGroups { total, open: 0 };
-        core.meta
-            .propose(request_id, command)
+        if total > current {
+            if core.mesh.is_none() {
+                let why = "a standalone node gains nothing from more data groups";
+                return Err(OperationError::Rejected(why.into()));
+            }
+            let command = MetaCommand::GrowDataGroups { total, open: 0 };
+            core.meta
+                .propose(request_id, command)
+                .await
+                .map_err(operation_error)?;
+        }
+        let mut changes = core.meta.changes();
+        let all_open = async {
+            while core.meta.topology().open_groups() < total && changes.changed().await.is_ok() {}
+        };
+        Ok(tokio::time::timeout_at(deadline.into(), all_open)
             .await
-            .map_err(operation_error)?;
+            .is_ok())
     }
-    let mut changes = core.meta.changes();
-    let all_open = async {
-        while core.meta.topology().open_groups() < total && changes.changed().await.is_ok() {}
-    };
-    Ok(tokio::time::timeout_at(deadline.into(), all_open)
-        .await
-        .is_ok())
-}
 
-/// See `Cluster::transfer`.
-pub(super) async fn transfer(
-    core: &Core,
-    group: GroupId,
-    node: &str,
-    deadline: Instant,
-) -> Result<(), OperationError> {
-    // This is best effort, because a transfer must also work while `meta` has no leader.
-    let _ = core
-        .meta
-        .confirm(Instant::now() + CONFIRM_TIMEOUT / 3)
-        .await;
-    let topology = core.meta.topology();
-    if group.0 > topology.data_groups {
-        return Err(OperationError::Missing(format!("group {}", group.0)));
-    }
-    let member = find(&topology, node)?;
-    let to = member.id;
-    let name = &member.name;
-    if member.state != NodeState::Active {
-        return Err(OperationError::Rejected(format!(
-            "{name} is {} and cannot lead a group",
-            member.state.as_str()
-        )));
-    }
-    let view = match replicas::running(core, group).map(|g| g.view()) {
-        Some(view) if view.leader.is_some() => Some(view),
-        _ => {
-            let within = deadline.saturating_duration_since(Instant::now());
-            let views = status::leaders(core, within.min(Duration::from_secs(1))).await;
-            views.get(&group).cloned()
+    /// Makes `node` lead a group.
+    pub async fn transfer(
+        &self,
+        request_id: &RequestId,
+        group: GroupId,
+        node: &str,
+        deadline: Instant,
+    ) -> Result<(), OperationError> {
+        tracing::info!(%request_id, %group, node, "leadership transfer requested");
+        let core = &*self.core;
+        // This is best effort, because a transfer must also work while `meta` has no leader.
+        let _ = core
+            .meta
+            .confirm(Instant::now() + CONFIRM_TIMEOUT / 3)
+            .await;
+        let topology = core.meta.topology();
+        if group.0 > topology.data_groups {
+            return Err(OperationError::Missing(format!("group {}", group.0)));
         }
-    };
-    let leader = view.as_ref().and_then(|v| v.leader);
-    let (Some(view), Some(leader)) = (view, leader) else {
-        return Err(OperationError::Unavailable(format!(
-            "{group} has no leader"
-        )));
-    };
-    if leader == to {
-        return Ok(());
-    }
-    if !view.voters.contains(&to) {
-        return Err(OperationError::Rejected(format!(
-            "{name} is not a voter of {group}"
-        )));
-    }
-    if leader == core.node {
-        let moved = replicas::hand_over(core, group, to).await;
-        return moved.map_err(OperationError::Unavailable);
-    }
-    let within = deadline.saturating_duration_since(Instant::now());
-    match core
-        .call(leader, &Request::Lead { group, to }, within)
-        .await
-    {
-        Ok(Response::Done) => Ok(()),
-        Ok(Response::RetryLater(why)) => Err(OperationError::Unavailable(why)),
-        Ok(_) => Err(OperationError::Unavailable(
-            "cannot decode the response".into(),
-        )),
-        Err(error) => Err(OperationError::Unavailable(error.to_string())),
+        let member = find(&topology, node)?;
+        let to = member.id;
+        let name = &member.name;
+        if member.state != NodeState::Active {
+            return Err(OperationError::Rejected(format!(
+                "{name} is {} and cannot lead a group",
+                member.state.as_str()
+            )));
+        }
+        let view = match replicas::running(core, group).map(|g| g.view()) {
+            Some(view) if view.leader.is_some() => Some(view),
+            _ => {
+                let within = deadline.saturating_duration_since(Instant::now());
+                let views = status::leaders(core, within.min(Duration::from_secs(1))).await;
+                views.get(&group).cloned()
+            }
+        };
+        let leader = view.as_ref().and_then(|v| v.leader);
+        let (Some(view), Some(leader)) = (view, leader) else {
+            return Err(OperationError::Unavailable(format!(
+                "{group} has no leader"
+            )));
+        };
+        if leader == to {
+            return Ok(());
+        }
+        if !view.voters.contains(&to) {
+            return Err(OperationError::Rejected(format!(
+                "{name} is not a voter of {group}"
+            )));
+        }
+        if leader == core.node {
+            let moved = replicas::hand_over(core, group, to).await;
+            return moved.map_err(OperationError::Unavailable);
+        }
+        let within = deadline.saturating_duration_since(Instant::now());
+        match core
+            .call(leader, &Request::Lead { group, to }, within)
+            .await
+        {
+            Ok(Response::Done) => Ok(()),
+            Ok(Response::RetryLater(why)) => Err(OperationError::Unavailable(why)),
+            Ok(_) => Err(OperationError::Unavailable(
+                "cannot decode the response".into(),
+            )),
+            Err(error) => Err(OperationError::Unavailable(error.to_string())),
+        }
     }
 }
 

@@ -133,7 +133,7 @@ impl MembershipServer {
                 let work = async move { workers::admit(&core, from, worker).await };
                 tokio::spawn(work).await.map_err(|e| e.to_string())
             }
-            (Request::Views, Some(core)) => Ok(Response::Views(status::own_views(&core))),
+            (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
             (Request::Location, Some(core)) => {
                 Ok(Response::Location(core.options.location.clone()))
             }

@@ -8,7 +8,7 @@ use orama_proto::topology::Member;
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
-use super::wire::{Request, Response, View};
+use super::wire::{Request, Response};
 use super::{erasure, health, locations, network_health};
 use orama_raft::GroupView;
 
@@ -16,20 +16,12 @@ use orama_raft::GroupView;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The groups that run here, `meta` first.
-fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
+pub(super) fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
     let groups = (1..=core.meta.topology().data_groups).map(GroupId);
     let data = groups.filter_map(|g| Some((g, core.groups.get(g)?.view())));
     [(GroupId::META, core.meta_group.view())]
         .into_iter()
         .chain(data)
-        .collect()
-}
-
-/// The same views in their wire format.
-pub(super) fn own_views(core: &Core) -> Vec<(GroupId, View)> {
-    let local_views = local_views(core).into_iter();
-    local_views
-        .map(|(group, view)| (group, view.into()))
         .collect()
 }
 
@@ -59,7 +51,7 @@ async fn gather(
     for (node, response) in others.into_iter().zip(responses) {
         match response {
             Some(Response::Views(peer_views)) => {
-                views.extend(peer_views.into_iter().map(|(g, v)| (node, g, v.into())));
+                views.extend(peer_views.into_iter().map(|(g, v)| (node, g, v)));
             }
             _ => {
                 silent.insert(node);

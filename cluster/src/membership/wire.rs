@@ -2,8 +2,6 @@
 //!
 //! [`Service::Membership`]: orama_mesh::Service::Membership
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use orama_mesh::{Rpc, Service};
 use orama_proto::topology::{ClusterId, Location, Member};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
@@ -119,7 +117,7 @@ pub(super) enum Response {
     RetryLater(String),
     /// The request is permanently rejected, for this reason.
     Rejected(String),
-    Views(Vec<(GroupId, View)>),
+    Views(Vec<(GroupId, GroupView)>),
     Health {
         /// The free bytes on the node's data disk, if known.
         free_bytes: Option<u64>,
@@ -135,54 +133,10 @@ pub(super) enum Response {
     },
 }
 
-/// [`GroupView`] on the wire.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct View {
-    leader: Option<NodeId>,
-    term: u64,
-    last: u64,
-    applied: u64,
-    voters: BTreeSet<NodeId>,
-    learners: BTreeSet<NodeId>,
-    changing: bool,
-    matched: BTreeMap<NodeId, u64>,
-    stopped: bool,
-}
-
-impl From<GroupView> for View {
-    fn from(view: GroupView) -> Self {
-        Self {
-            leader: view.leader,
-            term: view.term,
-            last: view.last,
-            applied: view.applied,
-            voters: view.voters,
-            learners: view.learners,
-            changing: view.changing,
-            matched: view.matched,
-            stopped: view.stopped,
-        }
-    }
-}
-
-impl From<View> for GroupView {
-    fn from(view: View) -> Self {
-        Self {
-            leader: view.leader,
-            term: view.term,
-            last: view.last,
-            applied: view.applied,
-            voters: view.voters,
-            learners: view.learners,
-            changing: view.changing,
-            matched: view.matched,
-            stopped: view.stopped,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
     use super::*;
 
     #[test]
@@ -198,9 +152,9 @@ mod tests {
             matched: BTreeMap::from([(NodeId(2), 7)]),
             stopped: false,
         };
-        let bytes = orama_proto::record::encode(WIRE_VERSION, &View::from(view.clone())).unwrap();
+        let bytes = orama_proto::record::encode(WIRE_VERSION, &view).unwrap();
         assert_eq!(
-            GroupView::from(orama_proto::record::decode::<View>(WIRE_VERSION, &bytes).unwrap()),
+            orama_proto::record::decode::<GroupView>(WIRE_VERSION, &bytes).unwrap(),
             view
         );
     }
