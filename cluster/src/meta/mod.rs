@@ -32,8 +32,6 @@ mod tests;
 mod topology;
 mod triggers;
 
-use std::time::Duration;
-
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::topology::Release;
@@ -46,35 +44,6 @@ pub use pins::pin_setting;
 pub use quotas::LimitedNamespace;
 pub use restore::{OFFLINE, PAUSED, RESTORING};
 pub use store::MetaStore;
-
-/// Settings of the metadata group.
-#[derive(Debug, Clone)]
-pub struct MetaOptions {
-    /// A snapshot is taken after this many entries, or after 64 MiB of entries.
-    pub snapshot_every: u64,
-    /// Opening fails when the group has no leader after this long.
-    pub ready_within: Duration,
-}
-
-impl Default for MetaOptions {
-    fn default() -> Self {
-        Self {
-            snapshot_every: 5_000,
-            ready_within: Duration::from_secs(10),
-        }
-    }
-}
-
-/// The metadata group cannot be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The disk failed, or the state is damaged and cannot be rebuilt from a snapshot and the log.
-    #[error("{0}")]
-    Storage(String),
-    /// No leader in time.
-    #[error("the metadata group has no leader after {0:?}")]
-    NotReady(Duration),
-}
 
 /// A change failed, or its outcome is unknown.
 #[derive(Debug, thiserror::Error)]

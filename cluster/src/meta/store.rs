@@ -1,20 +1,19 @@
 //! [`MetaStore`], the handle through which the rest of the node reads and changes the metadata.
 
+#[cfg(test)]
+pub(super) mod standalone;
+
 use std::sync::Arc;
 use std::time::Instant;
 
 use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaResponse};
 use orama_proto::topology::{Release, Topology};
-use orama_proto::{GroupId, NodeId, RequestId, Timestamp, record};
+use orama_proto::{NodeId, RequestId, Timestamp, record};
 
 use super::catalog::Catalog;
 use super::machine::{MetaMachine, decode_response};
-use super::{ConfirmError, MetaOptions, OpenError, ProposeError, command_name};
-use crate::data_dir::DataDir;
-use orama_raft::{
-    Backend, ENTRY_MAX_BYTES, Group, GroupOptions, Groups, Machine, Metrics, OpenFault, Paths,
-    ProposeFault, ReadFault, StartMode,
-};
+use super::{ConfirmError, ProposeError, command_name};
+use orama_raft::{ENTRY_MAX_BYTES, Group, ProposeFault, ReadFault};
 
 /// Handle of the metadata group. Cheap to clone. Reads never leave local
 /// memory and never wait for consensus.
@@ -23,69 +22,17 @@ pub struct MetaStore {
     group: Group,
     machine: Arc<MetaMachine>,
     /// Set if this store opened the groups itself, and so must shut them down.
-    owned_groups: Option<Groups>,
+    #[cfg(test)]
+    owned_groups: Option<orama_raft::Groups>,
 }
 
 impl MetaStore {
-    /// Opens the storage and starts a single-node group. Returns when it leads and has applied all acknowledged
-    /// changes.
-    pub async fn open(
-        dir: &DataDir,
-        options: MetaOptions,
-        registry: &prometheus::Registry,
-    ) -> Result<Self, OpenError> {
-        let paths = Paths {
-            log: dir.raft_log(),
-            state: dir.state(),
-            snapshots: dir.snapshots(),
-            databases: dir.databases(),
-        };
-        Self::open_paths(&paths, dir.node_id(), &options, registry).await
-    }
-
-    pub(super) async fn open_paths(
-        paths: &Paths,
-        node: NodeId,
-        options: &MetaOptions,
-        registry: &prometheus::Registry,
-    ) -> Result<Self, OpenError> {
-        let metrics = Metrics::register(registry)
-            .map_err(|e| OpenError::Storage(format!("the metrics: {e}")))?;
-        let machine = Arc::<MetaMachine>::default();
-        let options = GroupOptions {
-            snapshot_every: options.snapshot_every,
-            ready_within: options.ready_within,
-            heartbeat: orama_raft::HEARTBEAT_DEFAULT,
-        };
-        let backend = Backend::Pairs(Arc::clone(&machine) as Arc<dyn Machine>);
-        let groups = Groups::open(paths, node, None, metrics)
-            .await
-            .map_err(|fault| OpenError::Storage(fault.to_string()))?;
-        let group = match groups
-            .start(GroupId::META, backend, &options, StartMode::Bootstrap)
-            .await
-        {
-            Ok(group) => group,
-            Err(fault) => {
-                groups.shutdown().await;
-                return Err(match fault {
-                    OpenFault::Storage(fault) => OpenError::Storage(fault.to_string()),
-                    OpenFault::NotReady(after) => OpenError::NotReady(after),
-                });
-            }
-        };
-        Ok(Self {
-            group,
-            machine,
-            owned_groups: Some(groups),
-        })
-    }
-
     /// Wraps a running metadata group and its state machine.
     pub(crate) fn new(group: Group, machine: Arc<MetaMachine>) -> Self {
         Self {
             group,
             machine,
+            #[cfg(test)]
             owned_groups: None,
         }
     }
@@ -186,14 +133,6 @@ impl MetaStore {
     /// Announces the applied index after every change.
     pub fn changes(&self) -> tokio::sync::watch::Receiver<u64> {
         self.group.changes()
-    }
-
-    /// Stops the group and flushes.
-    pub async fn shutdown(&self) {
-        match &self.owned_groups {
-            Some(groups) => groups.shutdown().await,
-            None => self.group.shutdown().await,
-        }
     }
 }
 

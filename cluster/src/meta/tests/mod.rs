@@ -14,8 +14,9 @@ use orama_proto::sealed::SealedValue;
 use orama_proto::{FunctionName, Namespace, NodeId, RequestId, SecretName};
 use tempfile::TempDir;
 
+use super::MetaStore;
 use super::random_commands::wrapped;
-use super::{MetaOptions, MetaStore, OpenError};
+use super::store::standalone::{MetaOptions, OpenError};
 use orama_raft::Paths;
 
 fn ns(name: &str) -> Namespace {

@@ -4,7 +4,7 @@ use std::fs;
 
 use orama_proto::{NodeId, SecretName};
 
-use super::super::{MetaOptions, MetaStore};
+use super::{MetaOptions, MetaStore};
 use super::{Node, copy_dir, create, fill, ns, open, put, secret, wait_for_snapshots};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
