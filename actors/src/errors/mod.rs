@@ -34,6 +34,13 @@ pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, message).after(RETRY_AFTER_SECS)
 }
 
+fn unavailable_without_retry(message: String) -> ApiError {
+    ApiError {
+        retryable: false,
+        ..ApiError::new(ErrorCode::ServiceUnavailable, message)
+    }
+}
+
 /// Maps a guest's failure: 504 for a timeout, 503 if the node lacks memory or cannot create an instance, else 500.
 pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionName) -> ApiError {
     let describe = |cause: String| {
@@ -52,11 +59,8 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
             describe(error.to_string()),
         ),
         GuestError::NodeMemory => {
-            let mut error =
-                ApiError::new(ErrorCode::ServiceUnavailable, describe(error.to_string()));
             // Not retryable: the function has already started, so a retry would run it twice.
-            error.retryable = false;
-            error
+            unavailable_without_retry(describe(error.to_string()))
         }
         GuestError::Instance(cause) => {
             static LIMITER: LogLimiter = LogLimiter::new();
@@ -80,24 +84,17 @@ pub(crate) fn unconfirmed(missing: &ApiError) -> ApiError {
 
 /// A node stopped responding while it ran an invocation. This is not retryable, because the function could run twice.
 pub(crate) fn node_lost(node: &str, request_id: &RequestId, name: &FunctionName) -> ApiError {
-    let mut error = ApiError::new(
-        ErrorCode::ServiceUnavailable,
-        format!(
-            "node {node:?} stopped responding while it ran function '{name}' (request {request_id}); the function \
+    unavailable_without_retry(format!(
+        "node {node:?} stopped responding while it ran function '{name}' (request {request_id}); the function \
              may have run. With an Idempotency-Key it would have been retried"
-        ),
-    );
-    error.retryable = false;
-    error
+    ))
 }
 
 /// It is not known whether a change was made. This is not retryable, because a second request may make it
 /// twice.
 fn outcome_unknown(reason: &str) -> ApiError {
     let message = format!("{reason}; whether this change was made is not known");
-    let mut error = ApiError::new(ErrorCode::ServiceUnavailable, message);
-    error.retryable = false;
-    error
+    unavailable_without_retry(message)
 }
 
 /// A change of the metadata was not made, or may not have been.

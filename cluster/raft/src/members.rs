@@ -139,16 +139,13 @@ impl Group {
 
     /// Checks that this node may change the members. openraft checks too, but logs a rejection as an error.
     fn check_can_change_members(&self) -> Result<GroupView, ProposeFault> {
-        let view = self.view();
-        if view.stopped {
-            return Err(self.stopped("it was shut down"));
-        }
+        let view = self.check_is_leader()?;
         let has_uncommitted_change = view.changing && {
             let metrics = self.inner.raft.metrics();
             let status = metrics.borrow_watched();
             status.membership_config.log_id() != status.committed_membership_config.log_id()
         };
-        if view.leader != Some(self.inner.shared.node) || has_uncommitted_change {
+        if has_uncommitted_change {
             return Err(ProposeFault::NoLeader);
         }
         Ok(view)

@@ -81,6 +81,7 @@ impl DataGroups {
         from: NodeId,
         deadline: Instant,
     ) -> Result<Response, DataError> {
+        let own = matches!(request, Request::QueryOwn { .. });
         match request {
             Request::Get { group, key } => {
                 let value = self.register_here(group, &key, deadline).await;
@@ -110,18 +111,8 @@ impl DataGroups {
                 database,
                 queries,
                 read,
-            } => {
-                let read_request = ReadRequest {
-                    database: &database,
-                    queries: &queries,
-                    read,
-                    own: false,
-                };
-                let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
-                let rows = self.query_here(group, &replica, read_request, deadline);
-                rows.await.map(Response::Rows)
             }
-            Request::QueryOwn {
+            | Request::QueryOwn {
                 group,
                 database,
                 queries,
@@ -131,7 +122,7 @@ impl DataGroups {
                     database: &database,
                     queries: &queries,
                     read,
-                    own: true,
+                    own,
                 };
                 let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
                 let rows = self.query_here(group, &replica, read_request, deadline);

@@ -9,9 +9,9 @@ use orama_proto::sql::{DatabaseId, SqlTransaction, Stamp};
 
 use super::apply::fault;
 use super::command::Command;
-use super::state_machine::DataStateMachine;
+use super::state_machine::{DataStateMachine, save_fault};
 use orama_raft::CommandLog;
-use orama_sql::{Databases, Exchanged, Item, SaveFault, Staged};
+use orama_sql::{Databases, Exchanged, Item, Staged};
 
 /// How many entries are applied at once, and how many bytes of them.
 const BATCH_ENTRIES: usize = 256;
@@ -33,13 +33,6 @@ const IMMEDIATE_BATCH: usize = 16;
 const IMMEDIATE_FLOOR_TIMEOUT: Duration = Duration::from_secs(1);
 /// A rebuild fails after group checkpoints have blocked its file swap this many times.
 const EXCHANGES_MAX: usize = 8;
-
-fn save_fault(error: SaveFault) -> io::Error {
-    match error {
-        SaveFault::Io(error) => error,
-        SaveFault::Engine(error) => fault(error),
-    }
-}
 
 /// A database that is being rebuilt.
 struct Rebuild<'a> {

@@ -36,7 +36,7 @@ use orama_sql::{Databases, DatabasesOptions, SaveFault};
 pub(super) use snapshots::POSTPONE_MIN_FREE_BYTES;
 use snapshots::{AT, Saved, without_index};
 
-fn save_fault(fault: SaveFault) -> io::Error {
+pub(super) fn save_fault(fault: SaveFault) -> io::Error {
     match fault {
         SaveFault::Io(error) => error,
         SaveFault::Engine(fault) => super::apply::fault(fault),

@@ -14,10 +14,7 @@ use orama_raft::StartMode;
 /// Runs the metadata and every data group here.
 pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterError> {
     let groups = starting.groups.clone();
-    let core = match starting.run_meta(StartMode::Bootstrap).await {
-        Ok(core) => core,
-        Err(error) => return Err(error),
-    };
+    let core = starting.run_meta(StartMode::Bootstrap).await?;
     let result = initialize(&core).await;
     if let Err(error) = result {
         core.stop_tasks().await;

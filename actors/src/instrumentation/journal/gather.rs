@@ -126,20 +126,8 @@ impl Gather {
         cluster: &Cluster,
         range: JournalRange,
     ) -> Result<(u64, Vec<String>), JournalError> {
-        let request = record::encode(JOURNAL_VERSION, &JournalRequest::Delete(range.clone()));
-        let remote = call_others(
-            cluster,
-            request.map_err(encode_error)?,
-            DELETE_TIMEOUT,
-            |reply| {
-                record::decode::<u64>(JOURNAL_VERSION, &reply?).map_err(|error| {
-                    CallError::Declined {
-                        node: NodeId::default(),
-                        why: error.to_string(),
-                    }
-                })
-            },
-        );
+        let request = encode(&JournalRequest::Delete(range.clone()))?;
+        let remote = call_others(cluster, request, DELETE_TIMEOUT, decode::<u64>);
         let (local, (remote, silent)) = futures::join!(self.delete_local(range), remote);
         Ok((local? + remote.iter().sum::<u64>(), silent))
     }
@@ -151,8 +139,7 @@ impl Gather {
         cluster: &Cluster,
         namespace: &Namespace,
     ) -> Result<(HashMap<FunctionName, FunctionCalls>, Vec<String>), JournalError> {
-        let request = JournalRequest::Calls(namespace.clone());
-        let request = record::encode(JOURNAL_VERSION, &request).map_err(encode_error)?;
+        let request = encode(&JournalRequest::Calls(namespace.clone()))?;
         let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (mut responses, silent): (Vec<Vec<_>>, _) = remote.await;
         responses.push(self.journal.calls(namespace));
@@ -169,13 +156,8 @@ impl Gather {
         &self,
         cluster: &Cluster,
     ) -> Result<(BTreeMap<Namespace, u64>, Vec<String>), JournalError> {
-        let request = record::encode(JOURNAL_VERSION, &JournalRequest::Sizes);
-        let remote = call_others(
-            cluster,
-            request.map_err(encode_error)?,
-            CALLS_TIMEOUT,
-            decode,
-        );
+        let request = encode(&JournalRequest::Sizes)?;
+        let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (local, (remote, silent)) = futures::join!(self.local_sizes(), remote);
         let remote: Vec<BTreeMap<Namespace, u64>> = remote;
         let mut merged = local?;
@@ -192,8 +174,7 @@ impl Gather {
         cluster: &Cluster,
         namespace: &Namespace,
     ) -> Result<(HashMap<UsedResource, Timestamp>, Vec<String>), JournalError> {
-        let request = JournalRequest::Uses(namespace.clone());
-        let request = record::encode(JOURNAL_VERSION, &request).map_err(encode_error)?;
+        let request = encode(&JournalRequest::Uses(namespace.clone()))?;
         let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (local, (mut responses, silent)) = futures::join!(self.local_uses(namespace), remote);
         responses.push(local?);
@@ -259,7 +240,6 @@ impl Gather {
     }
 
     async fn handle(self: Arc<Self>, incoming: Incoming) -> Result<Bytes, Declined> {
-        let declined = |error: &dyn std::fmt::Display| Declined(error.to_string());
         let _permit = acquire_permit(&self.response_permits, incoming.deadline)
             .await
             .ok_or_else(|| Declined("too many concurrent journal queries".into()))?;
@@ -274,7 +254,7 @@ impl Gather {
             tracing::error!(%error, "a peer's journal request failed");
             Declined("its journal cannot be used".to_owned())
         };
-        let reply = match request.map_err(|error| declined(&error))? {
+        let reply = match request? {
             JournalRequest::Search(query) => {
                 let limit = query.limit;
                 let page = self.search_local(query, PEER_FLUSH_TIMEOUT).await;
@@ -308,8 +288,12 @@ impl Gather {
                 record::encode(JOURNAL_VERSION, &self.journal.calls(&namespace))
             }
         };
-        reply.map(Bytes::from).map_err(|error| declined(&error))
+        Ok(reply?.into())
     }
+}
+
+fn encode(request: &JournalRequest) -> Result<Vec<u8>, JournalError> {
+    record::encode(JOURNAL_VERSION, request).map_err(encode_error)
 }
 
 fn encode_error(error: RecordError) -> JournalError {
