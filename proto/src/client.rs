@@ -1,8 +1,8 @@
 //! WebSocket clients, and the requests about them that nodes send each other.
 
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -16,7 +16,10 @@ const PREFIX: &str = "ws-";
 
 /// The id of a WebSocket client. It includes the node that holds the connection, so that other nodes can reach the
 /// client. It also includes that node's start time, so that ids are not reused after a restart.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("{PREFIX}{node}-{start:x}-{number:x}")]
 pub struct ClientId {
     /// The node with the connection.
     pub node: NodeId,
@@ -30,17 +33,6 @@ pub struct ClientId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this is not a WebSocket client id")]
 pub struct ClientIdError;
-
-impl fmt::Display for ClientId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            node,
-            start,
-            number,
-        } = self;
-        write!(f, "{PREFIX}{node}-{start:x}-{number:x}")
-    }
-}
 
 impl FromStr for ClientId {
     type Err = ClientIdError;

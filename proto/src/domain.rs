@@ -3,7 +3,7 @@
 //! A domain is stored as a setting of its namespace, named `domain.HOST` and without a value, so it is deleted, backed
 //! up and restored with the namespace.
 
-use std::fmt;
+use derive_more::Display;
 
 use crate::limits::DOMAIN_MAX_CHARS;
 use crate::{ApiError, SecretName};
@@ -14,7 +14,8 @@ const SETTING_PREFIX: &str = "domain.";
 const LABEL_MAX_CHARS: usize = 63;
 
 /// A host name in lower case, such as `shop.example`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
+#[display("{}", self.as_str())]
 pub struct Domain(SecretName);
 
 impl Domain {
@@ -57,12 +58,6 @@ impl Domain {
             .as_str()
             .strip_prefix(SETTING_PREFIX)
             .unwrap_or_default()
-    }
-}
-
-impl fmt::Display for Domain {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

@@ -3,14 +3,14 @@
 //! Every module has an error type of its own, which is converted to an [`ApiError`] for a response. Only the
 //! gateway writes one to a socket, and only the CLI reads one.
 
-use std::fmt;
-
+use derive_more::Display;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A machine-readable error code.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema, Display)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[display("{}", self.as_str())]
 pub enum ErrorCode {
     /// The request is invalid. The message says why.
     ValidationFailed,
@@ -116,12 +116,6 @@ impl ErrorCode {
             Self::UpstreamFailed => "UPSTREAM_FAILED",
             Self::FunctionNotDirectlyInvocable => "FUNCTION_NOT_DIRECTLY_INVOCABLE",
         }
-    }
-}
-
-impl fmt::Display for ErrorCode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

@@ -4,8 +4,7 @@
 //! refers to a key carries its limits: the stored record, a backup, a token issued for the key, and the principal of a
 //! request. An id without limits belongs to a key that has every permission and never expires.
 
-use std::fmt;
-
+use derive_more::Display;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +14,9 @@ use crate::Timestamp;
 const UNTIL: &str = "until";
 
 /// A permission that an API key can have in its namespace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Display)]
 #[serde(rename_all = "lowercase")]
+#[display("{}", self.as_str())]
 pub enum Scope {
     /// Everything in the namespace.
     Admin,
@@ -55,12 +55,6 @@ impl Scope {
 
     const fn bit(self) -> u8 {
         1 << self as u8
-    }
-}
-
-impl fmt::Display for Scope {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

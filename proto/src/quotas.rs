@@ -1,8 +1,9 @@
 //! The limits that an operator sets for namespaces, and their notation: `100/s`, `500ms/s`, `20`, `2GiB`.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::{Index, IndexMut};
+
+use derive_more::Display;
 
 use crate::ApiError;
 
@@ -30,7 +31,8 @@ const PERIODS: Units = &[("s", 1), ("min", 60), ("h", 3600)];
 const AMOUNT_MAX: u64 = 1 << 53;
 
 /// What is limited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
+#[display("{}", self.as_str())]
 pub enum Limit {
     Requests,
     Messages,
@@ -160,12 +162,6 @@ impl Limit {
             Some((period, _)) => format!("{number}{unit}/{period}"),
             None => format!("{number}{unit}"),
         }
-    }
-}
-
-impl fmt::Display for Limit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

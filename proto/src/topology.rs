@@ -2,8 +2,8 @@
 //! node agrees on it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::sql::SqlRules;
@@ -11,14 +11,9 @@ use crate::{GroupId, NodeId, Timestamp};
 
 /// The id of a cluster, chosen at random when it is formed. Nodes of different clusters do not talk to each
 /// other, even when they have the same secret.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Display)]
+#[display("{_0:032x}")]
 pub struct ClusterId(pub u128);
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.0)
-    }
-}
 
 /// A member's desired state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -2,12 +2,12 @@
 //!
 //! A node that records a span forwards that span as the new parent. Other nodes forward the header unchanged.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// A valid `traceparent`. It is shown in the form of version 00.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Display)]
+#[display("00-{trace_id:032x}-{parent_id:016x}-{flags:02x}")]
 pub struct TraceParent {
     trace_id: u128,
     parent_id: u64,
@@ -64,13 +64,6 @@ impl TraceParent {
     /// The part of the trace id that request ids contain: see [`crate::RequestId::trace`].
     pub fn trace(self) -> u64 {
         low_60_bits(self.trace_id)
-    }
-}
-
-impl fmt::Display for TraceParent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (trace, parent) = (self.trace_id, self.parent_id);
-        write!(f, "00-{trace:032x}-{parent:016x}-{:02x}", self.flags)
     }
 }
 

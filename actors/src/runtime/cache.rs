@@ -61,14 +61,8 @@ pub(crate) struct Compiled {
 }
 
 /// The name of machine code: of a module, or of its snapshot for a function.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub(crate) struct CodeName(String);
-
-impl std::fmt::Display for CodeName {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 impl CodeName {
     pub(crate) fn module(cid: &ContentId) -> Self {
@@ -287,15 +281,11 @@ fn open(path: &Path) -> io::Result<Option<File>> {
     }
 }
 
+#[derive(derive_more::From)]
 enum Mismatch {
+    #[from]
     Io(io::Error),
     Damaged(String),
-}
-
-impl From<io::Error> for Mismatch {
-    fn from(e: io::Error) -> Self {
-        Self::Io(e)
-    }
 }
 
 /// Checks a file against its record and rewinds it. Returns its metadata.

@@ -41,15 +41,9 @@ const FAILURE: u8 = 0;
 const FIRST_DESCRIPTOR: u32 = 3;
 
 /// Why an operation failed, as a message for the function's author.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, derive_more::From)]
 #[error("{0}")]
 pub(crate) struct Failed(pub(crate) String);
-
-impl From<String> for Failed {
-    fn from(message: String) -> Self {
-        Self(message)
-    }
-}
 
 struct Frame {
     unread: Chain<std::io::Cursor<[u8; 5]>, Bytes>,

@@ -34,6 +34,7 @@ pub(super) type Queued = (CommittedEntry, Option<ApplyResponder<Types>>);
 pub(super) type LogPoint = (Option<Position>, Arc<MembershipRecord>);
 
 /// The queues of one group. They stay empty in a group without a disk machine.
+#[derive(Default)]
 pub struct ApplyQueues {
     state: Mutex<State>,
     /// Announces dispatched entries, finished batches and the failure.
@@ -66,18 +67,6 @@ struct Queue {
     /// Dropped when the next batch finishes, which wakes this queue's readers. Each queue has its own channel so that
     /// other queues do not wake the thousands of reads that may be waiting for a slow entry.
     next_batch: Option<watch::Sender<()>>,
-}
-
-impl Default for ApplyQueues {
-    fn default() -> Self {
-        Self {
-            state: Mutex::default(),
-            changed: watch::Sender::new(()),
-            failure: watch::Sender::new(None),
-            last_marker: AtomicU64::new(0),
-            highest_finished: AtomicU64::new(0),
-        }
-    }
 }
 
 fn size(entry: &CommittedEntry) -> usize {

@@ -57,6 +57,7 @@ pub trait Machine: Send + Sync + 'static {
 }
 
 /// The part of the state that readers may see while entries are applied.
+#[derive(Default)]
 pub struct Published {
     /// Every entry up to this index has been applied. Individual queues of a disk machine may be ahead of it.
     pub applied: watch::Sender<u64>,
@@ -66,18 +67,6 @@ pub struct Published {
     pub hashes: Mutex<RecentHashes>,
     /// Bytes of commands applied since a snapshot was last started or postponed.
     pub unsaved: AtomicU64,
-}
-
-impl Default for Published {
-    fn default() -> Self {
-        Self {
-            applied: watch::Sender::new(0),
-            queues: ApplyQueues::default(),
-            pool: ApplyPool::default(),
-            hashes: Mutex::default(),
-            unsaved: AtomicU64::new(0),
-        }
-    }
 }
 
 /// The state of a group, in sled or in a disk machine's files.

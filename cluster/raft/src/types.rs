@@ -8,19 +8,15 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use derive_more::Display;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::{EntryPayload, LogId, Membership, StoredMembership};
 use orama_proto::NodeId;
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Display)]
+#[display("{} bytes", _0.len())]
 pub struct Command(#[serde(with = "serde_bytes")] pub Vec<u8>);
-
-impl fmt::Display for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
-    }
-}
 
 // Contents may be ciphertext or settings: only the size is shown.
 impl fmt::Debug for Command {
@@ -30,14 +26,9 @@ impl fmt::Debug for Command {
 }
 
 /// An encoded reply; empty for entries that are not commands.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Display)]
+#[display("{} bytes", _0.len())]
 pub struct Reply(#[serde(with = "serde_bytes")] pub Vec<u8>);
-
-impl fmt::Display for Reply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
-    }
-}
 
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -70,17 +61,12 @@ pub type RaftSnapshotMeta = openraft::SnapshotMeta<Leader, u64, ()>;
 pub type RaftSnapshot<D> = openraft::Snapshot<Leader, u64, (), D>;
 
 /// A log position: an entry's index, and the term and leader that appended it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[display("{index} (term {term})")]
 pub struct Position {
     pub term: u64,
     pub leader: u64,
     pub index: u64,
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (term {})", self.index, self.term)
-    }
 }
 
 impl From<RaftLogId> for Position {

@@ -67,18 +67,13 @@ pub(super) const MEMORY_READ_MAX: u64 = 64 << 20;
 pub(super) const UNDO_MAX: u64 = 128 << 20;
 
 /// Why a statement did not succeed.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(super) enum Failure {
     /// The statement fails in the same way on every replica.
     Statement(SqlError),
     /// Only this replica failed.
+    #[from]
     Fault(EngineFault),
-}
-
-impl From<EngineFault> for Failure {
-    fn from(fault: EngineFault) -> Self {
-        Self::Fault(fault)
-    }
 }
 
 /// A fully configured connection.

@@ -32,16 +32,12 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(1800);
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why another replica gave no copy.
+#[derive(derive_more::From)]
 enum CopyError {
     /// The other replica's database is fenced too.
     Fenced(String),
+    #[from]
     Failed(String),
-}
-
-impl From<String> for CopyError {
-    fn from(why: String) -> Self {
-        Self::Failed(why)
-    }
 }
 
 /// When a database is tried again.

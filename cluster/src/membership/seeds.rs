@@ -10,21 +10,13 @@ use libp2p::multiaddr::Protocol;
 const ADDRESSES_MAX: usize = 64;
 
 /// An address at which to look for members.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Seed {
     /// `/ip4/…/tcp/…`, `/ip6/…/tcp/…` or `/dns4/…/tcp/…`.
     Address(String),
     /// `dns:NAME:PORT`: every A and AAAA record, looked up again at every try.
+    #[display("dns:{name}:{port}")]
     Dns { name: String, port: u16 },
-}
-
-impl std::fmt::Display for Seed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Address(text) => f.write_str(text),
-            Self::Dns { name, port } => write!(f, "dns:{name}:{port}"),
-        }
-    }
 }
 
 /// The host in a seed's multiaddress.

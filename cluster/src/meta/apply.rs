@@ -17,18 +17,13 @@ use super::{pins, restore, topology, triggers};
 use orama_raft::Change;
 
 /// Why a command was not applied.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(super) enum ApplyError {
     /// A rule forbids the command. Nothing changed, and every replica rejects it too.
+    #[from]
     Rejected(MetaRejection),
     /// An internal error, after which the group must stop.
     Fault(String),
-}
-
-impl From<MetaRejection> for ApplyError {
-    fn from(rejection: MetaRejection) -> Self {
-        Self::Rejected(rejection)
-    }
 }
 
 pub(super) type Outcome = Result<MetaResponse, ApplyError>;

@@ -1,26 +1,18 @@
 //! Handles SIGTERM and SIGINT. The first signal starts a graceful shutdown, and the second exits immediately.
 
-use std::fmt;
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// A signal that stops the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub(super) enum StopSignal {
     /// SIGTERM, from a supervisor. There may be a load balancer in front of the nodes.
+    #[display("SIGTERM")]
     Terminate,
     /// SIGINT: Ctrl-C, from an interactive user.
+    #[display("SIGINT")]
     Interrupt,
-}
-
-impl fmt::Display for StopSignal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Terminate => "SIGTERM",
-            Self::Interrupt => "SIGINT",
-        })
-    }
 }
 
 /// The listeners for stop signals.

@@ -108,16 +108,12 @@ struct Reader<'a> {
 }
 
 /// Why a body could not be read.
+#[derive(derive_more::From)]
 enum ReadError {
     TooLarge,
+    #[from]
     Broken(PayloadError),
     NoMemory(ApiError),
-}
-
-impl From<PayloadError> for ReadError {
-    fn from(error: PayloadError) -> Self {
-        Self::Broken(error)
-    }
 }
 
 impl<'a> Reader<'a> {

@@ -29,18 +29,12 @@ pub(crate) const FAMILIES: &[&[Import]] = &[
 ];
 
 /// Why a call failed.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, derive_more::From)]
 enum WasiError {
     /// The guest gets this error number.
     Errno(Errno),
     /// The guest is stopped.
     Stop(Stop),
-}
-
-impl From<Errno> for WasiError {
-    fn from(errno: Errno) -> Self {
-        Self::Errno(errno)
-    }
 }
 
 impl From<Fault> for WasiError {
@@ -52,12 +46,6 @@ impl From<Fault> for WasiError {
 impl From<Fault> for Errno {
     fn from(_: Fault) -> Self {
         Errno::FAULT
-    }
-}
-
-impl From<Stop> for WasiError {
-    fn from(stop: Stop) -> Self {
-        Self::Stop(stop)
     }
 }
 

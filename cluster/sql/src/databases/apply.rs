@@ -16,15 +16,11 @@ use super::{Databases, Fenced, files, layout, points};
 const CHECKED_MAX_BYTES: u64 = 64 << 20;
 
 /// Why there is no writer to apply with.
+#[derive(derive_more::From)]
 pub(super) enum WriterError {
     Fenced(String),
+    #[from]
     Fault(EngineFault),
-}
-
-impl From<EngineFault> for WriterError {
-    fn from(fault: EngineFault) -> Self {
-        Self::Fault(fault)
-    }
 }
 
 impl Databases {

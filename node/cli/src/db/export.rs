@@ -80,21 +80,10 @@ async fn write(
 }
 
 /// Why the statements could not be written.
+#[derive(derive_more::From)]
 enum WriteError {
     Dump(DumpError),
     Write(io::Error),
-}
-
-impl From<DumpError> for WriteError {
-    fn from(error: DumpError) -> Self {
-        Self::Dump(error)
-    }
-}
-
-impl From<io::Error> for WriteError {
-    fn from(error: io::Error) -> Self {
-        Self::Write(error)
-    }
 }
 
 /// Writes an SQLite file as an SQL dump. Like `sqlite3 .dump`, it uses one transaction with foreign keys off, so that

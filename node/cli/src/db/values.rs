@@ -73,7 +73,8 @@ fn value(word: &str) -> Result<String, &'static str> {
         .and_then(|w| w.strip_prefix('\''))
         .and_then(|w| w.strip_suffix('\''));
     if let Some(digits) = digits {
-        let bytes = hex(digits).ok_or("not a valid BLOB (two hexadecimal digits per byte)")?;
+        let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes());
+        let bytes = bytes.map_err(|_| "not a valid BLOB (two hexadecimal digits per byte)")?;
         return Ok(format!("{{\"blob\":\"{}\"}}", STANDARD.encode(bytes)));
     }
     if word.parse::<i64>().is_ok_and(|n| n.to_string() == word) {
@@ -88,17 +89,6 @@ fn value(word: &str) -> Result<String, &'static str> {
 
 fn json(text: &str) -> String {
     serde_json::Value::from(text).to_string()
-}
-
-fn hex(digits: &str) -> Option<Vec<u8>> {
-    if !digits.len().is_multiple_of(2) || !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None;
-    }
-    digits
-        .as_bytes()
-        .chunks(2)
-        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok())
-        .collect()
 }
 
 #[cfg(test)]
