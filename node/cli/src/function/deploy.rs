@@ -127,7 +127,7 @@ fn print_deployed(
     ))?;
     app.out.line(format!("  CID:     {}", function.wasm_cid))?;
     if let Some(summary) = wrangler::summary(function) {
-        return app.out.line(summary);
+        app.out.line(summary)?;
     }
     let assets = format!("{gateway}/v1/invoke/{namespace}/{name}/");
     if is_static {

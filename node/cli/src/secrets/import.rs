@@ -75,7 +75,12 @@ fn assignment(text: &str) -> Option<(&str, Zeroizing<String>, &str)> {
         Some((quote @ ("\"" | "'" | "`"), text)) => {
             let mut ends = text.match_indices(quote).map(|(at, _)| at);
             let end = ends.find(|at| before_comment(&text[at + 1..]).is_empty())?;
-            (&text[..end], &text[end..])
+            let value = &text[..end];
+            // A quote that is not closed must not swallow the assignments after it.
+            if value.contains('\n') && value.replace(&format!("\\{quote}"), "").contains(quote) {
+                return None;
+            }
+            (value, &text[end..])
         }
         _ => (before_comment(text), text),
     };

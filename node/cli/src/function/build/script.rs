@@ -84,6 +84,8 @@ pub async fn build_worker(
     let Some(config) = &project.wrangler else {
         return Ok(());
     };
+    let (file, section) = (config.file.display(), config.environment.as_deref());
+    out.progress(format_args!("  from {file} ({})", section.unwrap_or("top level")));
     if let Some(line) = &project.manifest.build.command {
         out.progress(format_args!("  with build.command: {line}"));
         let mut command = Command::new("sh");

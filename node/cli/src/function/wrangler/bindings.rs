@@ -5,17 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use orama_js::Script;
 use orama_proto::Timestamp;
-use orama_proto::limits::WASM_MAX_BYTES;
 use serde_json::{Map, Value, json};
 
 use super::config::{Config, field, items};
 use super::cron;
 use crate::error::CliError;
-use crate::prompt::file_bytes;
 
 /// The keys whose entries have a `binding`.
 pub const KEYS: [&str; 6] = [
@@ -84,16 +80,6 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>, CliError> {
         bind("assets", "ASSETS", "assets({})".into())?;
     } else if let Some(name) = config.value("assets.binding").as_str() {
         bind("assets", name, "assets({})".into())?;
-    }
-    for key in ["text_blobs", "data_blobs"] {
-        for (name, path) in config.get::<BTreeMap<String, String>>(key)? {
-            let bytes = file_bytes(&config.path(&path), WASM_MAX_BYTES)?;
-            let value = match key {
-                "text_blobs" => json!(String::from_utf8_lossy(&bytes)).to_string(),
-                _ => format!("Uint8Array.fromBase64('{}').buffer", STANDARD.encode(bytes)),
-            };
-            bind(key, &name, value)?;
-        }
     }
     Ok(bindings)
 }

@@ -7,6 +7,8 @@ mod cron;
 pub mod d1;
 pub mod entry;
 mod queues;
+#[cfg(test)]
+mod tests;
 pub mod unsupported;
 
 use std::path::{Path, PathBuf};
@@ -105,7 +107,7 @@ pub fn bundler_options(config: &Config) -> Value {
 pub fn summary(function: &FunctionInfo) -> Option<String> {
     let (options, memory) = (&function.options, function.memory_limit_mb);
     let access = match (function.is_public, options.site) {
-        (true, true) => format!("the public site of namespace {}", function.namespace),
+        (true, true) => format!("the public site at the subdomain ns-{}", function.namespace),
         (true, false) => "public".to_owned(),
         (false, _) => "not public".to_owned(),
     };

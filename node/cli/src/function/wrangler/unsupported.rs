@@ -11,7 +11,7 @@ use crate::output::Output;
 pub fn binding_names<'a>(key: &str, value: &'a Value) -> Vec<&'a str> {
     if matches!(
         key,
-        "vars" | "define" | "alias" | "assets" | "text_blobs" | "data_blobs"
+        "vars" | "define" | "alias" | "assets"
     ) {
         return Vec::new();
     }
@@ -33,6 +33,7 @@ fn alternative(key: &str) -> &'static str {
         "ratelimits" => "`rate_limit` in function.yaml",
         "unsafe" => "`rate_limit` in function.yaml for a rate limiter, or an HTTP API",
         "secrets_store_secrets" => "`orama secrets set`",
+        "text_blobs" | "data_blobs" => "an import of the file, with `rules`",
         "site" => "`assets`",
         "wasm_modules" => "a function in Rust or Go, called with `invoke`",
         _ => "an external service's HTTP API",
@@ -45,7 +46,7 @@ pub fn check(config: &Config, skip: bool, out: &mut Output) -> Result<(), CliErr
     for (key, value) in &config.keys {
         let names = match (key.as_str(), value) {
             ("site", Value::Object(_)) => vec!["__STATIC_CONTENT"],
-            ("wasm_modules", Value::Object(modules)) => modules.keys().map(|k| &**k).collect(),
+            ("wasm_modules" | "text_blobs" | "data_blobs", Value::Object(files)) => files.keys().map(|k| &**k).collect(),
             _ => binding_names(key, value),
         };
         if !names.is_empty() && !KEYS.contains(&key.as_str()) {
