@@ -1,1 +1,237 @@
 //! Deploys from Wrangler's configuration.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use orama_tests::{Node, Orama, PATIENCE, Tenant, http_client};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+const DEPLOY: &[&str] = &["function", "deploy"];
+const HELLO: &str = "export default { fetch: () => new Response('hello') };";
+
+fn write(dir: &Path, files: &[(&str, &str)]) {
+    for (name, text) in files {
+        let path = dir.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+}
+
+async fn fails(orama: &Orama, dir: &Path, args: &[&str], words: &[&str]) {
+    let output = orama.run_in(dir, args).await;
+    let has_words = words.iter().all(|word| output.stderr.contains(word));
+    assert!(output.code != 0 && has_words, "{words:?}: {output:?}");
+}
+
+/// Requests a path of a function without a credential.
+async fn visit(node: &Node, tenant: &Tenant, path: &str) -> orama_tests::Reply {
+    let path = format!("/v1/invoke/{}/{path}", tenant.namespace);
+    node.anonymous(Method::GET, &path, "").await
+}
+
+const SHOP: &str = r#"name = "shop"
+main = "./src/worker.ts"
+vars = { KEY = "default", EMPTY = "", OFF = false, PLAN = { sizes = [1, 2] } }
+triggers.crons = ["0 3 * * 1"]
+version_metadata.binding = "VERSION"
+d1_databases = [{ binding = "DATA", database_name = "shop", migrations_dir = "schema" }]
+ai.binding = "AI"
+future_things = [{ binding = "THING" }]
+durable_objects.bindings = [{ name = "ROOM", class_name = "Room" }]
+"#;
+const SHOP_WORKER: &str = r#"import { env } from "cloudflare:workers";
+const early: string = env.KEY;
+export default {
+  async fetch(request, { DATA, VERSION, ...vars }) {
+    const rows = await DATA.prepare("SELECT count(*) n FROM orders").first("n");
+    return Response.json({ vars, early, rows, text: process.env.PLAN, id: VERSION.id.length });
+  },
+  scheduled() {},
+};"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_gets_its_variables_secrets_and_database() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&tenant);
+    let dir = &orama.home().join("shop");
+    write(dir, &[
+        ("wrangler.toml", SHOP),
+        ("src/worker.ts", SHOP_WORKER),
+        ("schema/1.sql", "CREATE TABLE orders(id);"),
+        ("public/source.txt", ""),
+        (".dev.vars", "KEY=first\nDATA=shadow\nBLANK="),
+    ]);
+    let git = |args: &[&str]| {
+        let output = std::process::Command::new("git").args(args).current_dir(dir).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    git(&["init"]);
+    let untracked = git(&["status", "--porcelain"]);
+
+    let words = ["AI (ai): use a model", "THING", "ROOM", "--skip-unsupported"];
+    fails(&orama, dir, DEPLOY, &words).await;
+    fails(&orama, dir, &["deploy"], &words).await;
+    assert!(tenant.functions().await.is_empty());
+    orama.ok_in(dir, &["db", "migrate"]).await;
+    let output = orama.ok_in(dir.join("src"), &["function", "deploy", "--skip-unsupported"]).await;
+    for word in ["public site", "128 MB", "reuse", "own_auth", "own_cors"] {
+        assert!(output.contains(word), "{word}: {output}");
+    }
+    assert_eq!(git(&["status", "--porcelain"]), untracked);
+    let triggers = orama.ok(&["function", "triggers", "list", "shop"]).await;
+    assert!(triggers.contains("0 3 * * SUN"), "{triggers}");
+    let module = fs::read(dir.join(".wrangler/orama/function.wasm")).unwrap();
+    assert!(!String::from_utf8_lossy(&module).contains("orama:bindings/"));
+
+    let expect_key = async |key: &str| {
+        let vars = json!({"KEY": key, "EMPTY": "", "OFF": false, "PLAN": {"sizes": [1, 2]}});
+        let expected = json!({"vars": vars, "early": key, "rows": 0, "text": r#"{"sizes":[1,2]}"#, "id": 36});
+        assert_eq!(visit(&node, &tenant, "shop").await.json(), expected);
+    };
+    expect_key("default").await;
+    orama.ok_in(dir, &["secrets", "import"]).await;
+    expect_key("first").await;
+    write(dir, &[(".dev.vars", "KEY=second"), ("bad", "NEW=1\nhunter2")]);
+    orama.ok_in(dir, &["secrets", "import"]).await;
+    let output = orama.run_in(dir, &["secrets", "import", "bad"]).await.all();
+    assert!(output.contains("bad:2") && !output.contains("hunter2"), "{output}");
+    expect_key("first").await;
+    orama.ok_in(dir, &["secrets", "import", "--overwrite"]).await;
+    expect_key("second").await;
+
+    orama.ok(&["function", "download", "shop", "copy"]).await;
+    orama.ok(&["function", "deploy", "--no-build", "copy"]).await;
+    expect_key("second").await;
+    assert_eq!(tenant.functions().await[0].pages_cid, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namespace_has_one_site_and_one_database() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shared").await;
+    let orama = Orama::for_tenant(&tenant);
+    let project = |name: &str, mut config: Value, source: &str| {
+        let dir = orama.home().join("apps").join(name);
+        config["name"] = json!(name);
+        config["main"] = json!("index.js");
+        write(&dir, &[("wrangler.json", &config.to_string()), ("index.js", source)]);
+        dir
+    };
+    let d1 = |name: &str| json!({"binding": "DB", "database_name": name});
+    let first = project("first", json!({"d1_databases": [d1("a")]}), HELLO);
+    let second = project("second", json!({"workers_dev": false, "route": "a.example/*"}), HELLO);
+    let conflict = ["replace function first", "new namespace"];
+    for dir in [&first, &second] {
+        write(dir, &[("function.yaml", "wrangler: true\ntimeout: 90")]);
+    }
+    fails(&orama, orama.home(), &["deploy", "apps"], &conflict).await;
+    assert!(tenant.functions().await.is_empty());
+    orama.ok_in(&first, DEPLOY).await;
+    orama.ok_in(&first, DEPLOY).await;
+    let function = tenant.functions().await.remove(0);
+    assert_eq!((function.timeout_seconds, function.memory_limit_mb), (90, 128));
+    fails(&orama, &second, DEPLOY, &conflict).await;
+
+    let two = project("two", json!({"d1_databases": [d1("a"), d1("b")]}), HELLO);
+    fails(&orama, &two, DEPLOY, &["d1_databases", "new namespace"]).await;
+    let other = project("other", json!({"d1_databases": [d1("b")]}), HELLO);
+    write(&other, &[("migrations/1.sql", "CREATE TABLE t(id);")]);
+    for command in [DEPLOY, &["deploy"][..], &["db", "migrate"][..]] {
+        fails(&orama, &other, command, &["first already binds", "new namespace"]).await;
+    }
+    fails(&orama, &other, &["db", "query", "SELECT * FROM t"], &["no such table"]).await;
+
+    let hidden = project("hidden", json!({"workers_dev": false}), HELLO);
+    let timer = project("timer", json!({"d1_databases": [d1("a")]}), "export default { scheduled() {} };");
+    let plain = project("plain", json!({"ai": {"binding": "AI"}}), HELLO);
+    write(&plain, &[("function.yaml", "name: plain")]);
+    for (name, dir) in [("hidden", hidden), ("timer", timer), ("plain", plain)] {
+        orama.ok_in(&dir, DEPLOY).await;
+        assert!(orama.ok_in(&dir, &["deploy"]).await.contains("Unchanged"));
+        visit(&node, &tenant, name).await.expect(401);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_and_assets_deploy_without_main() {
+    let node = Node::start().await;
+    let tenant = node.tenant("pages").await;
+    let orama = Orama::for_tenant(&tenant);
+    let dir = &orama.home().join("site");
+    let expect = async |path: &str, text: &str| {
+        orama.ok_in(dir, DEPLOY).await;
+        assert_eq!(visit(&node, &tenant, path).await.text(), text);
+    };
+    write(dir, &[("wrangler.toml", "name = 'site'\nassets.directory = 'dist'"), ("dist/a.txt", "asset")]);
+    expect("site/a.txt", "asset").await;
+    visit(&node, &tenant, "site/missing").await.expect(404);
+
+    write(dir, &[("wrangler.toml", "name = 'site'\npages_build_output_dir = 'dist'"), ("functions/api.js", "")]);
+    fails(&orama, dir, DEPLOY, &["wrangler pages functions build"]).await;
+    let parts = [("metadata", r#"{"main_module":"w-0.1.js"}"#), ("w-0.1.js", HELLO)];
+    let parts = parts.map(|(name, text)| format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n"));
+    write(dir, &[("_worker.bundle", &(parts.concat() + "--b--"))]);
+    expect("site/api", "hello").await;
+    write(dir, &[("dist/_worker.js/index.js", &HELLO.replace("hello", "advanced"))]);
+    expect("site/api", "advanced").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dev_deploys_the_working_directory_when_its_sources_change() {
+    let orama = Orama::new().env("ORAMA_METRICS_ADDR", "127.0.0.1:0");
+    let dir = &orama.home().join("app");
+    // Each build changes `builds`, which must not start another build.
+    let config = "name = 'app'\nmain = 'out.js'\nenv.local.ai.binding = 'AI'\n\
+                  build = { command = 'cp in.js ../out.js; echo >> ../builds', cwd = 'src' }";
+    write(dir, &[("wrangler.toml", config), ("src/in.js", HELLO)]);
+    let mut command = orama.command(dir, &["dev", "--http-addr", "127.0.0.1:0", "--skip-unsupported"]);
+    let mut dev = command.stderr(std::process::Stdio::inherit()).spawn().unwrap();
+    let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+    let mut line_with = async |text: &str| loop {
+        let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
+        let line = line.unwrap().unwrap().unwrap();
+        assert!(!line.starts_with("error"), "{line}");
+        if line.contains(text) {
+            break line;
+        }
+    };
+    let url = line_with("URL").await.replace("URL", "");
+    for text in ["hello", "changed"] {
+        if text == "changed" {
+            write(dir, &[("src/in.js", &HELLO.replace("hello", text))]);
+            assert!(line_with("has changed").await.contains("in.js"));
+        }
+        assert!(line_with("Deployed").await.contains("app-local"));
+        line_with("Online").await;
+        let request = http_client().get(url.trim()).header("host", "ns-default.localhost");
+        assert_eq!(request.send().await.unwrap().text().await.unwrap(), text);
+    }
+    dev.kill().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for the next full minute"]
+async fn a_scheduled_handler_gets_the_original_expression() {
+    let node = Node::start().await;
+    let tenant = node.tenant("cron").await;
+    let orama = Orama::for_tenant(&tenant);
+    write(orama.home(), &[
+        ("wrangler.toml", "name = 'tick'\nmain = 'a.js'\ntriggers.crons = ['* * * * 1-7']"),
+        ("a.js", "export default { scheduled: ({ cron }) => console.log('got', cron) };"),
+    ]);
+    orama.ok(DEPLOY).await;
+    let deadline = Instant::now() + PATIENCE;
+    let logs = loop {
+        let logs = orama.ok(&["function", "logs", "tick"]).await;
+        if logs.contains("got") || Instant::now() > deadline {
+            break logs;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    };
+    assert!(logs.contains("got * * * * 1-7"), "{logs}");
+}

@@ -91,3 +91,43 @@ fn assignment(text: &str) -> Option<(&str, Zeroizing<String>, &str)> {
     let is_valid = SecretName::parse(name).is_ok() && value.len() <= SECRET_VALUE_MAX_BYTES;
     is_valid.then_some((name, value, rest))
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn values_follow_the_rules_of_dotenv() {
+        for (text, value) in [
+            ("# A=0\nexport A = two words # why", "two words"),
+            ("A=$HOME=x:y", "$HOME=x:y"),
+            ("A=1\rA=é", "é"),
+            ("A=\nB=1", ""),
+            (r##"A="#a\nb" # "c""##, "#a\nb"),
+            (r"A='a\nb'", r"a\nb"),
+            (r#"A="{"a":1}""#, r#"{"a":1}"#),
+            ("A=`a\r\nB=b`\r\n", "a\nB=b"),
+        ] {
+            assert_eq!(*parse(text).unwrap()["A"], value, "{text}");
+        }
+        let long = format!("B={}", "x".repeat(SECRET_VALUE_MAX_BYTES + 1));
+        for line in ["word", "a b=1", "B=\"open", "B='open", long.as_str()] {
+            assert_eq!(parse(&format!("A=1\n{line}\nC=\"3\"")).err(), Some(2));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn quoted_values_are_read_back(
+            secrets in prop::collection::btree_map("[A-Z_]{1,5}", "[a-cé\"#$= \n]{0,12}", 0..6),
+            noise in "[Aé=:'\"#\\\\ \r\n]{0,20}",
+        ) {
+            let text = String::from_iter(secrets.iter().map(|(name, value)| format!("{name}='{value}' # x\n")));
+            let parsed = parse(&text).unwrap().into_iter().map(|(name, value)| (name.to_owned(), value.to_string()));
+            prop_assert_eq!(parsed.collect::<BTreeMap<_, _>>(), secrets);
+            prop_assert!(parse(&noise).err().is_none_or(|line| line <= noise.split('\n').count()));
+        }
+    }
+}

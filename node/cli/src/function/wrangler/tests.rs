@@ -1,0 +1,113 @@
+//! Tests of the configuration's parsers and of the cron translation.
+
+use std::fs;
+
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::config::REDIRECT;
+use super::cron::translate;
+use super::entry::form_parts;
+use super::{Config, watched_paths};
+
+fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        let path = dir.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    dir
+}
+
+#[test]
+fn an_environment_inherits_settings_but_no_variables_or_bindings() {
+    let assets = json!({"directory": "dist", "binding": "FILES"});
+    let file = json!({
+        "name": "shop", "main": "a.js", "assets": assets, "triggers": {"crons": ["* * * * *"]},
+        "vars": {"A": 1}, "define": {"B": "1"}, "kv_namespaces": [{"binding": "KV"}], "ai": {"binding": "AI"},
+        "queues": {"consumers": [{"queue": "jobs"}]}, "durable_objects": {"bindings": [{"name": "ROOM"}]},
+        "env": {"staging": {"triggers": {}}, "named": {"name": "other"}},
+    });
+    let dir = directory(&[("wrangler.json", &file.to_string()), ("wrangler.toml", "(")]);
+    let keys = |name: &str| json!(Config::find(dir.path(), Some(name)).unwrap().unwrap().keys);
+    let expected = json!({"name": "shop-staging", "main": "a.js", "assets": assets, "triggers": {}});
+    assert_eq!(keys("staging"), expected);
+    assert_eq!(keys("named")["name"], "other");
+    assert_eq!(keys("local")["vars"], file["vars"]);
+}
+
+#[test]
+fn a_generated_file_must_exist_and_match_the_environment() {
+    let generated = r#"{"main": "a.js", "targetEnvironment": "test", "definedEnvironments": ["test", "live"]}"#;
+    let dir = directory(&[(REDIRECT, r#"{"configPath": "../../.out/w.json"}"#), (".out/w.json", generated)]);
+    let out = dir.path().join(".out").canonicalize().unwrap();
+    for name in [None, Some("test"), Some("local")] {
+        let config = Config::find(dir.path(), name).unwrap().unwrap();
+        assert_eq!(config.path_at("main"), Some(out.join("a.js")));
+    }
+    assert!(watched_paths(dir.path()).contains(&out));
+    let error = || Config::find(dir.path(), Some("live")).err().unwrap().to_string();
+    assert!(error().contains("CLOUDFLARE_ENV=live"));
+    fs::remove_dir_all(out).unwrap();
+    assert!(error().contains("build the project again"));
+}
+
+#[test]
+fn cron_expressions_are_translated_or_rejected() {
+    for (cron, expected) in [
+        ("*/5 9-17 LW * *", "*/5 9-17 LW * *"),
+        ("5/20 22-1 * * 1", "5,25,45 22,23,0,1 * * SUN"),
+        ("0 0 ? * fri-2", "0 0 * * SUN,MON,FRI,SAT"),
+        ("0 0 * * */3", "0 0 * * SUN,WED,SAT"),
+        ("0 0 * * 6L", "0 0 * * 5L"),
+        ("0 0 * * mon#2", "0 0 * * 1#2"),
+    ] {
+        assert_eq!(translate(cron).unwrap(), [expected]);
+    }
+    for cron in ["", "@daily", "0 0 * * 0", "0 0 * * 8", "0 0 * * */0", "0 0 1 * 6L", "0 0 * * é#"] {
+        assert_eq!(translate(cron), None, "{cron}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_day_that_matches_either_field_has_exactly_one_tick(first in 0..7usize, length in 0..7usize) {
+        let schedules = translate(&format!("0 0 13 * {}-{}", first + 1, (first + length) % 7 + 1)).unwrap();
+        let week = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"].into_iter().cycle().skip(first);
+        for (offset, weekday) in week.take(7).enumerate() {
+            let on_13th = schedules.iter().filter(|schedule| schedule.contains(weekday));
+            let on_others = on_13th.clone().filter(|schedule| !schedule.contains("13"));
+            prop_assert_eq!((on_13th.count(), on_others.count()), (1, usize::from(offset <= length)));
+        }
+    }
+
+    #[test]
+    fn every_format_and_encoding_gives_the_same_values(text in "[ -~é\n]{0,20}", number: i32, is_utf16: bool) {
+        let text = json!(text);
+        for (name, file) in [
+            ("wrangler.toml", format!("\u{feff}# a\r\n[vars]\r\nA = [{text}, {number}]")),
+            ("wrangler.jsonc", format!("\u{feff}// a\r\n{{\"vars\": {{\"A\": [{text}, /* b */ {number},],}}}}")),
+        ] {
+            let dir = directory(&[(name, &file)]);
+            if is_utf16 {
+                let bytes: Vec<u8> = file.encode_utf16().flat_map(u16::to_le_bytes).collect();
+                fs::write(dir.path().join(name), bytes).unwrap();
+            }
+            let config = Config::find(dir.path(), None).unwrap().unwrap();
+            prop_assert_eq!(config.value("vars.A"), &json!([text, number]));
+        }
+    }
+
+    #[test]
+    fn a_pages_bundle_is_read_whole_or_not_at_all(content: Vec<u8>, cut in 1..60usize) {
+        let form = |name: &str| {
+            let head = format!("--boundary\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n");
+            [head.as_bytes(), &content[..], &b"\r\n--boundary--"[..]].concat()
+        };
+        let (valid, escaping) = (form("./a.bin"), form("../a.bin"));
+        prop_assert_eq!(form_parts(&valid), Some(vec![("./a.bin", &content[..])]));
+        prop_assert!(form_parts(&valid[..valid.len() - cut]).is_none());
+        prop_assert!(form_parts(&escaping).is_none());
+    }
+}
