@@ -58,27 +58,44 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
     let tenant = node.tenant("shop").await;
     let orama = Orama::for_tenant(&tenant);
     let dir = &orama.home().join("shop");
-    write(dir, &[
-        ("wrangler.toml", SHOP),
-        ("src/worker.ts", SHOP_WORKER),
-        ("schema/1.sql", "CREATE TABLE orders(id);"),
-        ("public/source.txt", ""),
-        (".dev.vars", "KEY=first\nDATA=shadow\nBLANK="),
-    ]);
+    write(
+        dir,
+        &[
+            ("wrangler.toml", SHOP),
+            ("src/worker.ts", SHOP_WORKER),
+            ("schema/1.sql", "CREATE TABLE orders(id);"),
+            ("public/source.txt", ""),
+            (".dev.vars", "KEY=first\nDATA=shadow\nBLANK="),
+        ],
+    );
     let git = |args: &[&str]| {
-        let output = std::process::Command::new("git").args(args).current_dir(dir).output().unwrap();
+        let output = std::process::Command::new("git")
+            .args(args)
+            .current_dir(dir)
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
     git(&["init"]);
     let untracked = git(&["status", "--porcelain"]);
 
-    let words = ["AI (ai): use a model", "THING", "ROOM", "--skip-unsupported"];
+    let words = [
+        "AI (ai): use a model",
+        "THING",
+        "ROOM",
+        "--skip-unsupported",
+    ];
     fails(&orama, dir, DEPLOY, &words).await;
     fails(&orama, dir, &["deploy"], &words).await;
     assert!(tenant.functions().await.is_empty());
     orama.ok_in(dir, &["db", "migrate"]).await;
-    let output = orama.ok_in(dir.join("src"), &["function", "deploy", "--skip-unsupported"]).await;
+    let output = orama
+        .ok_in(
+            dir.join("src"),
+            &["function", "deploy", "--skip-unsupported"],
+        )
+        .await;
     for word in ["public site", "128 MB", "reuse", "own_auth", "own_cors"] {
         assert!(output.contains(word), "{word}: {output}");
     }
@@ -90,22 +107,33 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
 
     let expect_key = async |key: &str| {
         let vars = json!({"KEY": key, "EMPTY": "", "OFF": false, "PLAN": {"sizes": [1, 2]}});
-        let expected = json!({"vars": vars, "early": key, "rows": 0, "text": r#"{"sizes":[1,2]}"#, "id": 36});
+        let expected =
+            json!({"vars": vars, "early": key, "rows": 0, "text": r#"{"sizes":[1,2]}"#, "id": 36});
         assert_eq!(visit(&node, &tenant, "shop").await.json(), expected);
     };
     expect_key("default").await;
     orama.ok_in(dir, &["secrets", "import"]).await;
     expect_key("first").await;
-    write(dir, &[(".dev.vars", "KEY=second"), ("bad", "NEW=1\nhunter2")]);
+    write(
+        dir,
+        &[(".dev.vars", "KEY=second"), ("bad", "NEW=1\nhunter2")],
+    );
     orama.ok_in(dir, &["secrets", "import"]).await;
     let output = orama.run_in(dir, &["secrets", "import", "bad"]).await.all();
-    assert!(output.contains("bad:2") && !output.contains("hunter2"), "{output}");
+    assert!(
+        output.contains("bad:2") && !output.contains("hunter2"),
+        "{output}"
+    );
     expect_key("first").await;
-    orama.ok_in(dir, &["secrets", "import", "--overwrite"]).await;
+    orama
+        .ok_in(dir, &["secrets", "import", "--overwrite"])
+        .await;
     expect_key("second").await;
 
     orama.ok(&["function", "download", "shop", "copy"]).await;
-    orama.ok(&["function", "deploy", "--no-build", "copy"]).await;
+    orama
+        .ok(&["function", "deploy", "--no-build", "copy"])
+        .await;
     expect_key("second").await;
     assert_eq!(tenant.functions().await[0].pages_cid, None);
 }
@@ -119,12 +147,19 @@ async fn a_namespace_has_one_site_and_one_database() {
         let dir = orama.home().join("apps").join(name);
         config["name"] = json!(name);
         config["main"] = json!("index.js");
-        write(&dir, &[("wrangler.json", &config.to_string()), ("index.js", source)]);
+        write(
+            &dir,
+            &[("wrangler.json", &config.to_string()), ("index.js", source)],
+        );
         dir
     };
     let d1 = |name: &str| json!({"binding": "DB", "database_name": name});
     let first = project("first", json!({"d1_databases": [d1("a")]}), HELLO);
-    let second = project("second", json!({"workers_dev": false, "route": "a.example/*"}), HELLO);
+    let second = project(
+        "second",
+        json!({"workers_dev": false, "route": "a.example/*"}),
+        HELLO,
+    );
     let conflict = ["replace function first", "new namespace"];
     for dir in [&first, &second] {
         write(dir, &[("function.yaml", "wrangler: true\ntimeout: 90")]);
@@ -134,7 +169,10 @@ async fn a_namespace_has_one_site_and_one_database() {
     orama.ok_in(&first, DEPLOY).await;
     orama.ok_in(&first, DEPLOY).await;
     let function = tenant.functions().await.remove(0);
-    assert_eq!((function.timeout_seconds, function.memory_limit_mb), (90, 128));
+    assert_eq!(
+        (function.timeout_seconds, function.memory_limit_mb),
+        (90, 128)
+    );
     fails(&orama, &second, DEPLOY, &conflict).await;
 
     let two = project("two", json!({"d1_databases": [d1("a"), d1("b")]}), HELLO);
@@ -142,12 +180,28 @@ async fn a_namespace_has_one_site_and_one_database() {
     let other = project("other", json!({"d1_databases": [d1("b")]}), HELLO);
     write(&other, &[("migrations/1.sql", "CREATE TABLE t(id);")]);
     for command in [DEPLOY, &["deploy"][..], &["db", "migrate"][..]] {
-        fails(&orama, &other, command, &["first already binds", "new namespace"]).await;
+        fails(
+            &orama,
+            &other,
+            command,
+            &["first already binds", "new namespace"],
+        )
+        .await;
     }
-    fails(&orama, &other, &["db", "query", "SELECT * FROM t"], &["no such table"]).await;
+    fails(
+        &orama,
+        &other,
+        &["db", "query", "SELECT * FROM t"],
+        &["no such table"],
+    )
+    .await;
 
     let hidden = project("hidden", json!({"workers_dev": false}), HELLO);
-    let timer = project("timer", json!({"d1_databases": [d1("a")]}), "export default { scheduled() {} };");
+    let timer = project(
+        "timer",
+        json!({"d1_databases": [d1("a")]}),
+        "export default { scheduled() {} };",
+    );
     let plain = project("plain", json!({"ai": {"binding": "AI"}}), HELLO);
     write(&plain, &[("function.yaml", "name: plain")]);
     for (name, dir) in [("hidden", hidden), ("timer", timer), ("plain", plain)] {
@@ -167,17 +221,43 @@ async fn pages_and_assets_deploy_without_main() {
         orama.ok_in(dir, DEPLOY).await;
         assert_eq!(visit(&node, &tenant, path).await.text(), text);
     };
-    write(dir, &[("wrangler.toml", "name = 'site'\nassets.directory = 'dist'"), ("dist/a.txt", "asset")]);
+    write(
+        dir,
+        &[
+            ("wrangler.toml", "name = 'site'\nassets.directory = 'dist'"),
+            ("dist/a.txt", "asset"),
+        ],
+    );
     expect("site/a.txt", "asset").await;
     visit(&node, &tenant, "site/missing").await.expect(404);
 
-    write(dir, &[("wrangler.toml", "name = 'site'\npages_build_output_dir = 'dist'"), ("functions/api.js", "")]);
+    write(
+        dir,
+        &[
+            (
+                "wrangler.toml",
+                "name = 'site'\npages_build_output_dir = 'dist'",
+            ),
+            ("functions/api.js", ""),
+        ],
+    );
     fails(&orama, dir, DEPLOY, &["wrangler pages functions build"]).await;
-    let parts = [("metadata", r#"{"main_module":"w-0.1.js"}"#), ("w-0.1.js", HELLO)];
-    let parts = parts.map(|(name, text)| format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n"));
+    let parts = [
+        ("metadata", r#"{"main_module":"w-0.1.js"}"#),
+        ("w-0.1.js", HELLO),
+    ];
+    let parts = parts.map(|(name, text)| {
+        format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n")
+    });
     write(dir, &[("_worker.bundle", &(parts.concat() + "--b--"))]);
     expect("site/api", "hello").await;
-    write(dir, &[("dist/_worker.js/index.js", &HELLO.replace("hello", "advanced"))]);
+    write(
+        dir,
+        &[(
+            "dist/_worker.js/index.js",
+            &HELLO.replace("hello", "advanced"),
+        )],
+    );
     expect("site/api", "advanced").await;
 }
 
@@ -189,8 +269,14 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
     let config = "name = 'app'\nmain = 'out.js'\nenv.local.ai.binding = 'AI'\n\
                   build = { command = 'cp in.js ../out.js; echo >> ../builds', cwd = 'src' }";
     write(dir, &[("wrangler.toml", config), ("src/in.js", HELLO)]);
-    let mut command = orama.command(dir, &["dev", "--http-addr", "127.0.0.1:0", "--skip-unsupported"]);
-    let mut dev = command.stderr(std::process::Stdio::inherit()).spawn().unwrap();
+    let mut command = orama.command(
+        dir,
+        &["dev", "--http-addr", "127.0.0.1:0", "--skip-unsupported"],
+    );
+    let mut dev = command
+        .stderr(std::process::Stdio::inherit())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let mut line_with = async |text: &str| loop {
         let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
@@ -208,7 +294,9 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
         }
         assert!(line_with("Deployed").await.contains("app-local"));
         line_with("Online").await;
-        let request = http_client().get(url.trim()).header("host", "ns-default.localhost");
+        let request = http_client()
+            .get(url.trim())
+            .header("host", "ns-default.localhost");
         assert_eq!(request.send().await.unwrap().text().await.unwrap(), text);
     }
     dev.kill().await.unwrap();
@@ -220,10 +308,19 @@ async fn a_scheduled_handler_gets_the_original_expression() {
     let node = Node::start().await;
     let tenant = node.tenant("cron").await;
     let orama = Orama::for_tenant(&tenant);
-    write(orama.home(), &[
-        ("wrangler.toml", "name = 'tick'\nmain = 'a.js'\ntriggers.crons = ['* * * * 1-7']"),
-        ("a.js", "export default { scheduled: ({ cron }) => console.log('got', cron) };"),
-    ]);
+    write(
+        orama.home(),
+        &[
+            (
+                "wrangler.toml",
+                "name = 'tick'\nmain = 'a.js'\ntriggers.crons = ['* * * * 1-7']",
+            ),
+            (
+                "a.js",
+                "export default { scheduled: ({ cron }) => console.log('got', cron) };",
+            ),
+        ],
+    );
     orama.ok(DEPLOY).await;
     let deadline = Instant::now() + PATIENCE;
     let logs = loop {

@@ -85,7 +85,10 @@ pub async fn build_worker(
         return Ok(());
     };
     let (file, section) = (config.file.display(), config.environment.as_deref());
-    out.progress(format_args!("  from {file} ({})", section.unwrap_or("top level")));
+    out.progress(format_args!(
+        "  from {file} ({})",
+        section.unwrap_or("top level")
+    ));
     if let Some(line) = &project.manifest.build.command {
         out.progress(format_args!("  with build.command: {line}"));
         let mut command = Command::new("sh");

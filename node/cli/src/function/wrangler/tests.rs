@@ -31,7 +31,8 @@ fn an_environment_inherits_settings_but_no_variables_or_bindings() {
     });
     let dir = directory(&[("wrangler.json", &file.to_string()), ("wrangler.toml", "(")]);
     let keys = |name: &str| json!(Config::find(dir.path(), Some(name)).unwrap().unwrap().keys);
-    let expected = json!({"name": "shop-staging", "main": "a.js", "assets": assets, "triggers": {}});
+    let expected =
+        json!({"name": "shop-staging", "main": "a.js", "assets": assets, "triggers": {}});
     assert_eq!(keys("staging"), expected);
     assert_eq!(keys("named")["name"], "other");
     assert_eq!(keys("local")["vars"], file["vars"]);
@@ -39,15 +40,24 @@ fn an_environment_inherits_settings_but_no_variables_or_bindings() {
 
 #[test]
 fn a_generated_file_must_exist_and_match_the_environment() {
-    let generated = r#"{"main": "a.js", "targetEnvironment": "test", "definedEnvironments": ["test", "live"]}"#;
-    let dir = directory(&[(REDIRECT, r#"{"configPath": "../../.out/w.json"}"#), (".out/w.json", generated)]);
+    let generated =
+        r#"{"main": "a.js", "targetEnvironment": "test", "definedEnvironments": ["test", "live"]}"#;
+    let dir = directory(&[
+        (REDIRECT, r#"{"configPath": "../../.out/w.json"}"#),
+        (".out/w.json", generated),
+    ]);
     let out = dir.path().join(".out").canonicalize().unwrap();
     for name in [None, Some("test"), Some("local")] {
         let config = Config::find(dir.path(), name).unwrap().unwrap();
         assert_eq!(config.path_at("main"), Some(out.join("a.js")));
     }
     assert!(watched_paths(dir.path()).contains(&out));
-    let error = || Config::find(dir.path(), Some("live")).err().unwrap().to_string();
+    let error = || {
+        Config::find(dir.path(), Some("live"))
+            .err()
+            .unwrap()
+            .to_string()
+    };
     assert!(error().contains("CLOUDFLARE_ENV=live"));
     fs::remove_dir_all(out).unwrap();
     assert!(error().contains("build the project again"));
@@ -65,7 +75,15 @@ fn cron_expressions_are_translated_or_rejected() {
     ] {
         assert_eq!(translate(cron).unwrap(), [expected]);
     }
-    for cron in ["", "@daily", "0 0 * * 0", "0 0 * * 8", "0 0 * * */0", "0 0 1 * 6L", "0 0 * * é#"] {
+    for cron in [
+        "",
+        "@daily",
+        "0 0 * * 0",
+        "0 0 * * 8",
+        "0 0 * * */0",
+        "0 0 1 * 6L",
+        "0 0 * * é#",
+    ] {
         assert_eq!(translate(cron), None, "{cron}");
     }
 }

@@ -9,10 +9,7 @@ use crate::output::Output;
 
 /// The names that a key binds. Bindings are recognised by their shape, so that kinds that Cloudflare adds are found.
 pub fn binding_names<'a>(key: &str, value: &'a Value) -> Vec<&'a str> {
-    if matches!(
-        key,
-        "vars" | "define" | "alias" | "assets"
-    ) {
+    if matches!(key, "vars" | "define" | "alias" | "assets") {
         return Vec::new();
     }
     let entries = items(value.get("bindings").unwrap_or(value)).iter();
@@ -46,7 +43,9 @@ pub fn check(config: &Config, skip: bool, out: &mut Output) -> Result<(), CliErr
     for (key, value) in &config.keys {
         let names = match (key.as_str(), value) {
             ("site", Value::Object(_)) => vec!["__STATIC_CONTENT"],
-            ("wasm_modules" | "text_blobs" | "data_blobs", Value::Object(files)) => files.keys().map(|k| &**k).collect(),
+            ("wasm_modules" | "text_blobs" | "data_blobs", Value::Object(files)) => {
+                files.keys().map(|k| &**k).collect()
+            }
             _ => binding_names(key, value),
         };
         if !names.is_empty() && !KEYS.contains(&key.as_str()) {
