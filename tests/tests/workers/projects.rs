@@ -251,6 +251,9 @@ async fn pages_and_assets_deploy_without_main() {
     });
     write(dir, &[("_worker.bundle", &(parts.concat() + "--b--"))]);
     expect("site/api", "hello").await;
+    let bundle = fs::File::open(dir.join("_worker.bundle")).unwrap();
+    bundle.set_modified(std::time::UNIX_EPOCH).unwrap();
+    fails(&orama, dir, DEPLOY, &["out of date"]).await;
     write(
         dir,
         &[(
@@ -259,6 +262,15 @@ async fn pages_and_assets_deploy_without_main() {
         )],
     );
     expect("site/api", "advanced").await;
+
+    fs::remove_file(dir.join("wrangler.toml")).unwrap();
+    fails(&orama, dir, DEPLOY, &["pages_build_output_dir ="]).await;
+    write(dir, &[("wrangler.toml.example", "")]);
+    fails(&orama, dir, &["deploy"], &["copy its example"]).await;
+    let config =
+        "name = 'site'\nkv_namespaces = [{ binding = 'A', id = 'x' }, { binding = 'B', id = 'x' }]";
+    write(dir, &[("wrangler.toml", config)]);
+    fails(&orama, dir, DEPLOY, &["share their data", "'main'"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -211,6 +211,13 @@ pub(super) fn retry_delay(
     attempts: usize,
 ) -> Result<Duration, CliError> {
     failure.of_deploy = true;
+    let signs = ["unknown field", "is not a host function of this node"];
+    if signs.iter().any(|sign| failure.message.contains(sign)) {
+        let release = env!("CARGO_PKG_VERSION");
+        failure.advice = Some(format!(
+            "if the cluster is older than this CLI ({release}), upgrade it"
+        ));
+    }
     let pause = failure
         .retry_after
         .filter(|pause| *pause <= RETRY_AFTER_MAX_SECS);
@@ -293,6 +300,7 @@ pub(super) async fn prepare_module(
     args: &DeployArgs,
 ) -> Result<Vec<u8>, CliError> {
     if let Some(config) = &project.wrangler {
+        wrangler::bindings::warn_of_shared_stores(config, &mut app.out);
         unsupported::check(config, args.skip_unsupported, &mut app.out)?;
     } else if static_assets::is_static_only(project) {
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());

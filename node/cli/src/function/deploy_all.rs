@@ -218,7 +218,11 @@ fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>, CliEr
         found.push(dir.to_owned());
     }
     if found.is_empty() {
-        let message = format!("there is no {FILE_NAME} in {}", dir.display());
+        let message = format!(
+            "there is no {FILE_NAME} in {}; {}",
+            dir.display(),
+            wrangler::advice(dir)
+        );
         return Err(CliError::NotFound(message));
     }
     let mut projects: Vec<Project> = Vec::with_capacity(found.len());

@@ -86,9 +86,9 @@ impl Project {
                 .map_err(|e| CliError::Failed(e.to_string()))?,
             (None, None) => {
                 return Err(CliError::NotFound(format!(
-                    "failed to read {FILE_NAME}: there is none in {}, and no wrangler.toml; \
-                     `orama function init NAME` makes a project",
-                    dir.display()
+                    "failed to read {FILE_NAME}: there is none in {}; {}",
+                    dir.display(),
+                    wrangler::advice(dir)
                 )));
             }
         };
@@ -180,6 +180,16 @@ pub enum Freshness {
     Fresh,
     /// There are too many files to check.
     Unknown,
+}
+
+/// Whether a source file in `dir` has changed since `output` was built.
+pub fn is_stale(output: &Path, dir: &Path) -> bool {
+    let (built_at, mut remaining) = (
+        fs::metadata(output).and_then(|it| it.modified()),
+        ENTRIES_MAX,
+    );
+    let found = built_at.map(|at| newer_source(dir, at, DEPTH_MAX - 1, &mut remaining));
+    matches!(found, Ok(Ok(Freshness::Older(_))))
 }
 
 fn newer_source(

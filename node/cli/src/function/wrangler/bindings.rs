@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 use super::config::{Config, field, items};
 use super::cron;
 use crate::error::CliError;
+use crate::output::Output;
 
 /// The keys whose entries have a `binding`.
 pub const KEYS: [&str; 6] = [
@@ -30,6 +31,21 @@ pub fn store(config: &Config, entry: &Value, fields: &[&str]) -> String {
     let parts = [config.value("name"), &entry["binding"]].map(|it| it.as_str().unwrap_or_default());
     let derived = || parts.join("-").to_lowercase().replace('_', "-");
     field(entry, fields).map_or_else(derived, str::to_owned)
+}
+
+/// Templates often give several bindings the same placeholder, which merges their data.
+pub fn warn_of_shared_stores(config: &Config, out: &mut Output) {
+    for (key, id) in [("kv_namespaces", "id"), ("r2_buckets", "bucket_name")] {
+        let mut seen = BTreeMap::new();
+        for entry in items(config.value(key)) {
+            let name = &entry["binding"];
+            if let Some(other) = seen.insert(store(config, entry, &[id]), name) {
+                out.warn(format!(
+                    "{other} and {name} have the same {id}, so they share their data"
+                ));
+            }
+        }
+    }
 }
 
 /// The JavaScript expression that creates a binding.

@@ -5,6 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 use orama_proto::limits::WASM_MAX_BYTES;
 
+use super::super::project::is_stale;
 use super::{Config, OUTPUT_DIR};
 use crate::error::CliError;
 use crate::prompt::file_bytes;
@@ -52,9 +53,12 @@ fn pages_entry(dir: &Path, output: &Path) -> Result<Option<PathBuf>, CliError> {
     }
     let not_built = || {
         CliError::Build(format!(
-            "{PAGES_BUNDLE} is missing or invalid: run `npx wrangler pages functions build`"
+            "{PAGES_BUNDLE} is missing, invalid or out of date: run `npx wrangler pages functions build`"
         ))
     };
+    if is_stale(&bundle, &dir.join("functions")) {
+        return Err(not_built());
+    }
     let bytes = file_bytes(&bundle, WASM_MAX_BYTES).map_err(|_| not_built())?;
     let mut metadata = serde_json::Value::Null;
     for (name, content) in form_parts(&bytes).ok_or_else(not_built)? {

@@ -13,7 +13,7 @@ pub mod unsupported;
 
 use std::path::{Path, PathBuf};
 
-use orama_proto::function::{FunctionInfo, KnownOptions};
+use orama_proto::function::FunctionInfo;
 use orama_proto::manifest::{FILE_NAME, Manifest};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::yaml::{self, Yaml};
@@ -26,8 +26,7 @@ use crate::error::CliError;
 
 /// Holds everything that a build writes, and a `.gitignore` that hides it.
 pub const OUTPUT_DIR: &str = ".wrangler/orama";
-const BUNDLER_KEYS: &str = "alias base_dir compatibility_date compatibility_flags define find_additional_modules \
-                            jsx_factory jsx_fragment keep_names minify no_bundle node_compat rules";
+const BUNDLER_KEYS: &str = "alias define jsx_factory jsx_fragment keep_names no_bundle rules";
 
 /// Whether the directory has Wrangler's configuration, and either no function.yaml or one that opts in.
 pub fn is_project(dir: &Path) -> bool {
@@ -39,6 +38,20 @@ pub fn is_project(dir: &Path) -> bool {
     };
     (wrangler_file(dir).is_some() || dir.join(REDIRECT).is_file())
         && (!manifest.exists() || opts_in() == Some(true))
+}
+
+/// What to do in a directory that has no configuration.
+pub fn advice(dir: &Path) -> &'static str {
+    let entries = dir.read_dir().into_iter().flatten().flatten();
+    let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    if names.any(|name| name.starts_with("wrangler")) {
+        "for a Worker, copy its example configuration to wrangler.toml or wrangler.jsonc"
+    } else if dir.join("functions").is_dir() || dir.join("_worker.js").exists() {
+        "a Pages project needs a wrangler.toml with its bindings and these lines:\n  name = \"my-site\"\n  \
+         compatibility_date = \"2026-01-01\"\n  pages_build_output_dir = \".\" # the directory of the static assets"
+    } else {
+        "`orama function init NAME` makes a project"
+    }
 }
 
 /// The function's settings. Those in `overrides`, the text of a function.yaml, take precedence.
@@ -82,8 +95,6 @@ pub fn manifest(
         triggers.extend(schedules.map(TriggerSource::Schedule));
     }
     manifest.stage = config.environment.clone().or(manifest.stage);
-    let options = KnownOptions::clone(&manifest.spec.options);
-    manifest.spec.options = options.into();
     Ok(manifest)
 }
 
