@@ -231,6 +231,8 @@ async fn messages_reach_only_the_one_consumer_of_their_queue() {
         .call(Method::DELETE, "/v1/functions/a", "")
         .await
         .expect(200);
+    // The list of queues omits the deleted function, so it is empty before the message has moved.
+    shop.await_query("SELECT count(*) FROM seen", 1).await;
     assert_eq!(shop.deliveries().await, "b:3#1");
 
     // Separate sends form one batch, which does not wait once it is full.
@@ -355,4 +357,30 @@ async fn limit_in_a_write_is_exact_or_fails_clearly() {
         );
         shop.exec("DROP TABLE t").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "sends megabytes, and waits for the circuit breaker"]
+async fn batches_shrink_for_large_messages_and_for_a_failing_consumer() {
+    let node = Node::start().await;
+    let shop = Shop::on(&node).await;
+    let consumers = json!([{"queue": "jobs", "max_batch_size": 100, "max_batch_timeout": 0, "max_retries": 0}]);
+    shop.deploy("a", consumers).await.expect_code(0);
+    shop.post("/v1/functions/a/disable", json!({})).await;
+    for _ in 0..8 {
+        shop.send(vec![json!({"n": 0, "padding": "x".repeat(127_000)}); 5]).await;
+    }
+    shop.post("/v1/functions/a/enable", json!({})).await;
+    shop.await_query("SELECT count(*) FROM seen", 40).await;
+    assert_eq!(shop.value("SELECT max(size) FROM seen").await, 34);
+
+    for n in 0..5 {
+        shop.drain().await;
+        shop.send([planned(n, &["throw"])]).await;
+    }
+    shop.deliveries().await;
+    shop.send([planned(1, &["throw"]), planned(2, &[])]).await;
+    shop.drain().await;
+    assert_eq!(shop.value("SELECT max(size) FROM seen").await, 1);
+    assert_eq!(shop.dead_letters("a").await.as_array().unwrap().len(), 6);
 }

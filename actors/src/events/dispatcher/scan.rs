@@ -136,7 +136,12 @@ impl Dispatcher {
                 continue;
             }
             if is_message {
-                let size = consumer.map_or(QUEUE_BATCH_MAX, |(_, it)| it.max_batch_size);
+                let size = match consumer {
+                    // A probe goes alone, so that it uses no attempts of the held messages.
+                    Some(_) if throttles.is_failing(function) => 1,
+                    Some((_, settings)) => settings.max_batch_size,
+                    None => QUEUE_BATCH_MAX,
+                };
                 taken.insert(event.id);
                 let ids = in_flight.keys().chain(&taken).copied().collect();
                 self.queue
