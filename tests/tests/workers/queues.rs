@@ -364,11 +364,13 @@ async fn limit_in_a_write_is_exact_or_fails_clearly() {
 async fn batches_shrink_for_large_messages_and_for_a_failing_consumer() {
     let node = Node::start().await;
     let shop = Shop::on(&node).await;
-    let consumers = json!([{"queue": "jobs", "max_batch_size": 100, "max_batch_timeout": 0, "max_retries": 0}]);
+    let consumers =
+        json!([{"queue": "jobs", "max_batch_size": 100, "max_batch_timeout": 0, "max_retries": 0}]);
     shop.deploy("a", consumers).await.expect_code(0);
     shop.post("/v1/functions/a/disable", json!({})).await;
     for _ in 0..8 {
-        shop.send(vec![json!({"n": 0, "padding": "x".repeat(127_000)}); 5]).await;
+        shop.send(vec![json!({"n": 0, "padding": "x".repeat(127_000)}); 5])
+            .await;
     }
     shop.post("/v1/functions/a/enable", json!({})).await;
     shop.await_query("SELECT count(*) FROM seen", 40).await;

@@ -38,7 +38,7 @@ export default function consumeQueue(input, handler) {
     if (acknowledged.size === 0 && Object.keys(retries).length === 0) throw reason;
     error = logged("the queue handler failed", reason);
     settle();
-    retry(all)();
+    retry(all)({});
   }
   return `\n${JSON.stringify({ retries, error })}`;
 }
