@@ -40,7 +40,9 @@ const env = {
   // The banner checks for a newer version.
   WRANGLER_HIDE_BANNER: "true",
 };
-execFileSync(orama, ["function", "deploy"], { cwd: project, env });
+// The adapter of Astro always declares an Images binding.
+const skip = project.endsWith("astro") ? ["--skip-unsupported"] : [];
+execFileSync(orama, ["function", "deploy", ...skip], { cwd: project, env, encoding: "utf8" });
 const actual = await visit(process.env.ORAMA_API_URL);
 
 // `wrangler dev` bundles the project and runs it on Miniflare.
