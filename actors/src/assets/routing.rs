@@ -156,7 +156,8 @@ impl<'a> AssetRequest<'a> {
     /// The URL of an HTML page, if `path` is another name for it, as `/help/index.html` is for `/help/`.
     fn canonical(&self, path: &str) -> Option<String> {
         let mut endings = ["/index.html", "/index", ".html", "/", ""].iter();
-        let stem = endings.find_map(|ending| path.strip_suffix(ending))?;
+        let stem = endings.find_map(|ending| path.strip_suffix(ending));
+        let stem = stem.filter(|stem| !stem.ends_with('/'))?;
         let mut urls = [stem.to_owned(), format!("{stem}/")];
         if urls.iter().any(|url| url == path) && self.served_at(path).is_some() {
             return None;

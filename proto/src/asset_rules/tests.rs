@@ -114,6 +114,7 @@ proptest! {
         for file in FILES {
             let rules = read(file, &text).unwrap_or_default();
             rules.action(&path, "", false);
+            rules.cloudflare_action(&path, "");
             prop_assert!(rules.headers(&path, false).all(|(name, _)| !name.is_empty()));
         }
     }

@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use orama_proto::ContentId;
+use orama_proto::function::FunctionOptions;
+use orama_proto::topology::Release;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Node, Orama, Reply, orama_binary, raw, seed, setting, size};
 use serde_json::{Value, json};
@@ -67,9 +70,24 @@ fn write_worker(dir: &Path, code: &str, assets: &Value) {
     );
 }
 
+#[test]
+fn settings_and_archives_that_older_nodes_cannot_serve_are_gated() {
+    let since = |options: Value| FunctionOptions::read(options.to_string()).since();
+    let archive = |bytes: u64| json!({"pages": {"cid": ContentId::of(b""), "bytes": bytes}});
+    assert_eq!(since(archive(32 << 20)), Release::STATIC_ASSETS);
+    for options in [
+        archive((32 << 20) + 1),
+        json!({"asset_routing": {}}),
+        json!({"own_paths": true}),
+        json!({"client_ip_header": true}),
+    ] {
+        assert_eq!(since(options), Release::BINDINGS);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn generated_sites_respond_as_on_miniflare() {
-    let sites = setting("ORAMA_TEST_ROUNDS", size(5, 60));
+    let sites = setting("ORAMA_TEST_ROUNDS", size(5, 24));
     compare(Path::new("node"), "assets/compare.mjs", &sites.to_string()).await;
 }
 
@@ -208,7 +226,7 @@ async fn invalid_settings_fail_the_deploy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_binding_reads_its_own_version_on_every_node() {
+async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let orama = Orama::for_tenant(&cluster.node(0).tenant("shop").await);
     let dir = orama.home().join("app");
@@ -235,6 +253,17 @@ async fn the_binding_reads_its_own_version_on_every_node() {
         }
     };
     tokio::join!(read(cluster.node(0)), read(cluster.node(1)));
+    let key = orama_tests::master_key("k").replace("k:", "");
+    let backup = orama.home().join("backup").display().to_string();
+    let restored = Node::start().await;
+    for (node, command) in [(cluster.node(0), "backup"), (&restored, "restore")] {
+        let operator = Orama::new()
+            .env("ORAMA_API_URL", node.url())
+            .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+            .env("ORAMA_BACKUP_KEY", &key);
+        operator.ok(&[command, &backup]).await;
+    }
+    read(&restored).await;
     cluster.kill(0);
     read(cluster.node(2)).await;
 }

@@ -18,10 +18,20 @@ export default {
     fetchAll(env, [[HELP], [new URL(HELP)], [new Request(HELP)], ["/help/"], [`${SITE}/empty.txt`], [`${SITE}/none`]]),
 
   methods: (env) =>
-    fetchAll(env, [[HELP, { method: "HEAD" }], [HELP, { method: "PUT" }], [`${SITE}/old`, { method: "POST" }]]),
+    fetchAll(env, [
+      [HELP, { method: "HEAD" }],
+      [HELP, { method: "PUT" }],
+      [`${SITE}/old`, { method: "POST" }],
+    ]),
 
   redirects: (env) =>
-    fetchAll(env, [[`${HELP}index.html?a`], [`${SITE}/old`], [`${SITE}/old`, { redirect: "manual" }], [`${SITE}/one`], [`${SITE}/away`]]),
+    fetchAll(env, [
+      [`${HELP}index.html?a`],
+      [`${SITE}/old`],
+      [`${SITE}/old`, { redirect: "manual" }],
+      [`${SITE}/one`],
+      [`${SITE}/away`],
+    ]),
 
   async conditions(env) {
     const tag = (await env.ASSETS.fetch(HELP)).headers.get("etag");
