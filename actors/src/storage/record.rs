@@ -13,7 +13,7 @@ use super::{Inner, StorageError};
 use crate::database::{Headroom, SqlCaller, platform_op, platform_query};
 
 /// The timeout of each request to the database.
-const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The insert itself checks the quota, so that concurrent uploads cannot exceed it together.
 const PUT: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \

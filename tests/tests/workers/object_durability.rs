@@ -70,7 +70,7 @@ async fn until(what: &str, condition: impl AsyncFn() -> bool) {
 
 async fn deploy_worker(tenant: &Tenant) {
     let orama = Orama::for_tenant(tenant);
-    for file in ["wrangler.json", "worker.js"] {
+    for file in ["function.yaml", "wrangler.json", "worker.js"] {
         let source = format!(
             "{}/guests/workers/objects/{file}",
             env!("CARGO_MANIFEST_DIR")

@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB, OBJECT_INLINE_MAX_BYTES};
+use orama_proto::api::objects::ObjectInfo;
+use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;
 use wasmtime::Caller;
 
 use super::multipart::Complete;
-use super::{ListObjects, PutObject};
+use super::{ListObjects, ObjectWriter, PutObject};
 use crate::database::SqlCaller;
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, text};
@@ -144,31 +145,13 @@ async fn run(
         }
         Request::Put { put, .. } => {
             let mut writer = storage.put_object(caller, put)?;
-            let mut buffers = None;
-            if let Some(mut incoming) = incoming {
-                drop(slot);
-                loop {
-                    let data = incoming.recv().await;
-                    let data = data.ok_or_else(|| "the content ended early".to_owned())?;
-                    // A slow stream must not occupy one of the node's upload slots, so memory limits their number.
-                    let size = writer.size as usize + data.bytes.len();
-                    drop(buffers.take());
-                    buffers = Some(frames.hold(match size as u64 {
-                        ..=OBJECT_INLINE_MAX_BYTES => size,
-                        _ => size.clamp(MIB / 2, 2 * MIB),
-                    })?);
-                    writer.write(data.bytes).await?;
-                    if data.is_last {
-                        break;
-                    }
-                }
-                slot = frames.slot().await;
+            if let Some(incoming) = incoming {
+                drop(slot.take());
+                json!(put_stream(writer, frames, incoming).await?)
             } else {
                 writer.write(data.bytes).await?;
+                json!(writer.finish().await?)
             }
-            let info = writer.finish().await?;
-            drop(buffers);
-            json!(info)
         }
         Request::Write { .. } => {
             drop(slot.take());
@@ -194,4 +177,24 @@ async fn run(
         Some(value) => frames.send(CONTENT, value).await,
         None => Ok(()),
     }
+}
+
+/// A slow stream must not occupy one of the node's upload slots, so the function's memory limits their number.
+async fn put_stream(
+    mut writer: ObjectWriter<'_>,
+    frames: &Frames,
+    mut incoming: mpsc::Receiver<Data>,
+) -> Result<Option<ObjectInfo>, Failed> {
+    let mut buffers = None;
+    while let Some(data) = incoming.recv().await {
+        let size = writer.size as usize + data.bytes.len();
+        drop(buffers.take());
+        buffers = Some(frames.hold(size.clamp(MIB / 2, 2 * MIB))?);
+        writer.write(data.bytes).await?;
+        if data.is_last {
+            let _slot = frames.slot().await;
+            return Ok(writer.finish().await?);
+        }
+    }
+    Err(Failed("the content ended early".into()))
 }

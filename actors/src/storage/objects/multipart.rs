@@ -19,7 +19,7 @@ const PARTS: &str = "SELECT version, size FROM _orama_objects WHERE store = ?1 A
 const DELETE_PARTS: &str =
     "DELETE FROM _orama_objects WHERE store = ?1 AND key > ?2 || '/' AND key < ?2 || '0'";
 /// Fails like a condition, unless the upload and all versions in ?4 still exist.
-const CHECK_PARTS: &str = "UPDATE _orama_objects_freed SET bytes = NULL \
+pub(super) const CHECK_PARTS: &str = "UPDATE _orama_objects_freed SET bytes = NULL \
     WHERE NOT EXISTS (SELECT 1 FROM _orama_objects WHERE store = ?1 AND key = ?2 AND expires > ?3) \
     OR json_array_length(?4) <> (SELECT count(*) FROM _orama_objects \
     WHERE store = ?1 AND key > ?2 || '/' AND key < ?2 || '0' AND version IN (SELECT atom FROM json_each(?4)))";

@@ -1,5 +1,7 @@
 //! Writes an object: first its content, then its key and the content's record in one transaction.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use orama_cluster::files::Writer;
@@ -8,16 +10,17 @@ use orama_proto::file::CHUNK_BYTES;
 use orama_proto::limits::{
     FILE_MAX_BYTES, OBJECT_INLINE_MAX_BYTES, OBJECT_METADATA_MAX_BYTES, OBJECT_UPLOAD_DAYS,
 };
-use orama_proto::sql::{SqlOp, SqlValue};
+use orama_proto::sql::{SqlCode, SqlOp, SqlOutcome, SqlValue};
 use ring::digest;
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
+use super::multipart::CHECK_PARTS;
 use super::{DELETE, UPLOADS, check_length, key_args, now_millis};
-use crate::database::{SqlCaller, platform_op};
+use crate::database::{Headroom, SqlCaller, platform_op};
 use crate::metadata::NamespaceFlag;
-use crate::storage::record::{number, text};
+use crate::storage::record::{DATABASE_TIMEOUT, number, text};
 use crate::storage::{FileRecord, Inner, Storage, StorageError};
 
 /// The random bytes at the end of every part. They give it a content id of its own, so that no file is ever shared.
@@ -29,16 +32,14 @@ const SPACE: &str = "SELECT bytes AS freed, (SELECT ifnull(sum(bytes), 0) FROM _
     CROSS JOIN _orama_object_parts USING (version) CROSS JOIN _orama_files USING (cid) \
     WHERE store = ?1 AND key = ?2) AS replaced FROM _orama_objects_freed";
 
-// A check rolls its transaction back by violating a NOT NULL constraint. The error names the column.
+// A check rolls its transaction back by violating a NOT NULL constraint.
 const CHECK_QUOTA: &str = "UPDATE _orama_files_total SET bytes = NULL WHERE bytes > ?1";
-const QUOTA_FAILED: &str = "_orama_files_total.bytes";
 const CHECK_CONDITION: &str = "UPDATE _orama_objects_freed SET bytes = NULL WHERE NOT ifnull(( \
     SELECT (?4 IS NULL OR EXISTS (SELECT 1 FROM json_each(?4) WHERE atom IN (etag, '*'))) \
     AND NOT EXISTS (SELECT 1 FROM json_each(?5) WHERE atom IN (etag, '*')) \
     AND ifnull(uploaded < ?6, 1) AND ifnull(uploaded > ?7, 1) \
     FROM _orama_objects WHERE store = ?1 AND key = ?2 AND (expires IS NULL OR expires > ?3) \
     ), ?4 IS NULL AND ?7 IS NULL)";
-const CONDITION_FAILED: &str = "_orama_objects_freed.bytes";
 
 /// A write, without its content.
 #[derive(Default, Deserialize)]
@@ -271,17 +272,22 @@ impl Inner {
         caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
     ) -> Result<bool, StorageError> {
-        match self.change(caller, ops).await {
-            Err(StorageError::Record(e)) if e.message.contains(CONDITION_FAILED) => Ok(false),
-            Err(StorageError::Record(e)) if e.message.contains(QUOTA_FAILED) => {
-                let limit = self.quota(caller.namespace);
-                Err(StorageError::Quota { limit })
-            }
-            Err(error) => Err(error),
-            Ok(_) => {
-                self.metrics.objects_written.inc();
-                Ok(true)
-            }
+        let statements = Vec::from_iter(ops.iter().map(|op| op.sql.clone()));
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
+        let written = self
+            .sql
+            .execute_internal(caller, ops, Headroom::None, deadline);
+        let outcome = written.await.map_err(StorageError::Record)?.outcome;
+        let SqlOutcome::RolledBack { failed, error, .. } = outcome else {
+            self.metrics.objects_written.inc();
+            return Ok(true);
+        };
+        let statement = statements.get(failed as usize).map(String::as_str);
+        let limit = self.quota(caller.namespace);
+        match (error.code, statement) {
+            (SqlCode::ConstraintViolation, Some(CHECK_CONDITION | CHECK_PARTS)) => Ok(false),
+            (SqlCode::ConstraintViolation, Some(CHECK_QUOTA)) => Err(StorageError::Quota { limit }),
+            _ => Err(StorageError::Record(error)),
         }
     }
 }

@@ -238,7 +238,6 @@ fn is_temporary(error: &CliError) -> bool {
     match error {
         CliError::Api(failure) => matches!(failure.status, 429 | 502 | 503 | 504),
         CliError::Unreachable { .. } | CliError::BadResponse { .. } => true,
-        CliError::Failed(reason) => reason == TOO_SLOW,
         _ => false,
     }
 }
@@ -263,10 +262,14 @@ impl BackupRun<'_> {
                         return Ok(None);
                     }
                 }
-                result => return result.map(Some),
+                Ok(None) => app
+                    .out
+                    .progress(format_args!("{name}: {TOO_SLOW}; trying again")),
+                result => return result,
             }
         }
-        self.namespace(name).await.map(Some)
+        let copied = self.namespace(name).await?;
+        copied.map(Some).ok_or(CliError::Failed(TOO_SLOW.into()))
     }
 
     /// Backs up the platform's database. Returns no chunks if the cluster is too old to have one.
@@ -291,8 +294,11 @@ impl BackupRun<'_> {
         }
     }
 
-    /// Returns the chunks with the namespace's description, and a human-readable summary.
-    async fn namespace(&mut self, name: &Namespace) -> Result<(Vec<ChunkId>, String), CliError> {
+    /// Returns the chunks with the namespace's description and a summary, or `None` if the copy took too long.
+    async fn namespace(
+        &mut self,
+        name: &Namespace,
+    ) -> Result<Option<(Vec<ChunkId>, String)>, CliError> {
         let base_path = ["admin", "backup", "namespaces", name.as_str()];
         let begun_at = Timestamp::now();
         let mut database = ChunkWriter::new(self.store);
@@ -318,7 +324,7 @@ impl BackupRun<'_> {
         if age_secs(begun_at) > OBJECT_BACKUP_MAX_SECS
             && settings.any(|(name, _)| name.as_str() == PARTS_FLAG)
         {
-            return Err(CliError::Failed(TOO_SLOW.into()));
+            return Ok(None);
         }
         let functions = backup.record.functions.len();
         let (chunks, new_bytes) = self
@@ -329,7 +335,7 @@ impl BackupRun<'_> {
             "{functions} function(s), a database of {}, {count} file(s)",
             format_size(database_bytes)
         );
-        Ok((chunks, summary))
+        Ok(Some((chunks, summary)))
     }
 
     /// Backs up the files of a namespace. Files that are deleted meanwhile are left out.

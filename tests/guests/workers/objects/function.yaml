@@ -1,0 +1,3 @@
+name: objects
+wrangler: true
+timeout: 240
