@@ -68,9 +68,9 @@ proptest! {
     #[test]
     fn segments_cover_the_text(text in "(\\PC|[ .a\n\u{200d}ก-ฮ一-丐]){1,40}", granularity in "grapheme|word|sentence") {
         let ends = run("segment", &json!(granularity), &text).unwrap();
-        let ends: Vec<(usize, bool)> = serde_json::from_str(&ends).unwrap();
-        prop_assert!(ends.is_sorted_by(|a, b| a.0 < b.0));
-        prop_assert_eq!(ends.last().unwrap().0, text.encode_utf16().count());
+        let ends: Vec<usize> = serde_json::from_str(&ends).unwrap();
+        prop_assert!(ends.is_sorted_by(|a, b| a < b));
+        prop_assert_eq!(*ends.last().unwrap(), text.encode_utf16().count());
     }
 
     #[test]

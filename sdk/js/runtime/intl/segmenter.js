@@ -12,9 +12,10 @@ function* segments(input, granularity) {
     const ends = webJson("intl.segment", granularity, input.slice(start, start + WINDOW).toWellFormed());
     // The last boundaries may depend on the text after the window, so the next window finds them again.
     if (start + WINDOW < input.length) ends.length = Math.max(ends.length - 3, 1);
-    for (const [end, isWordLike] of ends) {
+    for (const end of ends) {
       const found = { segment: input.slice(index, start + end), index, input };
-      yield granularity === "word" ? { ...found, isWordLike } : found;
+      // ICU4X's own classification misses words that end in a combining mark.
+      yield granularity === "word" ? { ...found, isWordLike: /[\p{L}\p{Nd}]/u.test(found.segment) } : found;
       index = start + end;
     }
   }
