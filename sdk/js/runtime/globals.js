@@ -57,6 +57,12 @@ if (isWrangler) {
   // Packages such as pg choose their code for Workers by this name.
   scope.navigator.userAgent = "Cloudflare-Workers";
   globalThis.scheduler = { wait: (/** @type {number} */ delay) => new Promise((done) => setTimeout(done, delay)) };
+  /** @this {Headers} @param {string} name */
+  function getAll(name) {
+    if (!/^set-cookie$/i.test(name)) throw new TypeError("getAll() accepts only Set-Cookie");
+    return this.getSetCookie();
+  }
+  Object.defineProperty(Headers.prototype, "getAll", { value: getAll, writable: true, configurable: true });
   ignoreTopLevelRejections();
   provideCf();
 }

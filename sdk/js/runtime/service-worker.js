@@ -6,7 +6,10 @@ import { addEventListener } from "./global-scope.js";
 import { listenerHandlers } from "./handlers.js";
 
 /** @type {Record<string, Set<any>>} */
-const listeners = { fetch: new Set(), scheduled: new Set(), queue: new Set() };
+const listeners = { fetch: new Set(), scheduled: new Set() };
+
+class FetchEvent extends Event {}
+globalThis.FetchEvent = FetchEvent;
 
 /**
  * Calls the listeners until one responds. Unlike with `dispatchEvent`, an exception fails the invocation.
@@ -20,7 +23,8 @@ function dispatch(type, input, context) {
     if (response) throw new DOMException("respondWith() has already been called", "InvalidStateError");
     response = Promise.resolve(value);
   };
-  const event = Object.assign(new Event(type), context, type === "fetch" ? { request: input, respondWith } : input);
+  const event = type === "fetch" ? new FetchEvent(type) : new Event(type);
+  Object.assign(event, context, type === "fetch" ? { request: input, respondWith } : input);
   const results = [];
   for (const listener of listeners[type]) {
     results.push(typeof listener === "function" ? listener(event) : listener.handleEvent(event));

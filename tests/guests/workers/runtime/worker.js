@@ -1,7 +1,7 @@
 // Each case is an expression and a text that its result, or its error, must contain. The response lists the mismatches.
 import { EmailMessage } from "cloudflare:email";
 import { PipelineTransformationEntrypoint } from "cloudflare:pipelines";
-import { DurableObject } from "cloudflare:workers";
+import { DurableObject, tracing } from "cloudflare:workers";
 import { NonRetryableError } from "cloudflare:workflows";
 import { createRequire } from "node:module";
 import { Writable } from "node:stream";
@@ -25,6 +25,10 @@ const cases = (request) => [
   [() => process.getBuiltinModule("crypto").createHash("md5").digest("hex"), "d41d8cd9"],
   [() => createRequire("/")("node:util").format("%d%%", 5), "5%"],
   [() => [request.cf.country, new Request(request).cf.country, typeof new Request(request.url).cf], "XX,XX,undefined"],
+  [() => typeof tracing, "undefined"],
+  [() => new Headers({ "set-cookie": "a=1" }).getAll("Set-Cookie"), "a=1"],
+  [() => typeof new (load("node:net").Socket)(), "object"],
+  [() => new (load("node:net").Socket)().connect(1), "which is not available"],
   [() => navigator.userAgent, "Cloudflare-Workers"],
   [() => scheduler.wait(1).then(() => "waited"), "waited"],
   [() => sink.write("a"), "npm install --save-dev readable-stream@4"],

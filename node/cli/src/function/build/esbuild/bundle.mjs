@@ -39,6 +39,8 @@ const SHORT_SHIMS = {
   "node:util/types": 'module.exports = require("node:util").types;',
   "node:zlib": completed("zlib"),
   ...(wrangler && {
+    // As CommonJS, so that an export that the runtime lacks is undefined and does not fail the import.
+    "cloudflare:workers": 'import * as all from "cloudflare:workers"; module.exports = { ...all };',
     // Bundlers leave `createRequire` in their output for CommonJS code that needs Node's modules.
     "node:module": `module.exports = { ...require("unenv/node/module").default, createRequire: () => (name) =>
       process.getBuiltinModule(name) ?? (() => { throw new Error("Cannot find module " + name); })() };`,
@@ -293,6 +295,10 @@ async function bundle() {
     ({ outputFiles } = await build({ ...options, logLevel: "error" }));
   }
   let code = text(outfile);
+  if (code.includes("Node's streams need a package"))
+    console.error(
+      "warning: Node's streams are imported, and throw if used: `npm install --save-dev readable-stream@4` provides them",
+    );
   // esbuild gives a CommonJS entry point a default export, but Wrangler takes it for a service worker.
   if (wrangler && code.includes("addEventListener")) code = code.replace(/^export default (?=require_\w+\(\);$)/m, "");
   return { code, map: JSON.stringify(thinned(JSON.parse(text(`${outfile}.map`)), code)) };

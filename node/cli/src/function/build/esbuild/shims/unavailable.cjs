@@ -15,7 +15,11 @@ module.exports = function unavailable(original, name, owner) {
       if (name.endsWith("/promises")) return Promise.reject(error);
       throw error;
     }
-    return [key, fail];
+    if (key !== "Socket") return [key, fail];
+    // The output of Wrangler 3 constructs sockets for `process.stdin` and `stdout`, and never connects them.
+    class Socket extends value {}
+    Socket.prototype.connect = fail;
+    return [key, Socket];
   };
   return Object.fromEntries(Object.entries(original).map(replaced));
 };
