@@ -136,6 +136,14 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
         .await;
     expect_key("second").await;
     assert_eq!(tenant.functions().await[0].pages_cid, None);
+
+    write(
+        dir,
+        &[("wrangler.toml", &SHOP.replace("\"0 3 * * 1\"", ""))],
+    );
+    orama.ok_in(dir, &["deploy", "--skip-unsupported"]).await;
+    let triggers = orama.ok(&["function", "triggers", "list", "shop"]).await;
+    assert!(!triggers.contains("SUN"), "{triggers}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

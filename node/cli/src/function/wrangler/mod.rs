@@ -21,7 +21,8 @@ use serde_json::{Value, json};
 
 pub use self::config::Config;
 use self::config::{FILES, REDIRECT, items, wrangler_file};
-use super::project::read_text;
+use super::project::{Project, read_text};
+use crate::environments::LOCAL;
 use crate::error::CliError;
 
 /// Holds everything that a build writes, and a `.gitignore` that hides it.
@@ -134,17 +135,18 @@ pub fn summary(function: &FunctionInfo) -> Option<String> {
 /// The files and directories whose changes make `orama dev` deploy `dir` again.
 pub fn watched_paths(dir: &Path) -> Vec<PathBuf> {
     let mut paths = vec![dir.to_owned(), dir.join(REDIRECT)];
-    let Some(Ok(Some(config))) = is_project(dir).then(|| Config::find(dir, None)) else {
+    let project = is_project(dir).then(|| Project::open(dir, Some(LOCAL)).ok());
+    let Some((config, manifest)) = project
+        .flatten()
+        .and_then(|it| it.wrangler.zip(Some(it.manifest)))
+    else {
         return paths;
     };
-    if config.has("build.command") {
+    if manifest.build.command.is_some() {
         // Watching the command's output would start one build after another.
-        let (named, default) = (items(config.value("build.watch_dir")), [json!("src")]);
-        let sources = if named.is_empty() {
-            &default[..]
-        } else {
-            named
-        };
+        let default = json!(["src", "functions"]);
+        let named = Some(config.value("build.watch_dir")).filter(|it| !it.is_null());
+        let sources = items(named.unwrap_or(&default));
         let names = sources.iter().filter_map(Value::as_str).chain(FILES);
         return names
             .chain([FILE_NAME])

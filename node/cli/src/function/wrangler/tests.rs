@@ -40,8 +40,7 @@ fn an_environment_inherits_settings_but_no_variables_or_bindings() {
 
 #[test]
 fn a_generated_file_must_exist_and_match_the_environment() {
-    let generated =
-        r#"{"main": "a.js", "targetEnvironment": "test", "definedEnvironments": ["test", "live"]}"#;
+    let generated = r#"{"name": "a", "main": "a.js", "targetEnvironment": "test", "definedEnvironments": ["test", "live"]}"#;
     let dir = directory(&[
         (REDIRECT, r#"{"configPath": "../../.out/w.json"}"#),
         (".out/w.json", generated),
@@ -61,6 +60,17 @@ fn a_generated_file_must_exist_and_match_the_environment() {
     assert!(error().contains("CLOUDFLARE_ENV=live"));
     fs::remove_dir_all(out).unwrap();
     assert!(error().contains("build the project again"));
+}
+
+#[test]
+fn the_output_of_an_overriding_build_command_is_not_watched() {
+    let overrides = "wrangler: true\nbuild: {command: make}";
+    let dir = directory(&[
+        ("wrangler.toml", "name = 'a'"),
+        ("function.yaml", overrides),
+    ]);
+    let paths = watched_paths(dir.path());
+    assert!(paths.contains(&dir.path().join("src")) && !paths.contains(&dir.path().to_owned()));
 }
 
 #[test]
