@@ -1,4 +1,4 @@
-//! The static assets that are deployed with a function: `public/`, or the directory that Wrangler's configuration names.
+//! The static assets of a function: `public/`, or the directory that Wrangler's configuration names.
 
 use std::collections::BTreeMap;
 use std::fs;

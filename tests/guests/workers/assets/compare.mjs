@@ -50,7 +50,7 @@ function writeSite(index) {
     "index.js": WORKER,
     "dist/_redirects": REDIRECTS,
     "dist/_headers": HEADERS,
-    "dist/.assetsignore": "b.css",
+    "dist/.assetsignore": "b.css\n_headers\n_redirects",
   };
   const names = PAGES.flatMap((page) => [`${page}.html`, `${page}/index.html`, `${page}.css`]);
   const chosen = [...names, "/404.html", "/a/404.html"].filter(() => below(2));

@@ -13,7 +13,7 @@ async function visit(server) {
   const open = async (path, expectedStatus, options = {}) => {
     const response = await send(server, { path, ...options, headers: { accept: "text/html", ...options.headers } });
     const { status, headers, body } = response;
-    seen.push({ path, status, body, type: headers["content-type"]?.split(";")[0], location: headers.location });
+    seen.push([path, status, body, headers["content-type"]?.split(";")[0], headers.location, headers["cache-control"]]);
     if (status === 307) return open(headers.location, expectedStatus);
     equal(status, expectedStatus, `${server}${path} returned ${status}: ${body}`);
     return response;

@@ -44,6 +44,9 @@ pub fn hidden(config: &Config) -> Vec<&'static str> {
         "/_worker.bundle",
         "/function.yaml",
         "/wrangler.{toml,json,jsonc}",
+        // Rules apply even if `.assetsignore` lists them, as SvelteKit's does. Nodes do not serve them.
+        "!/_headers",
+        "!/_redirects",
     ];
     if config.is_pages() {
         patterns.extend(["/_routes.json", "/functions", "node_modules"]);
