@@ -23,7 +23,7 @@ pub struct AssetRouting {
     pub run_worker_first: Vec<String>,
     /// Whether a browser's navigation gets the `not_found_handling` page without invoking the function.
     pub navigation_prefers_assets: bool,
-    /// Whether the rules of Cloudflare Pages apply: only `run_worker_first` leads to the function.
+    /// Whether the rules of Cloudflare Pages apply: only paths in `run_worker_first` invoke the function.
     pub pages_project: bool,
 }
 

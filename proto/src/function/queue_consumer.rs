@@ -1,4 +1,4 @@
-//! The settings with which a function consumes a queue. The keys and defaults are those of Cloudflare Queues.
+//! The settings with which a function consumes a queue. The keys and defaults match Cloudflare Queues.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -41,7 +41,7 @@ pub fn is_project(dir: &Path) -> bool {
         && (!manifest.exists() || opts_in() == Some(true))
 }
 
-/// What to do in a directory that has no configuration.
+/// The hint for a directory that has no configuration.
 pub fn advice(dir: &Path) -> &'static str {
     let entries = dir.read_dir().into_iter().flatten().flatten();
     let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
@@ -55,7 +55,7 @@ pub fn advice(dir: &Path) -> &'static str {
     }
 }
 
-/// The function's settings. Those in `overrides`, the text of a function.yaml, take precedence.
+/// The function's settings. `overrides`, the text of a function.yaml, takes precedence.
 pub fn manifest(
     config: &Config,
     overrides: &str,
