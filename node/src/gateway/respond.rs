@@ -132,9 +132,14 @@ pub(crate) struct OwnCors;
 /// The headers of a response that get no default value, because a site's rules have set or removed them.
 pub(crate) struct OwnHeaders(pub(crate) Vec<HeaderName>);
 
+/// Marks a response of a Wrangler project's site. Applications that were written for Cloudflare expect no restrictions
+/// on framing, sniffing or caching unless they set them.
+pub(crate) struct WorkerSite;
+
 /// Adds the common headers, without overwriting headers that a function or a handler has set.
 pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: &str) {
     let own_cors = response.extensions().contains::<OwnCors>();
+    let is_worker_site = response.extensions().contains::<WorkerSite>();
     let site_headers = response.extensions_mut().remove::<OwnHeaders>();
     let site_headers = site_headers
         .map(|site_headers| site_headers.0)
@@ -158,6 +163,9 @@ pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: 
         EXPOSE_ALL
     };
     set_default(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
+    if is_worker_site {
+        return;
+    }
     set_default(header::X_CONTENT_TYPE_OPTIONS, text("nosniff"));
     set_default(header::X_FRAME_OPTIONS, text("DENY"));
     if path.starts_with("/v1/") {

@@ -1,5 +1,7 @@
 //! Static assets of Wrangler projects, `env.ASSETS`, `client_ip_header` and `own_paths`.
 
+mod responses;
+
 use std::path::Path;
 
 use orama_proto::ContentId;

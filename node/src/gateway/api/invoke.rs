@@ -46,6 +46,11 @@ fn is_repeatable(headers: &HeaderMap) -> bool {
         .is_some_and(|key| !key.is_empty())
 }
 
+/// Whether a request is for a public Wrangler project on its own host. On the API's host, tenants share an origin.
+pub(super) fn is_worker_site(call: &Call, function: &FunctionVersion) -> bool {
+    call.route.kind == RouteKind::Site && function.spec.options.wrangler && function.spec.is_public
+}
+
 /// The options of an asynchronous invocation; `None` for a synchronous one.
 fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
     // Site requests are never asynchronous, because their query and headers belong to the function.
@@ -122,6 +127,9 @@ impl Api {
         let mut response = self
             .run(&mut call, namespace, function, resolved.as_deref())
             .await?;
+        if resolved.as_deref().is_some_and(|resolved| is_worker_site(&call, resolved)) {
+            response.extensions_mut().insert(respond::WorkerSite);
+        }
         if resolved.is_some_and(|resolved| resolved.spec.options.own_cors) {
             response.extensions_mut().insert(respond::OwnCors);
         }
@@ -205,7 +213,8 @@ impl Api {
         let is_head = call.request.method() == Method::HEAD;
         let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
         if is_streaming || compatibility == Some(Compatibility::Workers) {
-            return self.invoke_streaming(invoke, request, share, is_head).await;
+            let keeps_length = resolved.is_some_and(|resolved| resolved.spec.options.wrangler);
+            return self.invoke_streaming(invoke, request, share, is_head, keeps_length).await;
         }
         invoke.http_request = request.map(HttpExchange::new);
         let output = self.platform.invoker().invoke(invoke).await?;
@@ -362,11 +371,16 @@ pub(super) fn custom_response(head: HttpHead, body: Bytes, is_head: bool) -> Htt
     response
 }
 
-/// A placeholder for the body of a response to HEAD. Only the function knows its length.
-fn omitted_body(head: &HttpHead) -> BoxBody {
+/// The `Content-Length` that the function set.
+pub(super) fn declared_length(head: &HttpHead) -> Option<u64> {
     let mut headers = head.headers.iter();
     let length = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
-    match length.and_then(|(_, length)| length.trim().parse().ok()) {
+    length?.1.trim().parse().ok()
+}
+
+/// A placeholder for the body of a response to HEAD. Only the function knows its length.
+fn omitted_body(head: &HttpHead) -> BoxBody {
+    match declared_length(head) {
         Some(length) => BoxBody::new(SizedStream::new(
             length,
             stream::empty::<Result<Bytes, ApiError>>(),

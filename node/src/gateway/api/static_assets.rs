@@ -24,10 +24,11 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::limits::KIB;
 
 use super::Api;
+use super::invoke::is_worker_site;
 use crate::gateway::download::{Download, set};
 use crate::gateway::headers::{CONTENT_ENCODING, RANGE};
 use crate::gateway::pipeline::Call;
-use crate::gateway::respond::OwnHeaders;
+use crate::gateway::respond::{OwnHeaders, WorkerSite};
 use crate::gateway::routes::RouteKind;
 use crate::gateway::{path, request_head};
 
@@ -232,9 +233,13 @@ impl Site {
         response
     }
 
-    /// Allows same-origin framing, and applies `_headers`. The first rule for a header replaces its default value.
+    /// Allows framing, and applies `_headers`. The first rule for a header replaces its default value.
     fn add_headers(&self, call: &Call, response: &mut HttpResponse) {
-        set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
+        if is_worker_site(call, &self.function) {
+            response.extensions_mut().insert(WorkerSite);
+        } else {
+            set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
+        }
         let Some(rules) = self.rules() else { return };
         let site_path = own_path(call);
         let site_path = path::decode(site_path, false).unwrap_or(site_path.into());

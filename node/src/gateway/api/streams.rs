@@ -7,7 +7,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
-use actix_web::body::BodyStream;
+use actix_web::body::{BodyStream, BoxBody, SizedStream};
 use actix_web::http::header::HeaderName;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -19,7 +19,7 @@ use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 
 use super::Api;
-use super::invoke::{completed, custom_response, set_node_header};
+use super::invoke::{completed, custom_response, declared_length, set_node_header};
 use crate::gateway::background;
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::download::set;
@@ -98,6 +98,23 @@ impl Client {
             }
         }
     }
+
+    /// Like [`Self::next`], for a body with `remaining` bytes to go. actix does not check the length, and after a short
+    /// body the client would read the next response as its remainder.
+    async fn next_sized((client, remaining): (Self, u64)) -> Result<Option<(Bytes, (Self, u64))>, ApiError> {
+        if remaining == 0 {
+            return Ok(None);
+        }
+        if let Some((chunk, client)) = client.next().await?
+            && let Some(remaining) = remaining.checked_sub(chunk.len() as u64)
+            // The last chunk waits for the end of the stream, so that a longer or failed body never looks complete.
+            && (remaining > 0 || matches!(client.http.next().await, ResponsePart::End { is_complete: true }))
+        {
+            return Ok(Some((chunk, (client, remaining))));
+        }
+        yield_to_ready_tasks().await;
+        Err(stream_error())
+    }
 }
 
 /// Resolves when the tenant's namespace is suspended.
@@ -115,13 +132,15 @@ fn stream_error() -> ApiError {
 
 impl Api {
     /// Invokes a function with `stream: true` or `compatibility: workers`. If it ends before it starts a response, its
-    /// result or error is returned as for a non-streaming function.
+    /// result or error is returned as for a non-streaming function. With `keeps_length`, a stream keeps its
+    /// `Content-Length`.
     pub(super) async fn invoke_streaming(
         &self,
         mut invoke: Invoke,
         request: Option<Arc<str>>,
         share: Option<Share>,
         is_head: bool,
+        keeps_length: bool,
     ) -> Result<HttpResponse, ApiError> {
         let http = HttpExchange::streaming(request);
         invoke.http_request = Some(Arc::clone(&http));
@@ -161,14 +180,21 @@ impl Api {
                 completed(output, &request_id, is_head)
             }
             ResponsePart::Head(head) => {
+                // actix never polls a body of length 0, which the function would see as a disconnect.
+                let length = declared_length(&head).filter(|length| keeps_length && *length > 0);
                 let mut response = custom_response(head, Bytes::new(), is_head);
                 set(&mut response, X_ACCEL_BUFFERING, "no");
                 set_node_header(&mut response, &node);
                 if is_head {
                     return Ok(response);
                 }
-                let body = BodyStream::new(stream::try_unfold(client, Client::next));
-                Ok(response.set_body(body).map_into_boxed_body())
+                Ok(response.set_body(match length {
+                    Some(length) => {
+                        let chunks = stream::try_unfold((client, length), Client::next_sized);
+                        BoxBody::new(SizedStream::new(length, chunks))
+                    }
+                    None => BoxBody::new(BodyStream::new(stream::try_unfold(client, Client::next))),
+                }))
             }
             ResponsePart::Body(_) | ResponsePart::End { .. } => Err(stream_error()),
         }
