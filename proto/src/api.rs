@@ -128,6 +128,9 @@ pub struct ModuleStored {
 pub struct PublishTogetherRequest {
     /// The functions to deploy: at most 100, without duplicates.
     pub functions: Vec<Publication>,
+    /// Whether to validate the functions without publishing them. `if_version` is not checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// A function version to publish.

@@ -65,6 +65,7 @@ impl Deployer {
         namespace: &Namespace,
         principal: &Principal,
         publications: Vec<Publication>,
+        dry_run: bool,
     ) -> Result<(AtomicDeployment, Vec<FunctionVersion>), ApiError> {
         let _request = self.invoker.admission.begin();
         let namespace_semaphore = self.namespace_permits.for_key(namespace);
@@ -110,7 +111,7 @@ impl Deployer {
             })?;
             versions.push(command);
         }
-        if versions.is_empty() {
+        if versions.is_empty() || dry_run {
             return Ok((AtomicDeployment::default(), unchanged));
         }
         let command = MetaCommand::PublishTogether {
@@ -173,7 +174,7 @@ impl Deployer {
     }
 
     /// The bytes of a module or of a static asset archive that is to be published.
-    async fn read_blob(&self, module: ContentId) -> Result<Bytes, ApiError> {
+    pub(super) async fn read_blob(&self, module: ContentId) -> Result<Bytes, ApiError> {
         self.blobs.get(module).await.map_err(|error| {
             tracing::warn!(%module, %error, "a module that is to be published cannot be read");
             ApiError::new(

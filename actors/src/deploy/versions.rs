@@ -42,6 +42,9 @@ impl Deployer {
             return Ok((published.into_single()?, None));
         };
         let options = &target.spec.options;
+        if options.wrangler && options.site {
+            self.check_site(namespace, name, None)?;
+        }
         let changes = options.origin.as_ref().map(|target_origin| {
             let existing = self.meta.triggers(namespace, Some(name));
             let newest = self.meta.function(namespace, name, None);

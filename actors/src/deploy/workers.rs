@@ -4,6 +4,7 @@ use orama_proto::function::KnownOptions;
 use orama_proto::{ApiError, ContentId, ErrorCode, FunctionName, Namespace};
 
 use super::{Deployer, FunctionSettings};
+use crate::errors;
 
 impl Deployer {
     /// Makes a Worker private if it serves no requests, which is known only after its top level has run. Otherwise
@@ -19,14 +20,31 @@ impl Deployer {
         if !(spec.options.wrangler && spec.options.site) {
             return Ok(());
         }
-        let module = self.modules.get(module).await.ok();
-        let script = module.as_ref().and_then(|module| module.script.as_ref());
+        let module = match self.runtime.loaded(&module) {
+            Some(loaded) => loaded,
+            None => {
+                let wasm = self.read_blob(module).await?;
+                let prepared = self.runtime.prepare(module, wasm).await;
+                prepared.map_err(errors::module_at_deploy)?
+            }
+        };
+        let script = module.script.as_ref();
         if spec.options.pages.is_none() && script.is_some_and(|it| !it.description.reads_request) {
             let mut options = KnownOptions::clone(&spec.options);
             (spec.is_public, options.site, options.own_auth) = (false, false, false);
             spec.options = options.into();
             return Ok(());
         }
+        self.check_site(namespace, name, pending)
+    }
+
+    /// Fails if a function other than `name` is the site.
+    pub(super) fn check_site(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        pending: Option<FunctionName>,
+    ) -> Result<(), ApiError> {
         match pending.or_else(|| self.meta.site(namespace)) {
             Some(site) if site != *name => Err(ApiError::new(
                 ErrorCode::Conflict,

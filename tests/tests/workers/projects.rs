@@ -196,6 +196,8 @@ async fn a_namespace_has_one_site_and_one_database() {
         )
         .await;
     }
+    project("other", json!({"d1_databases": [d1("a")]}), HELLO);
+    fails(&orama, &other, &["deploy"], &conflict).await;
     fails(
         &orama,
         &other,
@@ -217,6 +219,14 @@ async fn a_namespace_has_one_site_and_one_database() {
         assert!(orama.ok_in(&dir, &["deploy"]).await.contains("Unchanged"));
         visit(&node, &tenant, name).await.expect(401);
     }
+
+    // Once `first` has given up the site, a rollback must not take it back.
+    write(&first, &[("function.yaml", "wrangler: true\nsite: false")]);
+    orama.ok_in(&first, DEPLOY).await;
+    let output = orama.ok_in(&other, &["deploy"]).await;
+    assert!(output.contains("Deployed other version 1"), "{output}");
+    let rollback = ["function", "rollback", "first"];
+    fails(&orama, &first, &rollback, &["replace function other"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -60,7 +60,14 @@ pub async fn run(
     };
     let migrated = match dir.filter(|dir| dir.is_dir()) {
         None => Vec::new(),
-        Some(dir) => migrate(app, &client, dir, false).await?.names,
+        Some(dir) => {
+            // Only the node knows whether a Worker becomes the site, and so conflicts with another application.
+            if projects.iter().any(|it| it.manifest.spec.options.wrangler) {
+                let check = PublishTogetherRequest { dry_run: true, ..request.clone() };
+                client.json_within(Method::POST, &["deployments"], &check, DEPLOY_TIMEOUT).await?;
+            }
+            migrate(app, &client, dir, false).await?.names
+        }
     };
     let response = client
         .json_within(Method::POST, &["deployments"], &request, DEPLOY_TIMEOUT)
@@ -175,7 +182,7 @@ async fn build_and_upload(
             if_version: Some(newest.map_or(0, |newest| newest.version)),
         });
     }
-    Ok(PublishTogetherRequest { functions })
+    Ok(PublishTogetherRequest { functions, dry_run: false })
 }
 
 async fn store<T: DeserializeOwned>(

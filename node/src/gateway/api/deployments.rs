@@ -73,7 +73,7 @@ impl Api {
         let (deployment, unchanged) = self
             .platform
             .deployer()
-            .publish_atomically(&call.request_id, &namespace, &call.principal, publications)
+            .publish_atomically(&call.request_id, &namespace, &call.principal, publications, request.dry_run)
             .await?;
         let published = deployment
             .functions
