@@ -93,6 +93,7 @@ export class Body {
       body.#checkUsable();
       if (!isStream(body.#content)) return body.#content?.slice() ?? null;
       const [original, copy] = tee(stateOf(body.#content), true);
+      original.length = copy.length = stateOf(body.#content).length;
       body.#content = new ReadableStream(original);
       return new ReadableStream(copy);
     };

@@ -5,6 +5,7 @@ import { tag } from "./bytes.js";
 import { Headers, guarded, headersFrom, listsOf } from "./headers.js";
 import { isWorkers } from "./loop.js";
 import { withPrefix } from "./request.js";
+import { ReadableStream, sized } from "./streams/readable.js";
 import { URL } from "./url.js";
 
 const REDIRECTS = [301, 302, 303, 307, 308];
@@ -34,6 +35,8 @@ export class Response extends Body {
       response.#status = status;
       response.#details = { statusText, url, type: "basic", redirected };
       response.#headers = immutable(headersFrom(headers));
+      const length = response.#headers.get("content-length");
+      if (length && content instanceof ReadableStream) sized(content, Number(length));
       setContent(response, hasNoBody(status) ? null : content);
       return response;
     };

@@ -2,12 +2,15 @@
 import { host, system } from "orama:native";
 import { consume, eachChunk, isUnfinished, takeContent, takeText } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
+import { isWrangler } from "./declared.js";
 import { abort } from "./events.js";
 import { inspect } from "./inspect.js";
 import { endIfIdle, interrupt, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
 import { Operation, close, onEnd } from "./operations.js";
 import { incomingRequest } from "./request.js";
+import { listsOf } from "./headers.js";
 import { Response, headersAsJson } from "./response.js";
+import { stateOf } from "./streams/readable.js";
 
 const STDOUT = 1;
 const resolved = Promise.resolve();
@@ -87,8 +90,19 @@ function stream(response) {
   return eachChunk(takeContent(response), send);
 }
 
+/**
+ * Cloudflare ignores the `Content-Length` of a stream, so Workers that transform a fetched body leave a stale value.
+ * @param {Response} response
+ */
+function correctLength(response) {
+  const [lists, { length }] = [listsOf(response.headers), stateOf(response.body)];
+  if (length !== undefined) lists["content-length"] = [`${length}`];
+  else delete lists["content-length"];
+}
+
 /** Waits for a slow client in the event loop, so that timers and operations continue. */
 async function streamWithoutBlocking(response) {
+  if (isWrangler) correctLength(response);
   reader = takeContent(response).getReader();
   if (disconnect) return waitUntil(reader.cancel(disconnect));
   // Flush the headers with an empty chunk. With `Content-Encoding`, wait for real data to see if it is compressed.

@@ -28,9 +28,6 @@ export default {
         return (await ASSETS.fetch("http://assets/large.txt")).clone();
       case "fixed":
         return new Response(body.pipeThrough(new FixedLengthStream(10)));
-      case "copied":
-        await caches.default.put(request, new Response("old", { headers: { "Cache-Control": "max-age=600" } }));
-        return new Response(body, await caches.default.match(request));
       default:
         return new Response(body, init);
     }

@@ -63,8 +63,13 @@ pub async fn run(
         Some(dir) => {
             // Only the node knows whether a Worker becomes the site, and so conflicts with another application.
             if projects.iter().any(|it| it.manifest.spec.options.wrangler) {
-                let check = PublishTogetherRequest { dry_run: true, ..request.clone() };
-                client.json_within(Method::POST, &["deployments"], &check, DEPLOY_TIMEOUT).await?;
+                let check = PublishTogetherRequest {
+                    dry_run: true,
+                    ..request.clone()
+                };
+                client
+                    .json_within(Method::POST, &["deployments"], &check, DEPLOY_TIMEOUT)
+                    .await?;
             }
             migrate(app, &client, dir, false).await?.names
         }
@@ -182,7 +187,10 @@ async fn build_and_upload(
             if_version: Some(newest.map_or(0, |newest| newest.version)),
         });
     }
-    Ok(PublishTogetherRequest { functions, dry_run: false })
+    Ok(PublishTogetherRequest {
+        functions,
+        dry_run: false,
+    })
 }
 
 async fn store<T: DeserializeOwned>(

@@ -73,7 +73,13 @@ impl Api {
         let (deployment, unchanged) = self
             .platform
             .deployer()
-            .publish_atomically(&call.request_id, &namespace, &call.principal, publications, request.dry_run)
+            .publish_atomically(
+                &call.request_id,
+                &namespace,
+                &call.principal,
+                publications,
+                request.dry_run,
+            )
             .await?;
         let published = deployment
             .functions

@@ -127,7 +127,10 @@ impl Api {
         let mut response = self
             .run(&mut call, namespace, function, resolved.as_deref())
             .await?;
-        if resolved.as_deref().is_some_and(|resolved| is_worker_site(&call, resolved)) {
+        if resolved
+            .as_deref()
+            .is_some_and(|resolved| is_worker_site(&call, resolved))
+        {
             response.extensions_mut().insert(respond::WorkerSite);
         }
         if resolved.is_some_and(|resolved| resolved.spec.options.own_cors) {
@@ -214,7 +217,9 @@ impl Api {
         let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
         if is_streaming || compatibility == Some(Compatibility::Workers) {
             let keeps_length = resolved.is_some_and(|resolved| resolved.spec.options.wrangler);
-            return self.invoke_streaming(invoke, request, share, is_head, keeps_length).await;
+            return self
+                .invoke_streaming(invoke, request, share, is_head, keeps_length)
+                .await;
         }
         invoke.http_request = request.map(HttpExchange::new);
         let output = self.platform.invoker().invoke(invoke).await?;

@@ -101,7 +101,9 @@ impl Client {
 
     /// Like [`Self::next`], for a body with `remaining` bytes to go. actix does not check the length, and after a short
     /// body the client would read the next response as its remainder.
-    async fn next_sized((client, remaining): (Self, u64)) -> Result<Option<(Bytes, (Self, u64))>, ApiError> {
+    async fn next_sized(
+        (client, remaining): (Self, u64),
+    ) -> Result<Option<(Bytes, (Self, u64))>, ApiError> {
         if remaining == 0 {
             return Ok(None);
         }

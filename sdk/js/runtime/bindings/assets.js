@@ -3,7 +3,7 @@ import { host } from "orama:native";
 import { decode } from "../bytes.js";
 import { Request } from "../request.js";
 import { fetchedResponse } from "../response.js";
-import { ReadableStream } from "../streams/readable.js";
+import { ReadableStream, sized } from "../streams/readable.js";
 import { URL } from "../url.js";
 
 const REDIRECTS_MAX = 20;
@@ -18,7 +18,7 @@ function contentOf(file, size) {
   const first = size === 0 ? "" : (host.assets_read(file, 0) ?? unavailable());
   let at = first.length;
   if (at === size) return first;
-  return new ReadableStream({
+  const stream = new ReadableStream({
     start: (/** @type {any} */ controller) => controller.enqueue(first),
     pull(/** @type {any} */ controller) {
       const chunk = host.assets_read(file, at) ?? unavailable();
@@ -26,6 +26,7 @@ function contentOf(file, size) {
       if ((at += chunk.length) === size) controller.close();
     },
   });
+  return sized(stream, size);
 }
 
 /** @param {Request | URL | string} input @param {object} [init] */

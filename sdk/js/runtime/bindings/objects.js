@@ -3,7 +3,7 @@ import { host } from "orama:native";
 import { eachChunk } from "../body.js";
 import { bytesOf, concat, decode, encode } from "../bytes.js";
 import { Operation } from "../operations.js";
-import { ReadableStream, streamOf } from "../streams/readable.js";
+import { ReadableStream, sized, streamOf } from "../streams/readable.js";
 
 const CHUNK_BYTES = 512 * 1024;
 /** The most that one call can carry. */
@@ -56,7 +56,7 @@ export function bodyOf({ content, version, size }, offset = 0, length = size) {
     controller.close();
     controller.byobRequest?.respond(0);
   }
-  return new ReadableStream({ type: "bytes", pull, cancel: () => operation?.cancel() });
+  return sized(new ReadableStream({ type: "bytes", pull, cancel: () => operation?.cancel() }), length);
 }
 
 /** Needs half the memory of `Response.bytes`. @param {ReadableStream} body @param {number} length */

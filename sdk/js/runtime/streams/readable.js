@@ -203,4 +203,10 @@ export function streamOf(bytes) {
   return new ReadableStream(source);
 }
 
+/** Records the length of a stream, for `Content-Length`. @param {ReadableStream} stream @param {number} [length] */
+export function sized(stream, length) {
+  stateOf(stream).length = length;
+  return stream;
+}
+
 tag(ReadableStream, ReadableStreamDefaultReader, ReadableStreamBYOBReader);

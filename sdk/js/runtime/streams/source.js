@@ -21,6 +21,8 @@ export class Source {
   /** Whether the pending reads bring their own buffers. */
   isByob = false;
   isDisturbed = false;
+  /** @type {number | undefined} The total number of bytes, if it is known in advance. */
+  length;
   /** False once the stream has ended, or will after its queued chunks. */
   isOpen = true;
   isStarted = false;

@@ -2,7 +2,7 @@
 import { bytesOf, encode, tag } from "../bytes.js";
 import { byteCount, dictionary, highWaterMarkOf, internal, invalidState, methodOf, strategyOf } from "./arguments.js";
 import { after, attempt, deferred, rejected, resolved, upon } from "./promises.js";
-import { ReadableStream } from "./readable.js";
+import { ReadableStream, sized } from "./readable.js";
 import { Sink } from "./sink.js";
 import { Source } from "./source.js";
 import { WritableStream } from "./writable.js";
@@ -194,6 +194,7 @@ export class IdentityTransformStream extends TransformStream {
 export class FixedLengthStream extends TransformStream {
   constructor(length, strategy = undefined) {
     super(passBytes(byteCount(Number(length), "the length")), strategy);
+    sized(this.readable, Number(length));
   }
 }
 
