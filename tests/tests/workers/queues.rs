@@ -250,7 +250,7 @@ async fn messages_reach_only_the_one_consumer_of_their_queue() {
     );
 
     let large = json!([{"body": "x".repeat(120_000), "delaySeconds": 86_400}]).to_string();
-    let limit = json!({"database_bytes": "1MiB"});
+    let limit = json!({"limits": {"database_bytes": "1MiB"}});
     let request = node.admin_request(Method::PATCH, "/v1/admin/namespaces/shop/limits");
     assert!(
         request
