@@ -31,6 +31,7 @@ fn golden_forwarded_invocations() {
         ("by-admin", Principal::Admin, Trigger::Cron),
         ("by-system", Principal::System, Trigger::Function),
         ("by-workflow", Principal::System, Trigger::Workflow),
+        ("by-queue", Principal::System, Trigger::Queue),
     ];
     has_every_variant(invokes.iter().map(|(_, it, _)| it));
     has_every_variant(invokes.iter().map(|(_, _, it)| it));
