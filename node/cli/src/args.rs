@@ -99,7 +99,7 @@ pub enum Command {
     ///
     /// Finds every directory with a function.yaml, and the migrations in DIR/migrations (see `orama db migrate`). All
     /// functions switch to their new versions at the same moment. Unchanged functions keep their version. If a
-    /// concurrent deploy changes one of the functions, nothing is published.
+    /// concurrent deploy changes one of the functions, nothing is published. DIR may also be a Wrangler project.
     Deploy(DeployAllArgs),
     /// Create, build, deploy and invoke functions
     #[command(subcommand, arg_required_else_help = true)]
