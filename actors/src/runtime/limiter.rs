@@ -38,6 +38,8 @@ pub(crate) struct MemoryAccount {
     linear: usize,
     /// The most memory that its additional stacks could take at once.
     stacks: usize,
+    /// The size that it started with, in bytes.
+    initial: usize,
     /// The largest size that it had, in bytes.
     pub(crate) peak: usize,
     /// Whether the guest asked for more than its limit. `memory.grow` returns -1 then, as on a machine that is
@@ -59,6 +61,7 @@ impl MemoryAccount {
             reserved,
             linear: 0,
             stacks: 0,
+            initial: 0,
             peak: 0,
             hit_limit: false,
         }
@@ -78,8 +81,10 @@ impl MemoryAccount {
     }
 
     /// Whether the instance has hit its memory limit or used more than half of it.
-    pub(super) fn is_over_half(&self) -> bool {
-        self.hit_limit || self.peak > self.limit / 2
+    /// With `only_growth`, half of the part that was free at its start.
+    pub(super) fn is_over_half(&self, only_growth: bool) -> bool {
+        let start = if only_growth { self.initial } else { 0 };
+        self.hit_limit || self.peak > start.midpoint(self.limit)
     }
 
     pub(crate) fn limit_mb(&self) -> u32 {
@@ -154,6 +159,9 @@ impl ResourceLimiter for MemoryAccount {
         // If the node is out of memory, stop the guest. Returning -1 from `memory.grow` would look like the function's
         // own limit.
         self.reserve(linear)?;
+        if current == 0 {
+            self.initial = counted;
+        }
         self.linear = linear;
         self.peak = self.peak.max(counted);
         Ok(true)

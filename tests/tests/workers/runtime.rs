@@ -95,3 +95,25 @@ async fn a_service_worker_is_sloppy_and_has_bindings_as_globals() {
     let output = orama.run_in(&dir, &["function", "deploy"]).await;
     assert!(output.stderr.contains("early is not defined"), "{output:?}");
 }
+
+const LARGE_AND_LEAKING: &str = "const kept = [new ArrayBuffer(66 << 20)];
+export default { fetch: () => Response.json(kept.push(new ArrayBuffer(10 << 20)) - 1) };";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_with_a_large_snapshot_is_reused_until_it_grows() {
+    let node = Node::builder().start().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&tenant);
+    let dir = orama.home().join("worker");
+    fs::create_dir(&dir).unwrap();
+    fs::write(dir.join("wrangler.toml"), CONFIG).unwrap();
+    fs::write(dir.join("index.js"), LARGE_AND_LEAKING).unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+
+    let served = async || tenant.invoke("listener", "").await.expect(200).json();
+    let reused = tokio::time::timeout(PATIENCE, async { while served().await == 1 {} });
+    reused.await.expect("the instance is reused");
+    for _ in 0..20 {
+        assert!(served().await.as_u64().unwrap() <= 4);
+    }
+}
