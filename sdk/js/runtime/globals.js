@@ -5,6 +5,7 @@ import { structuredClone } from "./clone.js";
 import { CompressionStream, DecompressionStream } from "./compression.js";
 import { console } from "./console.js";
 import { Crypto, QuotaExceededError, crypto } from "./crypto/crypto.js";
+import { DigestStream } from "./crypto/digest-stream.js";
 import { CryptoKey } from "./crypto/keys.js";
 import { SubtleCrypto } from "./crypto/subtle.js";
 import { TextDecoder, TextDecoderStream, TextEncoder, TextEncoderStream } from "./encoding.js";
@@ -63,6 +64,7 @@ if (isWrangler) {
     return this.getSetCookie();
   }
   Object.defineProperty(Headers.prototype, "getAll", { value: getAll, writable: true, configurable: true });
+  Object.assign(crypto, { DigestStream });
   ignoreTopLevelRejections();
   provideCf();
 }

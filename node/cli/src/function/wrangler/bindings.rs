@@ -121,6 +121,14 @@ pub fn declared(config: &Config, script: &Script) -> Result<String, CliError> {
     if script.sources().any(|(_, text)| text.contains("caches")) {
         source += "import caches from \"./bindings/caches.js\";\nglobalThis.caches = caches({});\n";
     }
+    let statics =
+        ["$", "lastMatch", "leftContext", "rightContext"].map(|it| format!("RegExp.{it}"));
+    if script
+        .sources()
+        .any(|(_, text)| statics.iter().any(|name| text.contains(name)))
+    {
+        source += "import \"./bindings/regexp-statics.js\";\n";
+    }
     source += match config.has("queues.consumers") {
         true => "export { default as consumeQueue } from \"./bindings/queue-consumer.js\";\n",
         false => "export const consumeQueue = undefined;\n",
