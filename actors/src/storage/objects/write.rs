@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use md5::{Digest, Md5};
 use orama_cluster::files::Writer;
 use orama_proto::api::objects::ObjectInfo;
@@ -234,9 +235,10 @@ impl ObjectWriter<'_> {
     pub async fn finish(mut self) -> Result<Option<ObjectInfo>, StorageError> {
         self.take_slot().await?;
         let (inner, caller) = (self.inner, self.caller);
-        let info = self.put.info(self.size, hex(&self.md5.finalize()));
+        let etag = HEXLOWER.encode(&self.md5.finalize());
+        let info = self.put.info(self.size, etag);
         if let Some(expected) = &self.put.checksum {
-            let sha = self.sha.map(|sha| hex(sha.finish().as_ref()));
+            let sha = self.sha.map(|sha| HEXLOWER.encode(sha.finish().as_ref()));
             let actual = sha.as_ref().unwrap_or(&info.etag);
             if !expected.hex.eq_ignore_ascii_case(actual) {
                 let message = format!("checksum mismatch: the content has {actual}");
@@ -290,8 +292,4 @@ impl Inner {
             _ => Err(StorageError::Record(error)),
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

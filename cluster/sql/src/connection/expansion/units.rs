@@ -110,9 +110,7 @@ impl Units {
         for (at, token) in tokens.iter().enumerate() {
             match token {
                 Token::Other(b'(') => open.push(at),
-                Token::Other(b')') => {
-                    drop(open.pop().map(|from| opening_positions.insert(at, from)))
-                }
+                Token::Other(b')') => opening_positions.extend(open.pop().map(|from| (at, from))),
                 _ => (),
             }
         }
