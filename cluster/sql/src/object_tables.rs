@@ -8,11 +8,6 @@ pub const OBJECT_PARTS: &str = "_orama_object_parts";
 
 pub(super) const FIRST_ROW: &str = "INSERT INTO _orama_objects_freed VALUES (1, 0)";
 
-/// Statistics from a time when these tables were small would turn their index lookups into scans for good.
-pub(super) fn is_never_analyzed(table: &str) -> bool {
-    table.starts_with(PREFIX) || table == "_orama_files"
-}
-
 // Stored definitions can never change, so they spell out `PART_FILE_NAME` and the grace period of one hour.
 #[rustfmt::skip]
 pub(super) const TABLES: &[(&str, &str)] = &[

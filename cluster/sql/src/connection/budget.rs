@@ -52,7 +52,8 @@ pub(super) struct Shared {
     altered_pages: AtomicU64,
     longest_value_bytes: AtomicU64,
     schema_changed: AtomicBool,
-    /// Whether the entry's rules keep ANALYZE away from the tables of files and objects.
+    /// Whether the entry's rules keep ANALYZE away from the platform's tables. Statistics from a time when they were
+    /// small would turn their index lookups into scans.
     pub(super) limits_analyze: AtomicBool,
     counting: AtomicBool,
     steps: AtomicU64,
@@ -242,7 +243,7 @@ impl Shared {
                 match context.action {
                     AuthAction::Analyze { table_name }
                         if self.limits_analyze.load(Relaxed)
-                            && crate::object_tables::is_never_analyzed(table_name) =>
+                            && table_name.starts_with("_orama_") =>
                     {
                         Authorization::Ignore
                     }

@@ -165,14 +165,15 @@ fn newer_rules_add_their_platform_tables() {
 }
 
 #[test]
-fn analyze_skips_files_and_objects_only_under_newer_rules() {
+fn analyze_skips_platform_tables_only_under_newer_rules() {
     let mut db = Db::new();
     db.done(vec![
         own("INSERT INTO _orama_files VALUES ('c', 'n', 5, 1, NULL, '')"),
         own("INSERT INTO _orama_object_parts VALUES ('c', 'v', 0, 5)"),
+        own("INSERT INTO _orama_signals VALUES (1, 'r', 'paid', 1, 'true')"),
     ]);
-    let analyzed = "SELECT count(DISTINCT tbl) AS n FROM sqlite_stat1 WHERE tbl IN ('_orama_files', '_orama_object_parts')";
-    for (rules, tables) in [(SqlRules::Sessions, 2), (SqlRules::Objects, 0)].repeat(2) {
+    let analyzed = "SELECT count(DISTINCT tbl) AS n FROM sqlite_stat1 WHERE tbl IN ('_orama_files', '_orama_object_parts', '_orama_signals')";
+    for (rules, tables) in [(SqlRules::Sessions, 3), (SqlRules::Objects, 0)].repeat(2) {
         apply_under(&mut db, rules, vec![exec("ANALYZE")]);
         assert_eq!(db.json(analyzed), format!("[{{\"n\":{tables}}}]"));
     }
