@@ -94,7 +94,9 @@ impl Inner {
         let setting = |name| self.cluster.meta().setting(namespace, &name);
         match NamespaceFlag::RESTORING.name().and_then(setting) {
             Some(_) => Err(StorageError::Restoring),
-            None => self.require(Release::BINDINGS),
+            // Workers count too: the file API of an older release would list parts, and let a user delete them.
+            None if self.cluster.topology().all_nodes_support(Release::BINDINGS) => Ok(()),
+            None => Err(StorageError::OlderRelease),
         }
     }
 
