@@ -221,6 +221,46 @@ async fn keys_are_independent_of_uploads_tenants_and_the_databases_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn routes_need_a_key_of_the_namespace_with_the_right_scope() {
+    let node = Node::start().await;
+    let (shop, value) = (node.tenant("shop").await, vec![7u8; LARGE]);
+    put(&shop, "a", &value).await.expect(200);
+    let key = async |scopes: &[&str]| {
+        let body = Some(json!({"scopes": scopes}));
+        let created = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", body);
+        shop.with_credential(created.await.json()["api_key"].as_str().unwrap())
+    };
+    let (stores, keys) = ("/v1/objects/stores", "/v1/objects/keys?store=r2:data");
+    let object = path("a");
+    let routes = [
+        (Method::GET, stores),
+        (Method::GET, keys),
+        (Method::GET, object.as_str()),
+        (Method::PUT, object.as_str()),
+        (Method::DELETE, object.as_str()),
+    ];
+    let reader = key(&["read"]).await;
+    let deployer = key(&["deploy", "invoke", "publish"]).await;
+    let user = node.user(&shop, "ann", json!({})).await;
+    for (method, route) in routes {
+        let for_reader = if method == Method::GET { 200 } else { 403 };
+        for (caller, status) in [(&reader, for_reader), (&deployer, 403), (&user, 403)] {
+            caller.call(method.clone(), route, "").await.expect(status);
+        }
+        node.anonymous(method, route, "").await.expect(401);
+    }
+
+    let other = node.tenant("other").await;
+    assert_eq!(other.get(stores).await.json()["stores"], json!([]));
+    assert_eq!(other.get(keys).await.json()["objects"], json!([]));
+    assert!(get(&other, "a").await.is_none());
+    assert!(other.get(&format!("{object}&namespace=shop")).await.status >= 400);
+    put(&other, "a", &value).await.expect(200);
+    delete(&other, "a").await;
+    assert!(get(&shop, "a").await == Some(value));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn quotas_hold_and_expiry_frees_space() {
     let clock = Clock::default();
     let builder = Node::builder().env("ORAMA_STORAGE_MAX_BYTES", "1MiB");
