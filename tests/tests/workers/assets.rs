@@ -11,6 +11,8 @@ use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Node, Orama, Reply, orama_binary, raw, seed, setting, size};
 use serde_json::{Value, json};
 
+use crate::object_durability::until;
+
 const DEPLOY: &[&str] = &["function", "deploy"];
 const ECHO: &str = "export default {
   fetch: ({ method, headers }) => new Response(`${method} from ${headers.get('CF-Connecting-IP')}`),
@@ -249,9 +251,14 @@ async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
     let read = async |node: &Node| {
         for (version, content) in (1..).zip(&contents) {
             let url = format!("{}/v1/invoke/shop/app@{version}/a.txt", node.url());
-            let response = orama_tests::http_client().get(url).send().await.unwrap();
-            assert_eq!(response.status(), 200);
-            assert!(response.text().await.unwrap() == *content);
+            // The node may lag behind the deploy, or wait for an election.
+            until(&url, async || {
+                let response = orama_tests::http_client().get(&url).send().await.unwrap();
+                let is_served = response.status() == 200;
+                assert!(!is_served || response.text().await.unwrap() == *content);
+                is_served
+            })
+            .await;
         }
     };
     tokio::join!(read(cluster.node(0)), read(cluster.node(1)));

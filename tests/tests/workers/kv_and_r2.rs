@@ -7,6 +7,8 @@ use orama_tests::{Node, Orama, PATIENCE, Reply, Tenant};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::object_durability::until;
+
 const WORKER: &str = "/v1/invoke/shop/stores";
 
 async fn deploy(node: &Node) -> (Tenant, Orama) {
@@ -190,13 +192,15 @@ async fn a_folder_is_imported_and_served(tenant: &Tenant, orama: &Orama) {
         .expect(200);
     assert!(output(orama, &["r2", "get", "media", "uploaded"]).await == picture);
 
-    // An instance survives a body that is never read.
-    let mut counts = Vec::new();
-    for _ in 0..50 {
-        let reply = get(tenant, "unread?key=uploaded").await;
-        counts.push(reply.header("x-requests").to_owned());
+    // Use up the instances that earlier requests have left.
+    for _ in 0..25 {
+        get(tenant, "unread?key=uploaded").await;
     }
-    assert!(counts[25..].iter().any(|count| count != "1"), "{counts:?}");
+    until("an instance survives an unread body", async || {
+        let reply = get(tenant, "unread?key=uploaded").await;
+        reply.header("x-requests") != "1"
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

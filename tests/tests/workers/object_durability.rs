@@ -60,7 +60,7 @@ async fn set_limits(node: &Node, limits: Value) {
         .expect(200);
 }
 
-async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+pub(super) async fn until(what: &str, condition: impl AsyncFn() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !condition().await {
         assert!(Instant::now() < deadline, "timed out: {what}");

@@ -319,7 +319,9 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
     let url = line_with("URL").await.replace("URL", "");
     for text in ["hello", "changed"] {
         if text == "changed" {
-            write(dir, &[("src/in.js", &HELLO.replace("hello", text))]);
+            // Rename, so that the watcher cannot see a half-written file.
+            write(orama.home(), &[("in.js", &HELLO.replace("hello", text))]);
+            fs::rename(orama.home().join("in.js"), dir.join("src/in.js")).unwrap();
             assert!(line_with("has changed").await.contains("in.js"));
         }
         assert!(line_with("Deployed").await.contains("app-local"));

@@ -97,10 +97,12 @@ async function observe(server, request) {
 }
 
 for (let index = 0; index < Number(sites); index++) {
-  const miniflare = new Miniflare({ ...writeSite(index), host: "127.0.0.1", cf: false, telemetry: { enabled: false } });
+  const options = writeSite(index);
+  // Deploy first, because this call blocks the event loop that Miniflare needs.
+  execFileSync(orama, ["function", "deploy", `site-${index}`], { stdio: "pipe", encoding: "utf8" });
+  const miniflare = new Miniflare({ ...options, host: "127.0.0.1", cf: false, telemetry: { enabled: false } });
   try {
     const servers = [(await miniflare.ready).origin, process.env.ORAMA_API_URL];
-    execFileSync(orama, ["function", "deploy", `site-${index}`], { stdio: "pipe", encoding: "utf8" });
     for (const request of Array.from({ length: 150 }, generateRequest)) {
       const [expected, actual] = await Promise.all(servers.map((server) => observe(server, request)));
       if (actual === expected) continue;

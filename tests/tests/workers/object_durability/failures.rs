@@ -106,7 +106,11 @@ async fn nothing_acknowledged_is_lost_while_nodes_are_killed() {
         }
         files += usize::from(key.current.is_some_and(|number| number % 2 == 1));
     }
-    assert_eq!(used(&gateways[0]).await, files * (LARGE + SALT));
+    until("the quota counts only current values", async || {
+        let listed = gateways[0].get("/v1/storage/files?prefix=").await;
+        listed.json()["total_bytes"] == files * (LARGE + SALT)
+    })
+    .await;
 }
 
 fn operator(node: &Node) -> Orama {
@@ -132,6 +136,8 @@ async fn backup_during_overwrites_restores_one_moment() {
                 .await
                 .expect(200);
             writes.set(number + 1);
+            // Without a pause, a slow backup would have thousands of replaced files to copy.
+            tokio::time::sleep(Duration::from_millis(number / 10)).await;
         }
     };
     let backup = async {
