@@ -6,6 +6,7 @@ import { createRequire } from "node:module";
 import { dirname, resolve } from "node:path";
 import { generator } from "../bindings/helpers.js";
 import { send } from "./client.mjs";
+import "../bindings/keep-alive.mjs";
 
 const { Miniflare } = createRequire(new URL("../../../../.build/npm/", import.meta.url))("miniflare");
 const [orama, sites] = process.argv.slice(2);

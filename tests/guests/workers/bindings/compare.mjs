@@ -12,6 +12,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join, parse } from "node:path";
 import { fileURLToPath } from "node:url";
+import "./keep-alive.mjs";
 
 const filters = process.argv.slice(2);
 const orama = filters.shift();
