@@ -10,7 +10,8 @@ module.exports = function unavailable(original, name, owner) {
     if (typeof value !== "function" || HARMLESS.test(key)) return [key, value];
     // Not an arrow function, so that a class can extend it.
     function fail() {
-      const reason = "functions have no file system or child processes; for the network, use fetch or cloudflare:sockets";
+      const reason =
+        "functions have no file system or child processes; for the network, use fetch or cloudflare:sockets";
       const error = new Error(`${owner} called ${key} of ${name}, which is not available: ${reason}`);
       if (name.endsWith("/promises")) return Promise.reject(error);
       throw error;
