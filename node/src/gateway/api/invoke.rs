@@ -46,11 +46,6 @@ fn is_repeatable(headers: &HeaderMap) -> bool {
         .is_some_and(|key| !key.is_empty())
 }
 
-/// Whether a request is for a public Wrangler project on its own host. On the API's host, tenants share an origin.
-pub(super) fn is_worker_site(call: &Call, function: &FunctionVersion) -> bool {
-    call.route.kind == RouteKind::Site && function.spec.options.wrangler && function.spec.is_public
-}
-
 /// The options of an asynchronous invocation; `None` for a synchronous one.
 fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
     // Site requests are never asynchronous, because their query and headers belong to the function.
@@ -129,7 +124,7 @@ impl Api {
             .await?;
         if resolved
             .as_deref()
-            .is_some_and(|resolved| is_worker_site(&call, resolved))
+            .is_some_and(|resolved| static_assets::is_worker_site(&call, resolved))
         {
             response.extensions_mut().insert(respond::WorkerSite);
         }

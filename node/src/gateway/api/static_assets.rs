@@ -24,7 +24,6 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::limits::KIB;
 
 use super::Api;
-use super::invoke::is_worker_site;
 use crate::gateway::download::{Download, set};
 use crate::gateway::headers::{CONTENT_ENCODING, RANGE};
 use crate::gateway::pipeline::Call;
@@ -58,6 +57,11 @@ pub(super) fn come_first(call: &Call, function: Option<&FunctionVersion>) -> boo
                 (is_get_or_head || call.route.kind == RouteKind::Site)
                     && !runs_worker_first(routing, own_path(call))
             })
+}
+
+/// Whether a request is for a public Wrangler project on its own host. On the API's host, tenants share an origin.
+pub(super) fn is_worker_site(call: &Call, function: &FunctionVersion) -> bool {
+    call.route.kind == RouteKind::Site && function.spec.options.wrangler && function.spec.is_public
 }
 
 fn own_path(call: &Call) -> &str {
