@@ -248,6 +248,10 @@ async fn pages_and_assets_deploy_without_main() {
     );
     expect("site/a.txt", "asset").await;
     visit(&node, &tenant, "site/missing").await.expect(404);
+    let config = "name = 'site'\nassets.directory = 'dist'\nvars.A = 1";
+    write(dir, &[("wrangler.toml", config)]);
+    let output = orama.run_in(dir, DEPLOY).await;
+    assert!(output.stderr.contains("only the assets"), "{output:?}");
 
     write(
         dir,

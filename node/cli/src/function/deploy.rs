@@ -301,6 +301,7 @@ pub(super) async fn prepare_module(
 ) -> Result<Vec<u8>, CliError> {
     if let Some(config) = &project.wrangler {
         wrangler::bindings::warn_of_shared_stores(config, &mut app.out);
+        wrangler::bindings::warn_of_missing_main(config, &mut app.out);
         unsupported::check(config, args.skip_unsupported, &mut app.out)?;
     } else if static_assets::is_static_only(project) {
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());

@@ -48,6 +48,14 @@ pub fn warn_of_shared_stores(config: &Config, out: &mut Output) {
     }
 }
 
+/// Bindings without code suggest a project that gives Wrangler its entry point on the command line.
+pub fn warn_of_missing_main(config: &Config, out: &mut Output) {
+    let has_bindings = config.has("vars") || KEYS.iter().any(|key| config.has(key));
+    if has_bindings && config.has("assets") && !config.has("main") {
+        out.warn("only the assets are deployed; set 'main' if Wrangler gets the entry point on its command line");
+    }
+}
+
 /// The JavaScript expression that creates a binding.
 fn expression(config: &Config, key: &str, entry: &Value) -> String {
     let store = |field| json!(store(config, entry, &[field]));
