@@ -259,3 +259,11 @@ fn golden_frames() {
         });
     }
 }
+
+/// The messages of `INTERNAL_PORTS` in `actors/src/outbound/ports.rs`.
+#[test]
+fn golden_port_messages() {
+    let golden = &mut Golden::open("ports");
+    check_record(golden, "request", 1, &());
+    check_record(golden, "response", 1, &vec![80u16, 9090]);
+}

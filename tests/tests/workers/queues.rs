@@ -293,7 +293,12 @@ async fn messages_survive_a_killed_leader_a_redeploy_and_a_restore() {
     let finish = async |shop: &Shop| {
         shop.await_query("SELECT count(*) > 0 FROM seen WHERE size = 7", 1)
             .await;
-        shop.exec("INSERT INTO gate VALUES (1)").await;
+        let database = Database::for_tenant(&shop.0);
+        await_value(json!(true), async || {
+            let opened = database.exec("INSERT INTO gate VALUES (1)", Vec::new());
+            json!(opened.await.is_done())
+        })
+        .await;
         shop.drain().await;
         shop.await_query("SELECT count(DISTINCT n) FROM seen WHERE size <= 7", 50)
             .await;
