@@ -38,11 +38,10 @@ impl Applier<'_> {
         };
         match self.catalog.namespaces.get_mut(&namespace) {
             Some(contents) => contents.entry = Arc::new(entry),
-            None => drop(
-                self.catalog
-                    .namespaces
-                    .insert(namespace, NamespaceContents::new(entry)),
-            ),
+            None => {
+                let contents = NamespaceContents::new(entry);
+                self.catalog.namespaces.insert(namespace, contents);
+            }
         }
         Ok(MetaResponse::Done)
     }

@@ -18,10 +18,8 @@ pub(super) fn pinned(setting: &SecretName) -> Option<(FunctionName, u64)> {
 
 impl MetaStore {
     pub fn pinned_versions(&self, namespace: &Namespace) -> Vec<(FunctionName, u64)> {
-        self.read(|catalog| {
-            let contents = catalog.namespaces.get(namespace).into_iter();
-            let settings = contents.flat_map(|contents| contents.settings.keys());
-            settings.filter_map(pinned).collect()
+        self.read_namespace(namespace, |contents| {
+            contents.settings.keys().filter_map(pinned).collect()
         })
     }
 }

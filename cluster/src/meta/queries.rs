@@ -10,22 +10,26 @@ use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ContentId, FunctionName, Namespace, SecretName, Timestamp, Topic};
 
-use super::catalog::{Function, Trigger};
+use super::catalog::{Function, NamespaceContents, Trigger};
 use super::{MetaStore, NamespaceEntry};
 
 impl MetaStore {
+    /// Reads the contents of a namespace. Returns the default if the namespace does not exist.
+    pub(super) fn read_namespace<T: Default>(
+        &self,
+        namespace: &Namespace,
+        read: impl FnOnce(&NamespaceContents) -> T,
+    ) -> T {
+        self.read(|c| c.namespaces.get(namespace).map(read).unwrap_or_default())
+    }
+
     fn read_function<T>(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
         read: impl FnOnce(&Function) -> Option<T>,
     ) -> Option<T> {
-        self.read(|c| {
-            c.namespaces
-                .get(namespace)
-                .and_then(|s| s.functions.get(name))
-                .and_then(read)
-        })
+        self.read_namespace(namespace, |contents| read(contents.functions.get(name)?))
     }
 
     /// The version to run: the given version, or by default the highest active version. Returns `None` if the given
@@ -73,9 +77,8 @@ impl MetaStore {
 
     /// The highest version of each function, by name.
     pub fn functions(&self, namespace: &Namespace) -> Vec<Arc<FunctionVersion>> {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let functions = contents.into_iter().flat_map(|s| s.functions.values());
+        self.read_namespace(namespace, |contents| {
+            let functions = contents.functions.values();
             functions.filter_map(|f| f.latest().cloned()).collect()
         })
     }
@@ -93,9 +96,8 @@ impl MetaStore {
 
     /// A namespace's paused functions: they are disabled, and their events stay queued.
     pub fn paused_functions(&self, namespace: &Namespace) -> Vec<FunctionName> {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let functions = contents.into_iter().flat_map(|s| &s.functions);
+        self.read_namespace(namespace, |contents| {
+            let functions = contents.functions.iter();
             let paused = functions.filter(|(_, function)| function.is_paused());
             paused.map(|(name, _)| name.clone()).collect()
         })
@@ -165,11 +167,7 @@ impl MetaStore {
 
     /// Whether a namespace has an API key with this id.
     pub fn has_api_key(&self, namespace: &Namespace, id: &str) -> bool {
-        self.read(|c| {
-            c.namespaces
-                .get(namespace)
-                .is_some_and(|s| s.keys.contains_key(id))
-        })
+        self.read_namespace(namespace, |contents| contents.keys.contains_key(id))
     }
 
     /// The label of an API key.
@@ -179,12 +177,8 @@ impl MetaStore {
 
     /// A namespace's API keys, oldest first.
     pub fn api_keys(&self, namespace: &Namespace) -> Vec<Arc<ApiKeyRecord>> {
-        let mut keys: Vec<_> = self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            contents
-                .into_iter()
-                .flat_map(|s| s.keys.values().cloned())
-                .collect()
+        let mut keys: Vec<_> = self.read_namespace(namespace, |contents| {
+            contents.keys.values().cloned().collect()
         });
         keys.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
         keys
@@ -205,9 +199,8 @@ impl MetaStore {
         namespace: &Namespace,
         prefix: &str,
     ) -> Vec<Arc<SealedValue>> {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let all = contents.into_iter().flat_map(|s| &s.settings);
+        self.read_namespace(namespace, |contents| {
+            let all = contents.settings.iter();
             let wanted = all.filter(|(name, _)| name.as_str().starts_with(prefix));
             wanted.map(|(_, value)| Arc::clone(value)).collect()
         })
@@ -219,9 +212,8 @@ impl MetaStore {
         namespace: &Namespace,
         function: Option<&FunctionName>,
     ) -> Vec<Arc<Trigger>> {
-        let mut triggers = self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let all = contents.into_iter().flat_map(|s| s.triggers.values());
+        let mut triggers = self.read_namespace(namespace, |contents| {
+            let all = contents.triggers.values();
             let wanted = all.filter(|t| function.is_none_or(|f| t.record.function == *f));
             wanted.cloned().collect::<Vec<_>>()
         });
@@ -234,9 +226,8 @@ impl MetaStore {
 
     /// The triggers whose pattern matches a topic.
     pub fn triggers_on(&self, namespace: &Namespace, topic: &Topic) -> Vec<Arc<Trigger>> {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let all = contents.into_iter().flat_map(|s| s.triggers.values());
+        self.read_namespace(namespace, |contents| {
+            let all = contents.triggers.values();
             let matches = |t: &&Arc<Trigger>| {
                 let topics = t.topics.as_ref();
                 topics.is_some_and(|pattern| pattern.matches(topic.as_str()))
@@ -257,20 +248,15 @@ impl MetaStore {
 
     /// Names of a namespace's secrets, sorted.
     pub fn secrets(&self, namespace: &Namespace) -> Vec<SecretName> {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            contents
-                .into_iter()
-                .flat_map(|s| s.secrets.keys().cloned())
-                .collect()
+        self.read_namespace(namespace, |contents| {
+            contents.secrets.keys().cloned().collect()
         })
     }
 
     /// A number that changes when a secret of the namespace is set or deleted: each value has a random version.
     pub fn secrets_version(&self, namespace: &Namespace) -> u64 {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let secrets = contents.into_iter().flat_map(|s| s.secrets.values());
+        self.read_namespace(namespace, |contents| {
+            let secrets = contents.secrets.values();
             secrets.fold(0, |all, secret| all ^ secret.version)
         })
     }
@@ -282,9 +268,8 @@ impl MetaStore {
 
     /// Whether any function version of a namespace uses this module or archive of static assets.
     pub fn has_module(&self, namespace: &Namespace, module: ContentId) -> bool {
-        self.read(|c| {
-            let contents = c.namespaces.get(namespace);
-            let mut functions = contents.into_iter().flat_map(|s| s.functions.values());
+        self.read_namespace(namespace, |contents| {
+            let mut functions = contents.functions.values();
             let uses_module = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
             functions.any(|f| f.versions.values().any(uses_module))
         })

@@ -47,22 +47,11 @@ impl MetaStore {
 
     /// The limits that are set for this namespace, without the defaults.
     pub fn own_limits(&self, namespace: &Namespace) -> NamespaceLimits {
-        self.read(|catalog| {
-            catalog
-                .namespaces
-                .get(namespace)
-                .map(NamespaceContents::limits)
-        })
-        .unwrap_or_default()
+        self.read_namespace(namespace, NamespaceContents::limits)
     }
 
     pub fn is_suspended(&self, namespace: &Namespace) -> bool {
-        self.read(|catalog| {
-            catalog
-                .namespaces
-                .get(namespace)
-                .is_some_and(NamespaceContents::is_suspended)
-        })
+        self.read_namespace(namespace, NamespaceContents::is_suspended)
     }
 
     /// A namespace's size limit in bytes, capped at the node's `ceiling`. During a restore only the ceiling applies,

@@ -178,10 +178,7 @@ impl Draft {
         }
         let replaced = replaced.map(|old| old.id);
         let mut others = self.topology.nodes.values();
-        let name_is_taken = others
-            .find(|m| m.name == member.name && m.id != member.id && Some(m.id) != replaced)
-            .is_some();
-        if name_is_taken {
+        if others.any(|m| m.name == member.name && m.id != member.id && Some(m.id) != replaced) {
             return Err(exists("member", &member.name));
         }
         match existing {
