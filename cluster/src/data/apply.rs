@@ -204,8 +204,8 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         drop(locked);
         match applied {
             Ok(applied) => {
-                let costs = costs(waiting, &applied, started.elapsed());
-                (self.on_applied)(id, &costs, billed(waiting, &applied, &costs));
+                let (costs, billed) = costs(waiting, &applied, started.elapsed());
+                (self.on_applied)(id, &costs, billed);
                 for (pending, result) in waiting.iter().zip(applied) {
                     self.replies[pending.position] =
                         result.outcome.map_or(Reply::NotKnown, Reply::Outcome);
@@ -222,14 +222,18 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
 }
 
 /// The duration of each new entry, including its share of the overhead (opening, committing).
+///
+/// Also returns their billable time, excluding compactions. Only entries with a waiting caller count, so each is
+/// billed once, on the leader.
 fn costs(
     waiting: &[PendingTransaction],
     applied: &[Applied],
     total: Duration,
-) -> Vec<(Shape, Duration)> {
+) -> (Vec<(Shape, Duration)>, Duration) {
     let new_entries = waiting.iter().zip(applied);
     let new_entries = new_entries.filter(|(_, applied)| applied.outcome.is_some());
     let mut costs: Vec<_> = new_entries
+        .clone()
         .map(|(pending, applied)| (shape::from_transaction(&pending.transaction), applied.took))
         .collect();
     let entries_time: Duration = costs.iter().map(|(_, took)| *took).sum();
@@ -238,23 +242,12 @@ fn costs(
     for (_, took) in &mut costs {
         *took += overhead_share;
     }
-    costs
-}
-
-/// The billable time of the new entries, excluding compactions. Only entries with a waiting caller count, so each is
-/// billed once, on the leader.
-fn billed(
-    waiting: &[PendingTransaction],
-    applied: &[Applied],
-    costs: &[(Shape, Duration)],
-) -> Duration {
-    let new_entries = waiting.iter().zip(applied);
-    let new_entries = new_entries.filter(|(_, applied)| applied.outcome.is_some());
     let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
-    let billed = new_entries.zip(costs).filter(|((pending, _), _)| {
+    let billed = new_entries.zip(&costs).filter(|((pending, _), _)| {
         pending.needs_reply && !pending.transaction.ops.iter().any(compacts)
     });
-    billed.map(|(_, (_, took))| *took).sum()
+    let billed: Duration = billed.map(|(_, (_, took))| *took).sum();
+    (costs, billed)
 }
 
 impl Registers {

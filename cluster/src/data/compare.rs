@@ -9,6 +9,7 @@
 //! the same index, before the database is fenced.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -134,10 +135,7 @@ impl DataGroups {
         let mut points = points_to_compare(listed, verified);
         if points.len() > COMPARED_MAX {
             // Rotate, so that undecided comparisons do not starve the rest.
-            let turn = self
-                .0
-                .turn
-                .fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+            let turn = self.0.turn.fetch_add(1, Ordering::Relaxed);
             let at = turn.wrapping_mul(COMPARED_MAX / 2) % points.len();
             points.rotate_left(at);
             points.truncate(COMPARED_MAX);

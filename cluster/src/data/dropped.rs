@@ -89,15 +89,11 @@ impl Tombstones {
 fn line(line: &str) -> Option<(u64, DatabaseId)> {
     let mut parts = line.splitn(3, ' ');
     let index = parts.next()?.parse().ok()?;
-    let created_at = Timestamp(parts.next()?.parse().ok()?);
-    let namespace = Namespace::parse(parts.next()?).ok()?;
-    Some((
-        index,
-        DatabaseId {
-            namespace,
-            created_at,
-        },
-    ))
+    let id = DatabaseId {
+        created_at: Timestamp(parts.next()?.parse().ok()?),
+        namespace: Namespace::parse(parts.next()?).ok()?,
+    };
+    Some((index, id))
 }
 
 /// The outcome of a transaction on a dropped database.

@@ -140,11 +140,7 @@ impl ConcurrencyLimiter {
         let already_waiting = self.waiting.fetch_add(1, Ordering::AcqRel);
         self.gauge.inc();
         let _waiting = Waiting(self);
-        let Limits {
-            per_namespace,
-            waiting,
-            ..
-        } = self.limits;
+        let (per_namespace, waiting) = (self.limits.per_namespace, self.limits.waiting);
         if already_waiting >= waiting || namespace_users >= per_namespace + waiting / 2 {
             return Err(NoPermit::QueueFull);
         }

@@ -33,21 +33,15 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Starts the tasks. They stop when the last handle of the groups is dropped.
 pub(super) fn spawn(inner: &Arc<Inner>) {
-    let options = &inner.options;
+    let (options, weak) = (&inner.options, || Arc::downgrade(inner));
     if let Err(error) = inner.copies.sweep() {
         tracing::warn!(%error, "old copies of databases were not deleted");
     }
-    tokio::spawn(run_checkpoints(
-        Arc::downgrade(inner),
-        options.checkpoint_every,
-    ));
-    tokio::spawn(run_orphan_cleanup(
-        Arc::downgrade(inner),
-        options.drop_every,
-    ));
-    tokio::spawn(compare::run(Arc::downgrade(inner), options.compare_every));
-    tokio::spawn(repair::run(Arc::downgrade(inner)));
-    tokio::spawn(compact::run(Arc::downgrade(inner), options.compact_every));
+    tokio::spawn(run_checkpoints(weak(), options.checkpoint_every));
+    tokio::spawn(run_orphan_cleanup(weak(), options.drop_every));
+    tokio::spawn(compare::run(weak(), options.compare_every));
+    tokio::spawn(repair::run(weak()));
+    tokio::spawn(compact::run(weak(), options.compact_every));
 }
 
 /// When a task last ran, by group.

@@ -282,13 +282,9 @@ impl DataGroups {
         if let Some(running) = self.0.groups.get(group) {
             return Ok(running);
         }
+        let group_options = &self.0.options.group;
         let options = StateMachineOptions {
-            snapshot_entries: self
-                .0
-                .options
-                .group
-                .snapshot_every
-                .saturating_mul(SNAPSHOT_RATIO),
+            snapshot_entries: group_options.snapshot_every.saturating_mul(SNAPSHOT_RATIO),
             postpone_min_free: POSTPONE_MIN_FREE_BYTES,
             databases: self.0.databases.clone(),
         };
@@ -316,11 +312,8 @@ impl DataGroups {
             Box::new(is_stale),
         ));
         let backend = Backend::Files(Arc::clone(&machine) as Arc<dyn DiskMachine>);
-        let running = self
-            .0
-            .groups
-            .start(group, backend, &self.0.options.group, begin)
-            .await?;
+        let starting = self.0.groups.start(group, backend, group_options, begin);
+        let running = starting.await?;
         self.0.machines.write().insert(group, machine);
         Ok(running)
     }
@@ -339,11 +332,9 @@ impl DataGroups {
         if !placement.formed || !placement.replicas.contains(&self.0.node) {
             return None;
         }
-        let running = self.0.groups.get(group)?;
-        let machine = self.0.machines.read().get(&group).cloned()?;
         Some(Replica {
-            group: running,
-            machine,
+            group: self.0.groups.get(group)?,
+            machine: self.0.machines.read().get(&group).cloned()?,
         })
     }
 

@@ -59,6 +59,20 @@ fn level(level: ReadLevel) -> &'static str {
     }
 }
 
+/// Converts queries for the SQL engine, and returns their row limit too.
+pub(super) fn engine_queries(queries: &[SqlQuery], own: bool) -> (Vec<Query>, usize) {
+    let convert = |query: &SqlQuery| Query {
+        sql: query.sql.clone(),
+        args: query.args.clone(),
+        own,
+    };
+    let max_rows = match queries.len() {
+        1 => limits::SQL_ROWS_ALONE_MAX,
+        _ => limits::SQL_ROWS_MAX,
+    };
+    (queries.iter().map(convert).collect(), max_rows)
+}
+
 impl DataGroups {
     /// Runs queries in one read transaction.
     ///
@@ -220,14 +234,9 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
         let started = Instant::now();
-        self.wait_until_fresh(
-            group,
-            replica,
-            read_request.database,
-            read_request.read,
-            deadline,
-        )
-        .await?;
+        let ReadRequest { database, read, .. } = read_request;
+        self.wait_until_fresh(group, replica, database, read, deadline)
+            .await?;
         let results = match self.query_inline(replica, read_request, deadline) {
             Some(results) => results,
             None => Box::pin(self.query_on_thread(group, replica, read_request, deadline)).await?,
@@ -267,24 +276,13 @@ impl DataGroups {
         read_request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
-        let (database, queries, own) = (
-            read_request.database,
-            read_request.queries,
-            read_request.own,
-        );
+        let (database, queries) = (read_request.database, read_request.queries);
         let unavailable = |_| DataError::Unavailable(group);
         let permit = self.0.limiter.acquire(&database.namespace, deadline).await;
         let permit = permit.map_err(unavailable)?;
         let closed = || DataError::Unavailable(group);
         let databases = replica.machine.databases().ok_or_else(closed)?;
-        let queries: Vec<Query> = queries
-            .iter()
-            .map(|q| Query {
-                sql: q.sql.clone(),
-                args: q.args.clone(),
-                own,
-            })
-            .collect();
+        let (queries, rows) = engine_queries(queries, read_request.own);
         let cancelled = Arc::new(AtomicBool::new(false));
         let _cancel = CancelOnDrop(Arc::clone(&cancelled));
         let id = database.clone();
@@ -292,10 +290,6 @@ impl DataGroups {
         let work = self.0.threads.run(move || {
             // Hold the permit until SQLite finishes, even if the caller has stopped waiting.
             let _permit = permit;
-            let rows = match queries.len() {
-                1 => limits::SQL_ROWS_ALONE_MAX,
-                _ => limits::SQL_ROWS_MAX,
-            };
             let bytes = limits::SQL_RESULT_MAX_BYTES;
             let began = Instant::now();
             let read = databases.read(&id, &queries, rows, bytes, deadline, &cancelled);
@@ -304,12 +298,8 @@ impl DataGroups {
             }
             read
         });
-        let no_thread = || {
-            Err(EngineFault::Io(
-                "no thread was available for the read".into(),
-            ))
-        };
-        match work.await.unwrap_or_else(no_thread) {
+        let no_thread = || EngineFault::Io("no thread was available for the read".into());
+        match work.await.unwrap_or_else(|| Err(no_thread())) {
             Ok(Ok(results)) => Ok(results),
             Ok(Err(fenced)) => {
                 // This read may be the first to detect the damage.

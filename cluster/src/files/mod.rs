@@ -109,10 +109,6 @@ impl Files {
         &self.0.dir
     }
 
-    fn change_lock(&self) -> &Mutex<()> {
-        &self.0.change_lock
-    }
-
     fn temporary(&self) -> PathBuf {
         let number = self.0.next_temporary.fetch_add(1, Ordering::Relaxed);
         self.0.dir.join(TEMPORARY).join(number.to_string())

@@ -29,16 +29,22 @@ impl Files {
     async fn call(
         &self,
         node: NodeId,
-        lane: Lane,
-        request: &Request,
-        within: Duration,
+        database: &DatabaseId,
+        id: FileId,
+        kind: RequestKind,
     ) -> Result<Response, FileError> {
+        let (lane, within) = match kind {
+            RequestKind::Index => (Lane::Calls, REQUEST_TIMEOUT),
+            RequestKind::Chunk(_) => (Lane::Bulk, REQUEST_TIMEOUT),
+            RequestKind::Copy(_) => (Lane::Calls, COPY_TIMEOUT),
+        };
+        let database = database.clone();
         let unreachable = |why: String| {
-            tracing::debug!(file = %request.id, %node, why, "a node did not respond to a file request");
+            tracing::debug!(file = %id, %node, why, "a node did not respond to a file request");
             FileError::Missing
         };
         let mesh = self.0.cluster.mesh().ok_or(FileError::Missing)?;
-        let body = wire::encode(request).map_err(unreachable)?;
+        let body = wire::encode(&Request { database, id, kind }).map_err(unreachable)?;
         let deadline = Instant::now() + within;
         loop {
             let call = mesh.call(node, lane, Service::Files, body.clone(), deadline);
@@ -64,15 +70,7 @@ impl Files {
         database: &DatabaseId,
         id: FileId,
     ) -> Result<Index, FileError> {
-        let request = Request {
-            database: database.clone(),
-            id,
-            kind: RequestKind::Index,
-        };
-        match self
-            .call(node, Lane::Calls, &request, REQUEST_TIMEOUT)
-            .await?
-        {
+        match self.call(node, database, id, RequestKind::Index).await? {
             Response::Index { bytes, digests } => {
                 Index::verified(id, bytes, &digests).ok_or(FileError::Missing)
             }
@@ -87,11 +85,6 @@ impl Files {
         id: FileId,
         chunk: u64,
     ) -> Result<Bytes, FileError> {
-        let request = Request {
-            database: database.clone(),
-            id,
-            kind: RequestKind::Chunk(chunk),
-        };
         let request_slots = {
             let mut request_slots = self.0.request_slots.lock();
             let new = || Arc::new(Semaphore::new(CHUNKS_IN_FLIGHT));
@@ -99,10 +92,8 @@ impl Files {
         };
         // The timeout starts after this wait, so many concurrent readers slow down instead of failing.
         let _permit = request_slots.acquire_owned().await;
-        match self
-            .call(node, Lane::Bulk, &request, REQUEST_TIMEOUT)
-            .await?
-        {
+        let kind = RequestKind::Chunk(chunk);
+        match self.call(node, database, id, kind).await? {
             Response::Chunk(bytes) => Ok(bytes.into_vec().into()),
             _ => Err(FileError::Missing),
         }
@@ -119,12 +110,8 @@ impl Files {
         if node == self.0.cluster.node_id() {
             return self.ensure_local_copy(database, id, from).await;
         }
-        let request = Request {
-            database: database.clone(),
-            id,
-            kind: RequestKind::Copy(from),
-        };
-        match self.call(node, Lane::Calls, &request, COPY_TIMEOUT).await? {
+        let kind = RequestKind::Copy(from);
+        match self.call(node, database, id, kind).await? {
             Response::Done => Ok(()),
             _ => Err(FileError::Missing),
         }
@@ -143,11 +130,8 @@ impl Files {
             return;
         }
         let files = self.clone();
-        let others: Vec<NodeId> = holders
-            .iter()
-            .copied()
-            .filter(|other| *other != node)
-            .collect();
+        let mut others = holders.to_vec();
+        others.retain(|other| *other != node);
         tokio::spawn(async move {
             let (_, (database, id)) = &repair;
             for from in others {
@@ -192,9 +176,10 @@ impl Files {
     }
 
     async fn handle(&self, request: Request) -> Result<Response, FileError> {
-        match request.kind {
+        let Request { database, id, kind } = request;
+        match kind {
             RequestKind::Index => {
-                let file = self.stored(&request.database, request.id).await?;
+                let file = self.stored(&database, id).await?;
                 let digests = file.index.digests.as_flattened().to_vec();
                 Ok(Response::Index {
                     bytes: file.index.bytes,
@@ -202,14 +187,11 @@ impl Files {
                 })
             }
             RequestKind::Chunk(chunk) => {
-                let bytes = self
-                    .read_local_chunk(&request.database, request.id, chunk)
-                    .await?;
+                let bytes = self.read_local_chunk(&database, id, chunk).await?;
                 Ok(Response::Chunk(ByteBuf::from(bytes.to_vec())))
             }
             RequestKind::Copy(from) => {
-                self.ensure_local_copy(&request.database, request.id, from)
-                    .await?;
+                self.ensure_local_copy(&database, id, from).await?;
                 Ok(Response::Done)
             }
         }

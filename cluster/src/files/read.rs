@@ -35,6 +35,15 @@ impl Files {
         mut holders: Vec<NodeId>,
     ) -> Result<OpenFile, FileError> {
         let local = self.0.cluster.node_id();
+        let opened = |index, holders| {
+            OpenFile(Arc::new(OpenFileState {
+                files: self.clone(),
+                database: database.clone(),
+                id,
+                index,
+                holders,
+            }))
+        };
         holders.sort_by_key(|node| (*node != local, !self.0.cluster.is_healthy(*node)));
         for node in &holders {
             let index = match *node == local {
@@ -45,7 +54,7 @@ impl Files {
                 false => self.fetch_index(*node, database, id).await,
             };
             match index {
-                Ok(index) => return Ok(self.opened(database, id, index, holders)),
+                Ok(index) => return Ok(opened(index, holders)),
                 Err(error) => {
                     tracing::debug!(file = %id, %node, %error, "trying another copy of a file");
                 }
@@ -53,25 +62,9 @@ impl Files {
         }
         // Fall back to the local disk: after a recovery, this node may have a copy without being listed as a holder.
         match self.stored(database, id).await {
-            Ok(file) => Ok(self.opened(database, id, file.index.clone(), vec![local])),
+            Ok(file) => Ok(opened(file.index.clone(), vec![local])),
             Err(_) => Err(FileError::Missing),
         }
-    }
-
-    fn opened(
-        &self,
-        database: &DatabaseId,
-        id: FileId,
-        index: Index,
-        holders: Vec<NodeId>,
-    ) -> OpenFile {
-        OpenFile(Arc::new(OpenFileState {
-            files: self.clone(),
-            database: database.clone(),
-            id,
-            index,
-            holders,
-        }))
     }
 }
 

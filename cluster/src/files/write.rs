@@ -87,9 +87,7 @@ impl Writer {
     async fn flush_chunk(&mut self) -> Result<(), FileError> {
         let next = BytesMut::with_capacity(CHUNK_BYTES);
         let chunk = std::mem::replace(&mut self.chunk, next).freeze();
-        let Some(file) = self.wait_for_write().await? else {
-            return Err(FileError::Disk("the upload was already aborted".into()));
-        };
+        let file = self.wait_for_write().await?;
         let dir = self.files.dir().to_owned();
         let write = move || write_chunk(file, &dir, &chunk);
         self.writing = Some(tokio::task::spawn_blocking(write));
@@ -97,14 +95,15 @@ impl Writer {
     }
 
     /// Waits for the background write, and returns the file.
-    async fn wait_for_write(&mut self) -> Result<Option<File>, FileError> {
+    async fn wait_for_write(&mut self) -> Result<File, FileError> {
         if let Some(writing) = self.writing.take() {
             let written = writing.await.map_err(|e| FileError::Disk(e.to_string()))?;
             let (file, digest) = written.map_err(FileError::from_io)?;
             self.index.digests.push(digest);
             self.file = Some(file);
         }
-        Ok(self.file.take())
+        let aborted = || FileError::Disk("the upload was already aborted".into());
+        self.file.take().ok_or_else(aborted)
     }
 
     /// Stores the file durably under its id.
@@ -112,9 +111,7 @@ impl Writer {
         if !self.chunk.is_empty() {
             self.flush_chunk().await?;
         }
-        let Some(file) = self.wait_for_write().await? else {
-            return Err(FileError::Disk("the upload was already aborted".into()));
-        };
+        let file = self.wait_for_write().await?;
         let id = self.index.id();
         let path = self.files.path(database, id);
         let files = self.files.clone();
@@ -126,7 +123,7 @@ impl Writer {
                 make_dir(dir)?;
                 sync_dir(self.files.dir())?;
             }
-            let _guard = self.files.change_lock().lock();
+            let _guard = self.files.0.change_lock.lock();
             fs::rename(&self.temporary.0, &path)?;
             sync_dir(dir)?;
             Ok(self.index.bytes)

@@ -29,13 +29,7 @@ impl Part {
 /// Sorts the records by function and id, and splits them into chunks. Among duplicates, the last record wins.
 pub(super) fn parts(records: &[InvocationRecord]) -> Result<Vec<Part>, JournalError> {
     let mut sorted: Vec<&InvocationRecord> = records.iter().collect();
-    sorted.sort_by(|a, b| {
-        a.function
-            .as_str()
-            .cmp(b.function.as_str())
-            .then_with(|| a.namespace.as_str().cmp(b.namespace.as_str()))
-            .then_with(|| a.id.cmp(&b.id))
-    });
+    sorted.sort_by_key(|&r| (r.function.as_str(), r.namespace.as_str(), &r.id));
     sorted
         .chunk_by(|a, b| a.function == b.function && a.namespace == b.namespace)
         .map(part)
@@ -57,16 +51,12 @@ fn part(records: &[&InvocationRecord]) -> Result<Part, JournalError> {
             .map_err(|e| JournalError::Storage(format!("record {}: {e}", record.id)))?;
         encoded.push(bytes);
     }
-    let entry = |(record, bytes)| {
-        let record: &&InvocationRecord = record;
-        let bytes: &Vec<u8> = bytes;
-        Entry {
-            id: record.id.as_bytes(),
-            request_id: record.request_id.as_str().as_bytes(),
-            record: bytes,
-        }
-    };
-    let entries: Vec<_> = records.iter().zip(&encoded).map(entry).collect();
+    let entries = records.iter().zip(&encoded).map(|(record, bytes)| Entry {
+        id: record.id.as_bytes(),
+        request_id: record.request_id.as_str().as_bytes(),
+        record: bytes,
+    });
+    let entries: Vec<_> = entries.collect();
     let prefix = records
         .first()
         .map(|r| tables::prefix(&r.namespace, &r.function))

@@ -91,10 +91,8 @@ impl Histories<'_> {
         deadline: Instant,
     ) -> Result<Export, HistoryError> {
         let group = self.groups.group_of(database)?;
-        match self
-            .past(database, at, PointInTimeOperation::Export, deadline)
-            .await?
-        {
+        let purpose = PointInTimeOperation::Export;
+        match self.past(database, at, purpose, deadline).await? {
             (Response::Copied(copy), node) => Ok(self
                 .groups
                 .export_transfer(group, node, copy.token, copy.bytes)),
@@ -135,13 +133,8 @@ impl Histories<'_> {
     }
 
     fn check_history_supported(self) -> Result<(), HistoryError> {
-        match self
-            .groups
-            .0
-            .meta
-            .topology()
-            .members_support(Release::DATABASE_HISTORY)
-        {
+        let topology = self.groups.0.meta.topology();
+        match topology.members_support(Release::DATABASE_HISTORY) {
             true => Ok(()),
             false => Err(HistoryError::Unsupported),
         }

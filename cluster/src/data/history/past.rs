@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
-use orama_sql::{Databases, PastError, Query, disk, make_plain, make_readable, read_copy};
+use orama_sql::{Databases, PastError, disk, make_plain, make_readable, read_copy};
 use parking_lot::Mutex;
 
 use super::Histories;
 use crate::data::copies::TempCopy;
 use crate::data::limiter::Permit;
-use crate::data::reads::CancelOnDrop;
+use crate::data::reads::{CancelOnDrop, engine_queries};
 use crate::data::transfers::Source;
 use crate::data::wire::{Copied, PointInTimeOperation, Response};
 use crate::data::{DataError, Replica, SqlQuery};
@@ -50,12 +50,8 @@ impl Histories<'_> {
         let unavailable = || DataError::Unavailable(group);
         let serve = async {
             let replica = self.wait_until_caught_up(group, id, deadline).await?;
-            let slot = self
-                .groups
-                .0
-                .copies
-                .for_clients
-                .acquire(&id.namespace, deadline);
+            let copies = &self.groups.0.copies;
+            let slot = copies.for_clients.acquire(&id.namespace, deadline);
             let slot = Arc::new(slot.await.map_err(|_| unavailable())?);
             if let PointInTimeOperation::Query(queries) = purpose
                 && let Some(copy) = self.cached_copy(id, at).await
@@ -165,11 +161,8 @@ impl Histories<'_> {
     ) -> Result<Response, DataError> {
         let strip = move |_: &Databases| make_plain(copy.path()).map(|bytes| (copy, bytes));
         let (copy, bytes) = self.run_blocking(replica, id, strip).await?;
-        let token = self
-            .groups
-            .0
-            .transfers
-            .put(Source::File(Arc::new(copy)), to);
+        let source = Source::File(Arc::new(copy));
+        let token = self.groups.0.transfers.put(source, to);
         self.groups.0.metrics.exports.inc();
         Ok(Response::Copied(Copied {
             token: token.ok_or(DataError::Unavailable(replica.machine.group))?,
@@ -187,16 +180,7 @@ impl Histories<'_> {
         queries: &[SqlQuery],
         slot: Arc<Permit>,
     ) -> Result<Response, DataError> {
-        let tenant_query = |query: &SqlQuery| Query {
-            sql: query.sql.clone(),
-            args: query.args.clone(),
-            own: false,
-        };
-        let queries: Vec<Query> = queries.iter().map(tenant_query).collect();
-        let max_rows = match queries.len() {
-            1 => limits::SQL_ROWS_ALONE_MAX,
-            _ => limits::SQL_ROWS_MAX,
-        };
+        let (queries, max_rows) = engine_queries(queries, false);
         let until = Instant::now() + Duration::from_secs(limits::SQL_READ_MAX_SECS);
         let cancelled = Arc::new(AtomicBool::new(false));
         let _cancel = CancelOnDrop(Arc::clone(&cancelled));
