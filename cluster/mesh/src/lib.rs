@@ -286,13 +286,8 @@ impl Mesh {
             link.end(CloseReason::shutdown());
         }
         let (done, closed) = oneshot::channel();
-        if self
-            .shared
-            .commands
-            .send(Command::Shutdown(done))
-            .await
-            .is_ok()
-        {
+        let sent = self.shared.commands.send(Command::Shutdown(done)).await;
+        if sent.is_ok() {
             let _ = closed.await;
         }
     }

@@ -125,19 +125,16 @@ struct Liveness {
     surplus_ticks: u32,
 }
 
+fn count_streak(ticks: &mut u32, continues: bool) {
+    *ticks = if continues { *ticks + 1 } else { 0 };
+}
+
 impl Liveness {
     fn is_dead(&mut self, link: &Link) -> bool {
         let (read_count, response_count) = (link.read_count(), link.response_count());
-        self.silent_ticks = if read_count == self.read_count {
-            self.silent_ticks + 1
-        } else {
-            0
-        };
-        self.ticks_without_response = if response_count == self.response_count {
-            self.ticks_without_response + 1
-        } else {
-            0
-        };
+        count_streak(&mut self.silent_ticks, read_count == self.read_count);
+        let has_no_response = response_count == self.response_count;
+        count_streak(&mut self.ticks_without_response, has_no_response);
         (self.read_count, self.response_count) = (read_count, response_count);
         self.silent_ticks >= SILENT_TICKS || self.ticks_without_response >= NO_RESPONSE_TICKS
     }
@@ -149,7 +146,7 @@ impl Liveness {
         let surplus = shared.id < link.node
             && !link.is_retired()
             && newer.is_some_and(|best| best.connection != link.connection);
-        self.surplus_ticks = if surplus { self.surplus_ticks + 1 } else { 0 };
+        count_streak(&mut self.surplus_ticks, surplus);
         self.surplus_ticks >= SURPLUS_TICKS
     }
 }

@@ -254,10 +254,7 @@ impl Inner {
             if self.is_cut_off(group).await {
                 return Err(LiveError::Unavailable);
             }
-            let leader = match hint.take() {
-                Some(node) => Some(node),
-                None => self.leader_of(group),
-            };
+            let leader = hint.take().or_else(|| self.leader_of(group));
             let response = match leader {
                 None => Response::NotLeader(None),
                 Some(node) if node == self.node => {

@@ -168,27 +168,19 @@ async fn probe_peers(
     let mut only_join = BTreeSet::new();
     for (peer, response) in peers.iter().zip(responses) {
         match response {
-            Ok(Response::Probe {
-                phase: Phase::Member(id),
-                ..
-            }) => cluster = Some(id),
-            Ok(Response::Probe {
-                phase: Phase::Fresh,
-                known,
-                ..
-            }) => {
-                fresh.push(peer.id);
-                connect_to(mesh, &known);
-            }
-            Ok(Response::Probe {
-                phase: Phase::OnlyJoins,
-                known,
-                ..
-            }) => {
-                only_join.insert(peer.id);
-                // Connect to its peers too, because a cached DNS response may have listed only workers.
-                connect_to(mesh, &known);
-            }
+            Ok(Response::Probe { phase, known, .. }) => match phase {
+                Phase::Member(id) => cluster = Some(id),
+                Phase::Fresh => {
+                    fresh.push(peer.id);
+                    connect_to(mesh, &known);
+                }
+                Phase::OnlyJoins => {
+                    only_join.insert(peer.id);
+                    // Connect to its peers too, because a cached DNS response may have listed only workers.
+                    connect_to(mesh, &known);
+                }
+                _ => undecided = true,
+            },
             _ => undecided = true,
         }
     }

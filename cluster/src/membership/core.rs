@@ -342,11 +342,8 @@ impl Core {
 
     /// The initial number of voters of a cluster that this node founds.
     pub(super) fn expected_voters(&self) -> u32 {
-        let expect = self
-            .options
-            .links
-            .as_ref()
-            .map_or(1, |l| l.bootstrap_expect);
+        let links = self.options.links.as_ref();
+        let expect = links.map_or(1, |l| l.bootstrap_expect);
         let expect = usize::try_from(expect).unwrap_or(usize::MAX);
         let voters = round_down_to_odd(expect.max(1).min(self.options.voters_max.max(1)));
         u32::try_from(voters).unwrap_or(u32::MAX)
@@ -383,12 +380,8 @@ impl Core {
     pub(super) fn expel(&self, why: &'static str) {
         // Only the first reason is kept.
         let why = *self.expelled.get_or_init(|| why);
-        let is_first = self.removed.send_if_modified(|removed| {
-            let first = !*removed;
-            *removed = true;
-            first
-        });
-        if is_first {
+        let mark_removed = |removed: &mut bool| !std::mem::replace(removed, true);
+        if self.removed.send_if_modified(mark_removed) {
             tracing::warn!(node = %self.node, why, "this node may not stay in the cluster");
         }
     }

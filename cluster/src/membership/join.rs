@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sql::SqlRules;
 use orama_proto::topology::{ClusterId, Member, NodeState, Release, Topology};
-use orama_proto::{GroupId, NodeId, Timestamp};
+use orama_proto::{GroupId, NodeId, Timestamp, limits};
 
 use super::ClusterError;
 use super::core::{Core, call};
@@ -64,11 +64,8 @@ pub(super) async fn confirm_leadership(core: &Core) -> Result<(), Response> {
     match core.meta_group.view().leader {
         Some(leader) if leader == core.node => {}
         Some(leader) => {
-            let addresses = topology
-                .nodes
-                .get(&leader)
-                .map(|m| core.addresses_of(m))
-                .unwrap_or_default();
+            let member = topology.nodes.get(&leader);
+            let addresses = member.map(|m| core.addresses_of(m)).unwrap_or_default();
             return Err(Response::Redirect(NodeAddresses {
                 node: leader,
                 addresses,
@@ -223,24 +220,18 @@ pub(super) fn joined_response(core: &Core) -> Response {
     });
     let mut members: Vec<NodeAddresses> = members.collect();
     for known in core.known_addresses() {
-        match members.iter_mut().find(|m| m.node == known.node) {
-            // Addresses from current links take priority over recorded addresses.
-            Some(member) => {
-                let recorded = std::mem::take(&mut member.addresses);
-                member.addresses = known.addresses;
-                for address in recorded {
-                    if !member.addresses.contains(&address) {
-                        member.addresses.push(address);
-                    }
+        // Addresses from current links take priority over recorded addresses.
+        if let Some(member) = members.iter_mut().find(|m| m.node == known.node) {
+            let recorded = std::mem::replace(&mut member.addresses, known.addresses);
+            for address in recorded {
+                if !member.addresses.contains(&address) {
+                    member.addresses.push(address);
                 }
             }
-            None => continue,
         }
     }
     for member in &mut members {
-        member
-            .addresses
-            .truncate(orama_proto::limits::ADDRESSES_PER_MEMBER);
+        member.addresses.truncate(limits::ADDRESSES_PER_MEMBER);
     }
     Response::Joined { cluster, members }
 }
@@ -297,12 +288,11 @@ pub(super) async fn request(
                             mesh.keep_connected(leader.node, &leader.addresses);
                         }
                         leader_hint = Some(leader.node);
-                        if !mesh.linked(leader.node) {
-                            let wait = Duration::from_secs(1);
-                            let _ = tokio::time::timeout(wait, changes.changed()).await;
-                        } else {
+                        if mesh.linked(leader.node) {
                             continue;
                         }
+                        let wait = Duration::from_secs(1);
+                        let _ = tokio::time::timeout(wait, changes.changed()).await;
                         format!("the leader {} cannot be reached", leader.node)
                     }
                     Ok(Response::Rejected(why)) => return Err(ClusterError::Rejected(why)),

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::NodeId;
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::topology::{Release, Topology};
+use orama_proto::{NodeId, limits};
 use tokio::sync::watch;
 
 use super::core::Core;
@@ -116,13 +116,7 @@ fn keep(
     }
     // Until the topology lists this node, its links come from the seed search and from joining.
     if topology.knows(core.node) {
-        let removed: Vec<NodeId> = link_addresses
-            .keys()
-            .filter(|n| !topology.knows(**n))
-            .copied()
-            .collect();
-        for node in removed {
-            link_addresses.remove(&node);
+        for (node, _) in link_addresses.extract_if(.., |node, _| !topology.knows(*node)) {
             tokio::spawn(close_links_when_idle(mesh.clone(), core.meta.clone(), node));
         }
     }
@@ -197,9 +191,7 @@ async fn update_own_record(core: &Core, topology: &Topology) -> Result<(), Strin
     let mut member = core.member();
     member.state = recorded.state;
     member.joined_at = recorded.joined_at;
-    member
-        .addresses
-        .truncate(orama_proto::limits::ADDRESSES_PER_MEMBER);
+    member.addresses.truncate(limits::ADDRESSES_PER_MEMBER);
     if member == *recorded || core.meta_group.view().leader.is_none() {
         return Ok(());
     }

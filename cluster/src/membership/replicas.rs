@@ -85,8 +85,7 @@ pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
 /// with a stale topology could initialize it a second time.
 async fn found_group(core: &Core, group: GroupId) -> Result<(), OpenFault> {
     if core.mesh.is_some() {
-        let deadline = Instant::now() + CONFIRM_TIMEOUT;
-        if core.meta.confirm(deadline).await.is_err() {
+        if !confirm_metadata(core).await {
             return Ok(());
         }
         let topology = core.meta.topology();
@@ -96,6 +95,11 @@ async fn found_group(core: &Core, group: GroupId) -> Result<(), OpenFault> {
         }
     }
     core.data.start(group, StartMode::Bootstrap).await.map(drop)
+}
+
+async fn confirm_metadata(core: &Core) -> bool {
+    let deadline = Instant::now() + CONFIRM_TIMEOUT;
+    core.meta.confirm(deadline).await.is_ok()
 }
 
 /// Marks the groups that this node has founded as formed.
@@ -198,21 +202,13 @@ async fn drop_replicas(core: &Core) -> bool {
         .copied()
         .filter(|g| is_placed_elsewhere(&topology, *g) && core.groups.get(*g).is_some())
         .collect();
-    if candidates.is_empty()
-        || core.mesh.is_none()
-        || core
-            .meta
-            .confirm(Instant::now() + CONFIRM_TIMEOUT)
-            .await
-            .is_err()
-    {
+    if candidates.is_empty() || core.mesh.is_none() || !confirm_metadata(core).await {
         return false;
     }
     // Query the leaders, because this replica may lag and not know of its removal.
     let views = status::leaders(core, Duration::from_secs(1)).await;
     // Confirm the topology again, because the group may have been placed back on this node during that query.
-    let confirmed = core.meta.confirm(Instant::now() + CONFIRM_TIMEOUT).await;
-    if confirmed.is_err() {
+    if !confirm_metadata(core).await {
         return false;
     }
     let topology = core.meta.topology();

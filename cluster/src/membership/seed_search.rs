@@ -49,17 +49,16 @@ impl SeedSearch {
         mesh: Mesh,
         seeds: Vec<Seed>,
         idle: watch::Receiver<bool>,
-        stop: watch::Receiver<bool>,
+        mut stop: watch::Receiver<bool>,
     ) -> Self {
         let seen = Arc::<Mutex<SearchResult>>::default();
         let (round_counter, rounds) = watch::channel(0);
         let count = seeds.len();
         let state = Arc::clone(&seen);
         tokio::spawn(async move {
-            let mut stop_signal = stop.clone();
             tokio::select! {
                 () = search(mesh, seeds, idle, state, round_counter) => {}
-                _ = stop_signal.wait_for(|stop| *stop) => {}
+                _ = stop.wait_for(|stop| *stop) => {}
             }
         });
         Self {

@@ -93,9 +93,9 @@ impl StartingNode {
             options,
             &self.registry,
         )
-        .map_err(|e| ClusterError::Mesh(MeshError::Metrics(e)))?;
+        .map_err(MeshError::Metrics)?;
         let pubsub = PubSub::new(self.node, self.mesh.clone(), meta.clone(), &self.registry)
-            .map_err(|e| ClusterError::Mesh(MeshError::Metrics(e)))?;
+            .map_err(MeshError::Metrics)?;
         let live = LiveState::new(
             self.node,
             self.groups.clone(),
@@ -105,7 +105,7 @@ impl StartingNode {
             self.options.live_bytes,
             &self.registry,
         )
-        .map_err(|e| ClusterError::Mesh(MeshError::Metrics(e)))?;
+        .map_err(MeshError::Metrics)?;
         Ok(Core::new(
             self.node,
             self.options,
