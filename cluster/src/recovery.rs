@@ -173,20 +173,16 @@ pub fn most_recent(reports: &[DirectoryReport], group: GroupId) -> Option<&Direc
 
 fn require_same_cluster(reports: &[DirectoryReport]) -> Result<(), RecoveryError> {
     let cluster = |report: &DirectoryReport| {
-        report
-            .topology
-            .cluster
-            .map_or_else(String::new, |c| c.to_string())
+        let id = report.topology.cluster;
+        id.map_or_else(String::new, |c| c.to_string())
     };
-    let first = reports.first();
-    let other = first.and_then(|first| {
-        reports
-            .iter()
-            .find(|report| cluster(report) != cluster(first))
-    });
-    match first.zip(other) {
+    let Some(first) = reports.first() else {
+        return Ok(());
+    };
+    let differs = |report: &&DirectoryReport| cluster(report) != cluster(first);
+    match reports.iter().find(differs) {
         None => Ok(()),
-        Some((first, other)) => Err(RecoveryError::DifferentClusters {
+        Some(other) => Err(RecoveryError::DifferentClusters {
             one: first.path.clone(),
             ours: cluster(first),
             other: other.path.clone(),

@@ -78,12 +78,9 @@ pub(super) async fn resolve(address: &Multiaddr) -> Result<Vec<Multiaddr>, Strin
         .map_err(|_| format!("the DNS lookup of {name} timed out"))?
         .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?;
     let resolved_addresses: Vec<Multiaddr> = resolved_addresses
-        .filter(|socket| {
-            if socket.is_ipv4() {
-                allows_ipv4
-            } else {
-                allows_ipv6
-            }
+        .filter(|socket| match socket {
+            SocketAddr::V4(_) => allows_ipv4,
+            SocketAddr::V6(_) => allows_ipv6,
         })
         .take(ADDRESSES_PER_HOST)
         .map(from_socket_addr)

@@ -178,11 +178,7 @@ impl Admission {
                 .iter()
                 .any(|key| hmac::verify(key, transcript, proof).is_ok())
         });
-        if is_valid {
-            Ok(())
-        } else {
-            Err(AdmissionError::Secret)
-        }
+        is_valid.then_some(()).ok_or(AdmissionError::Secret)
     }
 }
 

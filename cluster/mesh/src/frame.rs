@@ -74,11 +74,9 @@ impl Decoder {
             return Ok(None);
         };
         let length = u32::from_le_bytes(*prefix) as usize;
-        if length > self.limit {
-            return Err(FrameError::TooLong {
-                length,
-                limit: self.limit,
-            });
+        let limit = self.limit;
+        if length > limit {
+            return Err(FrameError::TooLong { length, limit });
         }
         if self.buffer.len() < PREFIX + length {
             return Ok(None);
@@ -86,11 +84,8 @@ impl Decoder {
         let mut bytes = self.buffer.split_to(PREFIX + length).split_off(PREFIX);
         let (head, body) = frame::decode_head(&bytes)?;
         let body = bytes.split_off(body).freeze();
-        if body.len() + frame::HEAD_MAX > self.limit {
-            return Err(FrameError::TooLong {
-                length,
-                limit: self.limit,
-            });
+        if body.len() + frame::HEAD_MAX > limit {
+            return Err(FrameError::TooLong { length, limit });
         }
         Ok(Some(Frame { head, body }))
     }
@@ -130,10 +125,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let read = self.stream.read(&mut buffer[old_len..]).await;
         let count = *read.as_ref().unwrap_or(&0);
         buffer.truncate(old_len + count);
-        match read {
-            Ok(0) => return Err(FrameError::End),
-            Ok(_) => {}
-            Err(e) => return Err(FrameError::Io(e)),
+        if read.map_err(FrameError::Io)? == 0 {
+            return Err(FrameError::End);
         }
         self.read_size = if count == self.read_size {
             (self.read_size * 2).min(CHUNK_MAX)

@@ -48,9 +48,17 @@ impl Redialler {
         let learned = AdvertisedAddresses::default();
         let advertised = Arc::clone(&learned);
         let task = tokio::spawn(async move {
+            let task = Task {
+                shared: &shared,
+                node,
+                addresses,
+                learned: advertised,
+                failures: 0,
+                logged_at: None,
+            };
             tokio::select! {
                 () = shared.closed() => {}
-                () = Task::new(&shared, node, addresses, advertised).run() => {}
+                () = task.run() => {}
             }
         });
         Self {
@@ -92,23 +100,7 @@ struct Task<'a> {
     logged_at: Option<Instant>,
 }
 
-impl<'a> Task<'a> {
-    fn new(
-        shared: &'a Shared,
-        node: NodeId,
-        addresses: watch::Receiver<Vec<Multiaddr>>,
-        learned: AdvertisedAddresses,
-    ) -> Self {
-        Self {
-            shared,
-            node,
-            addresses,
-            learned,
-            failures: 0,
-            logged_at: None,
-        }
-    }
-
+impl Task<'_> {
     async fn run(mut self) {
         let mut was_connected = false;
         loop {
@@ -127,8 +119,7 @@ impl<'a> Task<'a> {
                 continue;
             }
             let targets = self.targets().await;
-            let shared = self.shared;
-            let node = self.node;
+            let (shared, node) = (self.shared, self.node);
             let result = tokio::select! {
                 result = try_all(shared, node, targets) => result,
                 () = until_linked(shared, node) => Ok(()),
@@ -266,11 +257,8 @@ pub(super) async fn dial(
         response,
     };
     let shut_down = || "the mesh is shut down".to_owned();
-    shared
-        .commands
-        .send(command)
-        .await
-        .map_err(|_| shut_down())?;
+    let sent = shared.commands.send(command).await;
+    sent.map_err(|_| shut_down())?;
     dialled.await.map_err(|_| shut_down())?
 }
 

@@ -96,15 +96,12 @@ pub(super) fn serve(
         return None;
     }
     if let Hop::ToTarget = hop {
-        let from = node;
-        return shared.dispatch(
-            service,
-            Incoming {
-                from,
-                deadline,
-                body,
-            },
-        );
+        let relayed = Incoming {
+            from: node,
+            deadline,
+            body,
+        };
+        return shared.dispatch(service, relayed);
     }
     let shared = Arc::clone(shared);
     Some(Box::pin(async move {

@@ -103,21 +103,12 @@ where
     {
         let version = self.version;
         handler(state, callers, move |state, incoming| async move {
-            let Incoming {
-                from,
-                deadline,
-                body,
-            } = incoming;
-            let body = record::decode(version, &body)?;
-            let response = handle(
-                state,
-                Incoming {
-                    from,
-                    deadline,
-                    body,
-                },
-            )
-            .await?;
+            let request = Incoming {
+                from: incoming.from,
+                deadline: incoming.deadline,
+                body: record::decode(version, &incoming.body)?,
+            };
+            let response = handle(state, request).await?;
             Ok(record::encode(version, &response)?.into())
         })
     }

@@ -42,12 +42,8 @@ impl ClusterSecrets {
                 ));
             }
         }
-        Ok(Self(
-            parts
-                .iter()
-                .map(|part| Zeroizing::new(part.as_bytes().to_vec()))
-                .collect(),
-        ))
+        let secret = |part: &str| Zeroizing::new(part.as_bytes().to_vec());
+        Ok(Self(parts.into_iter().map(secret).collect()))
     }
 
     /// The secrets, in order of preference.

@@ -37,10 +37,8 @@ impl DataGroups {
     ) -> Result<Vec<DatabaseStatus>, DataError> {
         self.check_group(group)?;
         let mut all = self.databases_here(group).await.unwrap_or_default();
-        for response in self
-            .call_replicas(group, &Request::Databases { group }, wait)
-            .await
-        {
+        let request = Request::Databases { group };
+        for response in self.call_replicas(group, &request, wait).await {
             if let Response::Databases(databases) = response {
                 all.extend(databases);
             }
@@ -80,12 +78,8 @@ impl DataGroups {
         group: GroupId,
         database: &DatabaseId,
     ) -> Option<Vec<StatementStats>> {
-        Some(
-            self.replica(group)?
-                .machine
-                .databases()?
-                .statements(database),
-        )
+        let databases = self.replica(group)?.machine.databases()?;
+        Some(databases.statements(database))
     }
 
     /// Calls all other replicas concurrently, and returns the responses that arrive in time.

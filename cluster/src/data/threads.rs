@@ -25,6 +25,7 @@ pub(super) struct Threads {
     max: usize,
 }
 
+#[derive(Default)]
 struct Shared {
     state: Mutex<State>,
     ready: Condvar,
@@ -48,12 +49,8 @@ impl Drop for Threads {
 impl Threads {
     /// Creates a pool of up to `max` threads. The caller must bound the queued work.
     pub(super) fn new(max: usize) -> Self {
-        let shared = Shared {
-            state: Mutex::default(),
-            ready: Condvar::new(),
-        };
         Self {
-            shared: Arc::new(shared),
+            shared: Arc::default(),
             max,
         }
     }

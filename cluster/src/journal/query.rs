@@ -59,10 +59,7 @@ pub(super) fn search(
             match record::decode(RECORD_VERSION, &found.record) {
                 // The first record is returned regardless of its size.
                 Ok(_) if bytes + found.record.len() > QUERY_MAX_BYTES && bytes > 0 => {
-                    result.next = result
-                        .records
-                        .last()
-                        .map(|r: &InvocationRecord| r.id.clone());
+                    result.next = result.records.last().map(|r| r.id.clone());
                     return Ok(result);
                 }
                 Ok(record) => {

@@ -140,11 +140,7 @@ impl<'t> Write<'t> {
     }
 
     pub(super) fn totals(&self, prefix: &[u8]) -> Result<Totals, Fault> {
-        let (records, bytes) = self
-            .totals
-            .get(prefix)?
-            .map(|t| t.value())
-            .unwrap_or_default();
+        let (records, bytes) = self.totals.get(prefix)?.map_or((0, 0), |t| t.value());
         Ok(Totals { records, bytes })
     }
 

@@ -56,14 +56,11 @@ pub(super) fn list(
     for row in table.range::<&[u8]>(&*prefix..&*end_of(&prefix))? {
         let (key, at) = row?;
         let name = key.value().get(prefix.len()..).unwrap_or_default();
-        let resource = match (name.split_first(), std::str::from_utf8(name)) {
-            (Some((b'f', _)), Ok(name)) => FunctionName::parse(&name[1..])
-                .map(UsedResource::Function)
-                .ok(),
-            (Some((b's', _)), Ok(name)) => {
-                SecretName::parse(&name[1..]).map(UsedResource::Secret).ok()
-            }
-            (Some((b'o', _)), Ok(name)) => Some(UsedResource::File(name[1..].to_owned())),
+        let name = str::from_utf8(name).unwrap_or_default();
+        let resource = match name.split_at_checked(1) {
+            Some(("f", name)) => FunctionName::parse(name).map(UsedResource::Function).ok(),
+            Some(("s", name)) => SecretName::parse(name).map(UsedResource::Secret).ok(),
+            Some(("o", name)) => Some(UsedResource::File(name.to_owned())),
             // A later release may record other kinds.
             _ => None,
         };

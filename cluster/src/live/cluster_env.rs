@@ -65,34 +65,6 @@ pub(super) async fn lead_when_elected(inner: Arc<Inner>, id: GroupId, group: Gro
     id
 }
 
-impl ClusterEnv {
-    async fn replace_record(
-        &self,
-        before: Option<&Record>,
-        record: &Record,
-    ) -> Result<bool, LeadershipLost> {
-        let text = record.to_string();
-        for _ in 0..TRIES {
-            let expect = before.map_or(Expect::Absent, |before| Expect::Value(before.to_string()));
-            let deadline = Instant::now() + RECORD_TIMEOUT;
-            let data = &self.inner.data;
-            let set = data.set_register(self.id, RECORD_KEY, &text, expect, deadline);
-            match set.await {
-                Ok(()) => return Ok(true),
-                // An earlier attempt may have succeeded although its response was lost.
-                Err(DataError::Differs(found)) => return Ok(found.as_deref() == Some(&text)),
-                Err(error) => {
-                    tracing::debug!(group = %self.id, %error, "cannot write the list of live state replicas; retrying");
-                }
-            }
-            if !self.leads(record.by) {
-                break;
-            }
-        }
-        Err(LeadershipLost)
-    }
-}
-
 impl LeaderEnv for ClusterEnv {
     fn me(&self) -> NodeId {
         self.inner.node
@@ -113,15 +85,11 @@ impl LeaderEnv for ClusterEnv {
         let Some(sender) = &*sender else {
             return;
         };
-        let dropped_notices = notices
-            .into_iter()
-            .map(|notice| sender.try_send(notice).is_err())
-            .filter(|is_dropped| *is_dropped)
-            .count();
-        self.inner
-            .metrics
-            .dropped_notices
-            .inc_by(dropped_notices as u64);
+        for notice in notices {
+            if sender.try_send(notice).is_err() {
+                self.inner.metrics.dropped_notices.inc();
+            }
+        }
     }
 
     fn now(&self) -> Timestamp {
@@ -130,15 +98,10 @@ impl LeaderEnv for ClusterEnv {
 
     fn members(&self) -> Members {
         let view = self.group.view();
-        let reachable = |node: &NodeId| self.reaches(*node);
+        let nodes = view.voters.union(&view.learners).copied();
         Members {
             voters: view.voters.len(),
-            reachable: view
-                .voters
-                .union(&view.learners)
-                .copied()
-                .filter(reachable)
-                .collect(),
+            reachable: nodes.filter(|node| self.reaches(*node)).collect(),
         }
     }
 
@@ -167,7 +130,25 @@ impl LeaderEnv for ClusterEnv {
         before: Option<&Record>,
         record: &Record,
     ) -> Result<bool, LeadershipLost> {
-        self.replace_record(before, record).await
+        let text = record.to_string();
+        for _ in 0..TRIES {
+            let expect = before.map_or(Expect::Absent, |before| Expect::Value(before.to_string()));
+            let deadline = Instant::now() + RECORD_TIMEOUT;
+            let data = &self.inner.data;
+            let set = data.set_register(self.id, RECORD_KEY, &text, expect, deadline);
+            match set.await {
+                Ok(()) => return Ok(true),
+                // An earlier attempt may have succeeded although its response was lost.
+                Err(DataError::Differs(found)) => return Ok(found.as_deref() == Some(&text)),
+                Err(error) => {
+                    tracing::debug!(group = %self.id, %error, "cannot write the list of live state replicas; retrying");
+                }
+            }
+            if !self.leads(record.by) {
+                break;
+            }
+        }
+        Err(LeadershipLost)
     }
 
     async fn send_command(
@@ -210,11 +191,9 @@ impl LeaderEnv for ClusterEnv {
             let current = meta.namespace(&Namespace::parse(name).ok()?);
             Some(current.is_none_or(|entry| entry.created_at.0.to_string() != created_at))
         };
-        let orphans = |namespaces: Vec<String>| -> Vec<String> {
-            let prefixes = namespaces.into_iter();
+        let orphans = |mut prefixes: Vec<String>| {
+            prefixes.retain(|prefix| is_deleted(prefix) == Some(true));
             prefixes
-                .filter(|prefix| is_deleted(prefix) == Some(true))
-                .collect()
         };
         let suspects = orphans(namespaces);
         if suspects.is_empty() {

@@ -200,10 +200,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
         }
         let is_unstable = links.is_unstable(core.node, &topology);
         core.metrics.unstable.set(is_unstable.into());
-        match (
-            std::mem::replace(&mut was_unstable, is_unstable),
-            is_unstable,
-        ) {
+        match (was_unstable, is_unstable) {
             (false, true) => tracing::warn!(
                 "most of this node's links flap or lose packets; it gives up its leaderships"
             ),
@@ -211,7 +208,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
             _ => {}
         }
         let is_wrong = wrong_clocks(&core).contains(&core.node);
-        match (std::mem::replace(&mut had_wrong_clock, is_wrong), is_wrong) {
+        match (had_wrong_clock, is_wrong) {
             (false, true) => tracing::warn!(
                 "this node's clock disagrees with most members; it gives up its leaderships"
             ),
@@ -220,6 +217,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
             }
             _ => {}
         }
+        (was_unstable, had_wrong_clock) = (is_unstable, is_wrong);
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -51,9 +51,8 @@ pub(super) async fn start(
     let started = start_core(starting, &mesh, &server, &seed_search, &links, &idle).await;
     match started {
         Ok(core) => {
-            let core_stop = core.stop.subscribe();
+            let mut core_stop = core.stop.subscribe();
             tokio::spawn(async move {
-                let mut core_stop = core_stop;
                 // This also completes if the core is dropped without being stopped.
                 let _ = core_stop.wait_for(|stop| *stop).await;
                 stop.send_replace(true);
@@ -156,14 +155,8 @@ async fn become_member(
     core.spawn(replicas::run(Arc::clone(core)));
     core.spawn(core.pubsub.clone().run());
     core.spawn(core.live.clone().run());
-    wait_until_member(
-        core,
-        mesh,
-        seed_search,
-        cluster_id,
-        topology.cluster.is_none() && !is_only_voter,
-    )
-    .await
+    let is_joining = topology.cluster.is_none() && !is_only_voter;
+    wait_until_member(core, mesh, seed_search, cluster_id, is_joining).await
 }
 
 fn reject_foreign_seeds(

@@ -108,10 +108,8 @@ impl ClusterView<'_> {
             .filter(|_| members >= MEMBERS_TO_GROW);
         let total = topology.data_groups.max(wanted_groups.unwrap_or(0));
         let is_replicated = |id: &u32| {
-            let (view, placement) = (
-                self.groups.get(&GroupId(*id)),
-                topology.groups.get(&GroupId(*id)),
-            );
+            let view = self.groups.get(&GroupId(*id));
+            let placement = topology.groups.get(&GroupId(*id));
             let voters = round_down_to_odd(self.replicas.min(topology.nodes.len()));
             placement.is_some_and(|p| p.formed)
                 && view.is_some_and(|v| !v.changing && v.voters.len() >= voters)
@@ -167,12 +165,8 @@ impl ClusterView<'_> {
             .filter(|(node, _)| self.eligible(*node) && !replicas.contains(node))
             .min_by_key(|(node, count)| {
                 let is_unknown = !self.locations.contains_key(node);
-                (
-                    is_unknown,
-                    crowding(self.locations, *node, staying()),
-                    *count,
-                    *node,
-                )
+                let crowding = crowding(self.locations, *node, staying());
+                (is_unknown, crowding, *count, *node)
             })
             .map(|(node, _)| node)
     }

@@ -199,12 +199,7 @@ impl MembershipPlanner<'_> {
             return None;
         }
         candidates.sort_unstable();
-        Some(
-            candidates
-                .into_iter()
-                .take(size)
-                .map(|entry| entry.4)
-                .collect(),
-        )
+        candidates.truncate(size);
+        Some(candidates.into_iter().map(|entry| entry.4).collect())
     }
 }

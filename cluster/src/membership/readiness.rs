@@ -90,10 +90,10 @@ async fn check_group(core: &Core, group: GroupId) -> GroupCheck {
     let Some(placement) = topology.groups.get(&group).filter(|p| p.formed) else {
         return GroupCheck::Unsettled;
     };
+    let deadline = || Instant::now() + REQUEST_TIMEOUT;
     if !placement.replicas.contains(&core.node) {
         // There is no local replica, so test the group with a linearizable read, routed like any request.
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
-        return match core.data.register(group, "ready", deadline).await {
+        return match core.data.register(group, "ready", deadline()).await {
             Ok(_) => GroupCheck::Usable,
             Err(_) => GroupCheck::Unsettled,
         };
@@ -102,26 +102,17 @@ async fn check_group(core: &Core, group: GroupId) -> GroupCheck {
     if running.as_ref().is_some_and(Group::is_stopped) {
         return GroupCheck::Unsettled;
     }
-    if core
-        .data
-        .is_current(group, Instant::now() + REQUEST_TIMEOUT)
-        .await
-    {
+    if core.data.is_current(group, deadline()).await {
         // Also wait until the founder has promoted the other replicas to voters, and this node has the live state. A
         // rolling restart stops the next node as soon as this node is ready.
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
         let voters = running.map_or(0, |group| group.view().voters.len());
         let has_voters = voters >= round_down_to_odd(placement.replicas.len());
-        return match has_voters && core.live.is_settled(group, deadline).await {
+        return match has_voters && core.live.is_settled(group, deadline()).await {
             true => GroupCheck::Usable,
             false => GroupCheck::Unsettled,
         };
     }
-    match core
-        .data
-        .others_serve(group, Instant::now() + REQUEST_TIMEOUT)
-        .await
-    {
+    match core.data.others_serve(group, deadline()).await {
         // The group is not running yet while it is being opened.
         true => GroupCheck::Behind(running.map_or(0, |group| group.progress())),
         false => GroupCheck::Unsettled,

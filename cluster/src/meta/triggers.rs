@@ -27,11 +27,8 @@ fn insert(
     trigger: TriggerRecord,
     changes: &mut Vec<Change>,
 ) -> Result<(), ApplyError> {
-    put(
-        changes,
-        keys::trigger(&trigger.namespace, &trigger.id),
-        &trigger,
-    )?;
+    let key = keys::trigger(&trigger.namespace, &trigger.id);
+    put(changes, key, &trigger)?;
     let id = trigger.id.clone();
     contents.triggers.insert(id, Arc::new(trigger.into()));
     Ok(())

@@ -203,9 +203,7 @@ impl Follower {
     /// Delivers a frame, and any buffered frames that follow it.
     fn accept(&mut self, frame: Frame) {
         let (origin, bucket) = (frame.origin, frame.bucket);
-        let publisher = self.publishers.get_mut(&origin);
-        let stream = publisher.and_then(|publisher| publisher.buckets.get_mut(&bucket));
-        if let Some(stream) = stream {
+        if let Some(stream) = self.stream(origin, bucket) {
             let ready = stream.sequence.accept(frame);
             self.deliver(bucket, &ready);
         }

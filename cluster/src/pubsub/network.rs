@@ -89,12 +89,8 @@ impl Network {
     /// Follows a bucket. Returns once the position of every reachable node in it is known.
     pub(super) async fn follow(&self, bucket: u32) {
         let (done, followed) = oneshot::channel();
-        if self
-            .follower
-            .send(Command::Follow(bucket, done))
-            .await
-            .is_ok()
-        {
+        let sent = self.follower.send(Command::Follow(bucket, done)).await;
+        if sent.is_ok() {
             // This only fails while the node is stopping.
             let _ = followed.await;
         }

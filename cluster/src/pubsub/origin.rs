@@ -37,6 +37,7 @@ pub(super) struct Origin {
     metrics: Metrics,
 }
 
+#[derive(Default)]
 struct State {
     buckets: Vec<Bucket>,
     /// The bucket of each frame in the ring, oldest first.
@@ -83,11 +84,7 @@ impl Origin {
             started_at: Instant::now(),
             state: Mutex::new(State {
                 buckets: (0..BUCKETS).map(|_| Bucket::default()).collect(),
-                retained: VecDeque::new(),
-                ring_bytes: 0,
-                open_buckets: Vec::new(),
-                unsent: VecDeque::new(),
-                frames: 0,
+                ..State::default()
             }),
             work: Notify::new(),
             capacity: Notify::new(),
@@ -251,10 +248,9 @@ impl State {
             at: Instant::now(),
             frame,
         });
-        while self.ring_bytes > RING_BYTES {
-            let Some(oldest) = self.retained.pop_front() else {
-                break;
-            };
+        while self.ring_bytes > RING_BYTES
+            && let Some(oldest) = self.retained.pop_front()
+        {
             let bucket = &mut self.buckets[oldest as usize];
             if let Some(oldest) = bucket.retained.pop_front() {
                 self.ring_bytes -= oldest.frame.len();

@@ -135,14 +135,12 @@ impl Client {
         let (sender, response) = oneshot::channel();
         let id = calls.next_id;
         calls.next_id += 1;
-        calls.pending.insert(
-            id,
-            Pending {
-                service,
-                written: false,
-                response: sender,
-            },
-        );
+        let pending = Pending {
+            service,
+            written: false,
+            response: sender,
+        };
+        calls.pending.insert(id, pending);
         Ok((id, response))
     }
 
@@ -231,10 +229,8 @@ impl CancelGuard<'_> {
         let pending = self.client.calls.lock().pending.remove(&self.id)?;
         if pending.written {
             // Cancellation is best-effort: if the outbox is full, the peer still stops at the request's deadline.
-            let _ = self
-                .client
-                .outbox
-                .try_push(Head::Cancel { id: self.id }, Bytes::new());
+            let cancel = Head::Cancel { id: self.id };
+            let _ = self.client.outbox.try_push(cancel, Bytes::new());
         }
         Some(pending.written)
     }

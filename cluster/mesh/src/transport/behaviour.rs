@@ -12,9 +12,7 @@ use std::task::{Context, Poll};
 use libp2p::core::transport::PortUse;
 use libp2p::core::upgrade::{InboundUpgrade, OutboundUpgrade, UpgradeInfo};
 use libp2p::core::{Endpoint, Multiaddr};
-use libp2p::swarm::handler::{
-    ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound,
-};
+use libp2p::swarm::handler::ConnectionEvent;
 use libp2p::swarm::{
     ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm,
     NetworkBehaviour, SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
@@ -65,6 +63,7 @@ pub struct MeshBehaviour {
     pub(super) gossip: libp2p::gossipsub::Behaviour,
 }
 
+#[derive(Default)]
 pub struct Lanes {
     pending: HashMap<ConnectionId, Option<IpAddr>>,
     /// Streams of connections that the swarm has not reported yet.
@@ -77,14 +76,6 @@ pub struct Lanes {
 struct TooManyConnections;
 
 impl Lanes {
-    pub(super) fn new() -> Self {
-        Self {
-            pending: HashMap::new(),
-            unclaimed: HashMap::new(),
-            connections: 0,
-        }
-    }
-
     /// The streams of a connection that was established just now.
     pub fn streams(&mut self, connection: ConnectionId) -> Option<mpsc::Receiver<Opened>> {
         self.unclaimed.remove(&connection)
@@ -216,23 +207,19 @@ impl ConnectionHandler for Opener {
 
     fn on_connection_event(&mut self, event: ConnectionEvent<Negotiate, Negotiate, (), Lane>) {
         let opened = match event {
-            ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound {
-                protocol: (lane, stream),
-                ..
-            }) => {
+            ConnectionEvent::FullyNegotiatedInbound(inbound) => {
+                let (lane, stream) = inbound.protocol;
                 if std::mem::replace(&mut self.accepted[lane as usize], true) {
                     tracing::debug!(lane = lane.as_str(), "a peer opened a lane twice");
                     return;
                 }
                 Opened::Stream(lane, Direction::Inbound, stream)
             }
-            ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound {
-                protocol: (lane, stream),
-                ..
-            }) => Opened::Stream(lane, Direction::Outbound, stream),
-            ConnectionEvent::DialUpgradeError(DialUpgradeError { info, .. }) => {
-                Opened::Rejected(info)
+            ConnectionEvent::FullyNegotiatedOutbound(outbound) => {
+                let (lane, stream) = outbound.protocol;
+                Opened::Stream(lane, Direction::Outbound, stream)
             }
+            ConnectionEvent::DialUpgradeError(error) => Opened::Rejected(error.info),
             _ => return,
         };
         // The channel has capacity for every stream, so this fails only if the link has closed.

@@ -43,7 +43,7 @@ pub(super) fn build(
     Ok(Swarm::new(
         boxed(pair, secrets, metrics).map_err(|error| error.to_string())?,
         MeshBehaviour {
-            lanes: Lanes::new(),
+            lanes: Lanes::default(),
             gossip: gossip::behaviour()?,
         },
         own_id,

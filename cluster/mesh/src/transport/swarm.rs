@@ -288,7 +288,6 @@ impl Driver {
             }
             return;
         }
-        let is_outbound = dial.is_some();
         if let Some((expected, response)) = &dial {
             // Close the connection if the caller has given up, or if it reached a different node that is already
             // connected. An address can pass from one node to another.
@@ -316,10 +315,8 @@ impl Driver {
             streams,
             Arc::clone(&self.shared),
         ));
-        if is_outbound {
-            self.shared.metrics.dial("connected");
-        }
         if let Some((_, response)) = dial {
+            self.shared.metrics.dial("connected");
             let _ = response.send(Ok(Dialled::Link(link)));
         }
     }

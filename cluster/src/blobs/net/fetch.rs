@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use super::Inner;
-use super::pull::{Pull, PullError};
+use super::pull::Pull;
 use crate::blobs::BlobError;
 
 /// The maximum number of concurrent transfers, each of which may hold a whole blob in memory. A peer serves the same
@@ -25,19 +25,12 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Why a transfer failed. Every waiting caller gets a clone.
 #[derive(Debug, Clone)]
-enum Failure {
+pub(super) enum Failure {
+    /// No reachable node has the whole blob.
     Missing,
+    /// This node's disk has no space for the blob.
     Full,
     Other(Arc<str>),
-}
-
-impl From<PullError> for Failure {
-    fn from(reason: PullError) -> Self {
-        match reason {
-            PullError::Missing => Self::Missing,
-            PullError::Full => Self::Full,
-        }
-    }
 }
 
 type Outcome = Result<Bytes, Failure>;

@@ -11,6 +11,7 @@ use orama_proto::blob::{BLOB_CHUNK_BYTES, BlobChunk, BlobRequest, BlobResponse};
 use orama_proto::{ContentId, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::fetch::Failure;
 use super::metrics::Metrics;
 use super::peers::{Peers, send_request};
 use crate::blobs::BLOB_MAX_BYTES;
@@ -29,15 +30,6 @@ const CHUNK_MIN_BYTES: u64 = 64 << 10;
 /// How often a chunk is requested while the holder's bulk lane is full, and the delay between attempts.
 const BUSY_TRIES: u32 = 40;
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(50);
-
-/// Why a blob could not be fetched.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum PullError {
-    /// No reachable node has the whole blob.
-    Missing,
-    /// This node's disk has no space for the blob.
-    Full,
-}
 
 /// A download in progress.
 pub(super) struct Pull<'a, R> {
@@ -71,7 +63,7 @@ enum DownloadOutcome {
 
 impl<R: Fn(u64) -> bool> Pull<'_, R> {
     /// Downloads and verifies the blob.
-    pub(super) async fn run(self) -> Result<Bytes, PullError> {
+    pub(super) async fn run(self) -> Result<Bytes, Failure> {
         let mut partial = Partial::default();
         // Once data from several holders has been inconsistent, each holder must deliver the whole blob.
         let mut single_source = false;
@@ -97,7 +89,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                 }
                 made_progress |= partial.bytes.len() > len_before;
                 match outcome {
-                    DownloadOutcome::Full => return Err(PullError::Full),
+                    DownloadOutcome::Full => return Err(Failure::Full),
                     DownloadOutcome::Interrupted | DownloadOutcome::SizeMismatch => continue,
                     DownloadOutcome::Complete => {}
                 }
@@ -118,7 +110,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                 break;
             }
         }
-        Err(PullError::Missing)
+        Err(Failure::Missing)
     }
 
     /// The nodes that have the blob, in the order of their responses. Yields `None` for each node that lacks it.

@@ -6,7 +6,7 @@ use std::io;
 
 use orama_proto::sql::DatabaseId;
 
-use super::super::rebuild;
+use super::super::{apply, rebuild};
 use super::DataStateMachine;
 use orama_sql::Databases;
 
@@ -14,10 +14,7 @@ impl DataStateMachine {
     /// Fences a database until it is rebuilt.
     pub(in crate::data) fn fence(&self, id: &DatabaseId, why: &str) -> io::Result<()> {
         self.awaiting_repair.lock().insert(id.clone());
-        let result = self
-            .opened()?
-            .fence(id, why)
-            .map_err(super::super::apply::fault);
+        let result = self.opened()?.fence(id, why).map_err(apply::fault);
         self.fenced.notify_one();
         result
     }

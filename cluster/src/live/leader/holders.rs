@@ -45,11 +45,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
     /// Whether to exclude a slow node from the holders, because every change would wait for it. It is excluded only if
     /// a healthy follower has a replica.
     fn is_too_slow(&self, node: NodeId) -> bool {
-        self.env.is_slow(node)
-            && self
-                .followers()
-                .iter()
-                .any(|other| !self.env.is_slow(*other))
+        let is_fast = |other: &NodeId| !self.env.is_slow(*other);
+        self.env.is_slow(node) && self.followers().iter().any(is_fast)
     }
 
     /// Checks that every holder still has its replica, which a restart discards.
