@@ -24,7 +24,7 @@ import {
 
 /** The prefixes of audit actions, such as `secret` in `secret.delete`. */
 const SUBJECTS = `auth backup cache console database dead_letters domain file function group invocation key limits logs
-  master_key namespace node provider push restore results run secret token topic trigger wallets`.split(/\s+/);
+  master_key namespace node object provider push restore results run secret token topic trigger wallets`.split(/\s+/);
 const ACTIONS = { "": "All actions", ...Object.fromEntries(SUBJECTS.map((subject) => [subject, `${subject}.*`])) };
 const RESULTS = { "": "Any result", success: "Success", failure: "Failure" };
 const PERIODS = {
