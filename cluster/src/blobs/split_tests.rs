@@ -117,7 +117,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn ranges_read_back_and_a_corrupt_blob_keeps_its_shared_part(
+    fn split_blob_serves_ranges_and_its_corruption_keeps_the_shared_file(
         source in prop::collection::vec(any::<u8>(), 0..200),
         offset in 900..1300_usize,
         len in 0..400_usize,

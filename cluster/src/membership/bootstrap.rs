@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fresh_node_supports_only_the_smallest_candidate_per_lease() {
+    fn fresh_node_votes_for_the_lowest_id_until_its_lease_expires() {
         let (one, two, three) = (NodeId(1), NodeId(2), NodeId(3));
         let start = Instant::now();
         let mut fresh = Fresh::new(three, 3, start);

@@ -1,5 +1,5 @@
 // pg: connect to PostgreSQL
-// Fails with "which is not available": there are no TCP sockets
+// Fails with "which is not available": it works only in a Wrangler project
 import { Client } from "pg";
 
 export default {

@@ -15,7 +15,7 @@ fn has_marker(db: &Db) -> bool {
 }
 
 #[test]
-fn a_scrub_erases_what_a_compaction_keeps() {
+fn scrub_erases_deleted_values_that_survive_compaction() {
     let search = [
         "CREATE VIRTUAL TABLE t USING fts5(a)",
         "CREATE VIRTUAL TABLE terms USING fts5vocab(t, row)",
