@@ -3,45 +3,10 @@
 use orama_proto::metrics::Counters;
 use prometheus::{Gauge, Histogram, IntCounter, IntGauge};
 
-/// How an attempt to handle an event ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AttemptResult {
-    Done,
-    /// The event will be tried again.
-    Failed,
-    Dead,
-    /// The function could not be started, so no attempt was used.
-    Postponed,
-    /// The function does not exist any more.
-    Dropped,
-}
-
-impl AttemptResult {
-    const ALL: [Self; 5] = [
-        Self::Done,
-        Self::Failed,
-        Self::Dead,
-        Self::Postponed,
-        Self::Dropped,
-    ];
-
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Done => "done",
-            Self::Failed => "failed",
-            Self::Dead => "dead",
-            Self::Postponed => "put_off",
-            Self::Dropped => "dropped",
-        }
-    }
-}
-
 orama_proto::metrics! {
     pub(super) struct Metrics {
         /// Event delivery attempts, by result.
-        _attempts: Counters("orama_events_total", &[("result", &AttemptResult::ALL.map(AttemptResult::as_str))]),
-        ended: Vec<(AttemptResult, IntCounter)> =
-            AttemptResult::ALL.map(|result| (result, _attempts.with_label_values(&[result.as_str()]))).to_vec(),
+        attempts: Counters("orama_events_total", &[("result", &["done", "failed", "dead", "put_off", "dropped"])]),
         /// Workflow runs that were started, and that ended, by status.
         runs: Counters("orama_workflow_runs_total", &[("status", &["started", "completed", "failed", "cancelled"])]),
         /// Recorded attempts of workflow steps, by result.
@@ -85,9 +50,7 @@ impl Metrics {
         self.steps.with_label_values(&[result]).inc();
     }
 
-    pub(super) fn ended(&self, result: AttemptResult) {
-        if let Some((_, counter)) = self.ended.iter().find(|(ended, _)| *ended == result) {
-            counter.inc();
-        }
+    pub(super) fn ended(&self, result: &str) {
+        self.attempts.with_label_values(&[result]).inc();
     }
 }

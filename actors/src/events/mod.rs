@@ -30,11 +30,10 @@ use dispatcher::{Dispatcher, Sources};
 use metrics::Metrics;
 use schedules::Schedules;
 
-pub use host::transaction::Published;
 pub(crate) use invocations::AsyncCall;
 pub use invocations::AsyncInvocations;
 pub(crate) use publish::Publisher;
-pub use publish::Topics;
+pub use publish::{Published, Topics};
 pub use queue::Queue;
 pub use queue::dead_letters::DeadLetterPage;
 pub use schedules::Schedule;

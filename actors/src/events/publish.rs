@@ -7,7 +7,7 @@ use orama_cluster::Written;
 use orama_cluster::pubsub::{Message, PubSub};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{MESSAGE_MAX_BYTES, SQL_OPS_MAX, TRIGGER_DEPTH_MAX};
-use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
+use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
 use serde::Deserialize;
 
@@ -39,18 +39,12 @@ pub(crate) struct Publisher<'a> {
 }
 
 /// The result of a transaction that publishes a message.
-pub(crate) struct TransactionAndMessage {
+pub struct Published {
     /// The results of the caller's statements.
-    pub(crate) written: Written,
-    /// `None` when the transaction was rolled back.
-    pub(crate) published: Option<PublishedMessage>,
-}
-
-/// A message that was published with a transaction.
-pub(crate) struct PublishedMessage {
-    pub(crate) sequence: u64,
-    /// Why the message could not be delivered to current subscribers.
-    pub(crate) error: Option<String>,
+    pub written: Written,
+    /// The message's sequence number, and why it did not reach current subscribers. `None` when the transaction
+    /// was rolled back.
+    pub message: Option<(u64, Option<String>)>,
 }
 
 /// Publishes messages to triggered functions and to subscribers.
@@ -97,7 +91,9 @@ impl Topics {
         publisher: Publisher<'_>,
         messages: Vec<Message>,
     ) -> Result<(), ApiError> {
-        messages.iter().try_for_each(check)?;
+        for message in &messages {
+            check_message(&message.topic, message.data.len())?;
+        }
         let batches = messages.chunk_by(|previous, next| previous.topic == next.topic);
         let ops = batches.flat_map(|batch| {
             let inputs = batch.iter().map(|message| blob(&message.data));
@@ -124,7 +120,7 @@ impl Topics {
         topic: Topic,
         template: &str,
         (deadline, caller): (std::time::Instant, SqlCaller<'_>),
-    ) -> Result<TransactionAndMessage, SqlError> {
+    ) -> Result<Published, SqlError> {
         #[derive(Deserialize)]
         struct SequenceRow {
             sequence: u64,
@@ -139,7 +135,7 @@ impl Topics {
         }
         // Check the worst-case size: a sequence number can be 13 bytes longer than its placeholder.
         let max_len = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
-        check_parts(&topic, max_len).map_err(|error| SqlError::invalid(error.message))?;
+        check_message(&topic, max_len).map_err(|error| SqlError::invalid(error.message))?;
         ops.push(statements::next_sequence());
         let input = std::iter::once_with(|| SqlValue::Text(template.to_owned()));
         ops.extend(self.queue_events(publisher, &topic, input));
@@ -155,15 +151,13 @@ impl Topics {
                 return Err(self.queue.full_sql_error());
             }
             outcome => {
-                return Ok(TransactionAndMessage {
+                return Ok(Published {
                     written: Written { index, outcome },
-                    published: None,
+                    message: None,
                 });
             }
         };
-        let rows = results
-            .get(caller_ops)
-            .and_then(|op: &OpDone| op.rows.as_ref());
+        let rows = results.get(caller_ops).and_then(|op| op.rows.as_ref());
         let rows = rows.map_or(Ok(Vec::new()), read_rows::<SequenceRow>)?;
         let sequence = rows.first().map_or(0, |row| row.sequence);
         results.truncate(caller_ops);
@@ -171,12 +165,9 @@ impl Topics {
         let message = vec![Message::new(topic, data)];
         let delivered = self.deliver(publisher.namespace, message).await;
         let outcome = SqlOutcome::Committed(results);
-        Ok(TransactionAndMessage {
+        Ok(Published {
             written: Written { index, outcome },
-            published: Some(PublishedMessage {
-                sequence,
-                error: delivered.err().map(|error| error.message),
-            }),
+            message: Some((sequence, delivered.err().map(|error| error.message))),
         })
     }
 
@@ -204,10 +195,8 @@ impl Topics {
         if functions.is_empty() {
             return Vec::new();
         }
-        let (capacity, topology) = (
-            self.queue.capacity(publisher.namespace),
-            self.meta.topology(),
-        );
+        let capacity = self.queue.capacity(publisher.namespace);
+        let topology = self.meta.topology();
         let event = |input| {
             let event = publisher.request_id.cause(publisher.function);
             let new = NewEvent {
@@ -252,11 +241,7 @@ impl Topics {
     }
 }
 
-fn check(message: &Message) -> Result<(), ApiError> {
-    check_parts(&message.topic, message.data.len())
-}
-
-fn check_parts(topic: &Topic, bytes: usize) -> Result<(), ApiError> {
+fn check_message(topic: &Topic, bytes: usize) -> Result<(), ApiError> {
     if topic.is_reserved() {
         return Err(ApiError::new(
             ErrorCode::Forbidden,

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::queue::Queue;
 use super::queue::statements::{integer, text};
 use super::schedules::Schedule;
-use crate::database::{self, platform_op};
+use crate::database::platform_op;
 use crate::errors;
 use crate::metadata::Metadata;
 
@@ -94,11 +94,7 @@ impl Triggers {
             return Ok(Vec::new());
         }
         let sql = "SELECT id, missed, last_run_at, last_status, last_error FROM _orama_triggers";
-        let states = self
-            .queue
-            .rows::<TriggerState>(namespace, sql, Vec::new())
-            .await;
-        let states = states.map_err(|error| database::api_error(&error))?;
+        let states: Vec<TriggerState> = self.queue.api_rows(namespace, sql, Vec::new()).await?;
         let enabled = self.meta.resolve(namespace, function, None).is_some();
         let now = Timestamp::now();
         let info = |trigger: &orama_cluster::meta::Trigger| {

@@ -69,10 +69,8 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
         dispatcher.update_oldest_metric();
         clock.round(&dispatcher);
         if !dispatcher.has_wrong_clock() {
-            dispatcher
-                .sources
-                .schedules
-                .round(&mut schedules, |database| dispatcher.serves(database));
+            let source = &dispatcher.sources.schedules;
+            source.round(&mut schedules, |database| dispatcher.serves(database));
         }
     }
 }

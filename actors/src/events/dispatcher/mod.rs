@@ -107,11 +107,8 @@ impl Dispatcher {
             }
         });
         let rounds = leadership::run(Arc::downgrade(self));
-        tokio::spawn(futures::future::join(
-            rounds,
-            self.sweep(sweep::SWEEP_INTERVAL),
-        ))
-        .abort_handle()
+        let sweeps = self.sweep(sweep::SWEEP_INTERVAL);
+        tokio::spawn(futures::future::join(rounds, sweeps)).abort_handle()
     }
 
     pub(super) async fn stop(&self, max_wait: Duration) {

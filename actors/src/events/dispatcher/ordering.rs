@@ -3,7 +3,6 @@
 
 use std::sync::atomic::Ordering;
 
-use orama_proto::RequestId;
 use orama_proto::sql::{DatabaseId, ReadLevel, SqlError};
 
 use super::Dispatcher;
@@ -55,8 +54,6 @@ impl Dispatcher {
     async fn claim(&self, database: &DatabaseId) -> Result<(), SqlError> {
         let sql = "UPDATE _orama_dispatch SET owner = ?1, epoch = epoch + 1 WHERE owner <> ?1";
         let ops = vec![platform_op(sql, vec![integer(self.owner)])];
-        self.queue
-            .commit_in(database, &RequestId::random(), ops)
-            .await
+        self.queue.commit_in(database, ops).await
     }
 }

@@ -23,7 +23,9 @@ use crate::events::invocations::results::{drop_output, record_result};
 use crate::events::publish::Publisher;
 use crate::events::queue::attempt::{NextStep, truncate_error};
 use crate::events::queue::event::Event;
-use crate::events::queue::statements::{self, split_transactions};
+use crate::events::queue::statements::{
+    delete_handled, make_dead_letter, postpone, split_transactions,
+};
 use crate::events::time::after;
 use crate::events::triggers::record_run;
 use crate::invoke::InvokeOutput;
@@ -49,17 +51,16 @@ impl Dispatcher {
         database: DatabaseId,
         handled: Vec<HandledEvent>,
     ) -> Vec<i64> {
-        let ids = row_ids(&handled);
+        let events = handled.iter().flat_map(|it| it.event.with_batch());
+        let ids: Vec<i64> = events.map(|event| event.id).collect();
         if self.stopped.load(Ordering::Relaxed) && handled.iter().any(|h| h.result.is_none()) {
             // The node is stopping, and another node will deliver these events.
             return ids;
         }
         let mut by_epoch: BTreeMap<Option<u64>, Vec<HandledEvent>> = BTreeMap::new();
         for finished in handled {
-            by_epoch
-                .entry(finished.event.epoch)
-                .or_default()
-                .push(finished);
+            let epoch = finished.event.epoch;
+            by_epoch.entry(epoch).or_default().push(finished);
         }
         for (epoch, handled) in by_epoch {
             self.record_in_epoch(&database, epoch, handled).await;
@@ -95,25 +96,17 @@ impl Dispatcher {
             let step = self.next_step(database, event, result.as_ref());
             self.metrics.ended(step.counted_as());
             if event.kind == Trigger::Workflow {
-                ops.extend(self.sources.workflows.workflow_outcome(
-                    event,
-                    result.as_ref(),
-                    step,
-                    now,
-                ));
+                let workflows = &self.sources.workflows;
+                ops.extend(workflows.workflow_outcome(event, result.as_ref(), step, now));
                 continue;
             }
             match store_result(event, result.as_ref(), &step, now) {
                 Some(op) if event.kind == Trigger::Function => {
-                    let has_output =
-                        matches!(result, Some(Ok(completed)) if !completed.output.is_empty());
                     ops.push(op);
-                    let limit_op = has_output.then(|| {
-                        self.sources
-                            .invocations
-                            .limit_output(&database.namespace, event)
-                    });
-                    ops.extend(limit_op.flatten());
+                    if matches!(result, Some(Ok(completed)) if !completed.output.is_empty()) {
+                        let invocations = &self.sources.invocations;
+                        ops.extend(invocations.limit_output(&database.namespace, event));
+                    }
                 }
                 Some(op) => drop(last_runs.insert(&event.source, op)),
                 None => {}
@@ -123,28 +116,20 @@ impl Dispatcher {
                     to_delete.push((event.id, event.event.as_str()))
                 }
                 NextStep::Postponed(pause) => {
-                    ops.push(statements::postpone(
-                        event,
-                        after(now, pause),
-                        event.attempts,
-                    ));
+                    ops.push(postpone(event, after(now, pause), event.attempts));
                 }
                 NextStep::Retry(pause) => {
-                    ops.push(statements::postpone(
-                        event,
-                        after(now, pause),
-                        event.attempts + 1,
-                    ));
+                    ops.push(postpone(event, after(now, pause), event.attempts + 1));
                 }
                 NextStep::Dead(error) => {
-                    ops.extend(statements::make_dead_letter(event, attempts, now, &error));
+                    ops.extend(make_dead_letter(event, attempts, now, &error));
                     dead.push((event.clone(), attempts, error));
                 }
             }
         }
         ops.extend(last_runs.into_values());
         if !to_delete.is_empty() {
-            ops.push(statements::delete_handled(&to_delete));
+            ops.push(delete_handled(&to_delete));
         }
         for ops in split_transactions(ops) {
             if !self.write(database, ops, epoch).await {
@@ -311,11 +296,6 @@ impl Dispatcher {
             tracing::warn!(%namespace, function = %event.function, %error, "a dead letter could not be published on its topic");
         }
     }
-}
-
-fn row_ids(handled: &[HandledEvent]) -> Vec<i64> {
-    let events = handled.iter().flat_map(|it| it.event.with_batch());
-    events.map(|event| event.id).collect()
 }
 
 /// The statement that stores a result: as a trigger's last run, or as the result of an asynchronous invocation.

@@ -71,11 +71,8 @@ impl Dispatcher {
         let due = self.due_in_order(database, server, &query).await?;
 
         let mut result = ScanResult::default();
-        let mut wake_times = vec![
-            due.next,
-            self.check_timers(database, due.dispatch.next_timer, now)
-                .await,
-        ];
+        let next_timer = self.check_timers(database, due.dispatch.next_timer, now);
+        let mut wake_times = vec![due.next, next_timer.await];
         let mut oldest: Vec<u64> = due.events.iter().map(Event::waiting_since).collect();
         let mut held_events = 0;
         for backlog in &due.functions {
@@ -168,11 +165,8 @@ impl Dispatcher {
         wake_times.push(throttles.next(now));
         result.next = wake_times.into_iter().flatten().min();
         let oldest = oldest.into_iter().min().map(Timestamp);
-        self.update_gauges(
-            server,
-            (due.waiting, held_events, due.dispatch.timers),
-            oldest,
-        );
+        let counts = (due.waiting, held_events, due.dispatch.timers);
+        self.update_gauges(server, counts, oldest);
         Ok(result)
     }
 

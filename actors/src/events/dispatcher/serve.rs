@@ -80,11 +80,8 @@ pub(super) async fn run(
         let room = (dispatcher.max_running + batched.len()).saturating_sub(in_flight.len());
         let has_room = room > 0 && in_flight.values().sum::<usize>() < IN_FLIGHT_MAX_BYTES;
         let namespace = database.namespace.as_str();
-        let room = room.min(
-            dispatcher
-                .quotas
-                .room_for_events(namespace, running.total()),
-        );
+        let quotas = &dispatcher.quotas;
+        let room = room.min(quotas.room_for_events(namespace, running.total()));
         if should_scan && is_served && has_room && room == 0 {
             next_scan_at = Some(after(Timestamp::now(), OVER_LIMIT_INTERVAL));
         } else if should_scan && is_served && has_room {
@@ -122,9 +119,7 @@ pub(super) async fn run(
                     if LIMITER.due() {
                         tracing::warn!(namespace = %database.namespace, error = error.message, "events cannot be read");
                     }
-                    next_scan_at = Some(Timestamp(
-                        Timestamp::now().0 + READ_RETRY_DELAY.as_micros() as u64,
-                    ));
+                    next_scan_at = Some(after(Timestamp::now(), READ_RETRY_DELAY));
                 }
             }
         }
@@ -134,11 +129,8 @@ pub(super) async fn run(
             has_ticked = false;
             let batch_len = handled.len().min(RESULT_BATCH_MAX);
             let batch = handled.drain(..batch_len).collect();
-            recording = Some(
-                Arc::clone(&dispatcher)
-                    .record_results(database.clone(), batch)
-                    .boxed(),
-            );
+            let record = Arc::clone(&dispatcher).record_results(database.clone(), batch);
+            recording = Some(record.boxed());
         }
         if in_flight.is_empty() && (!is_served || next_scan_at.is_none()) {
             if dispatcher.retire(&database, &server) {

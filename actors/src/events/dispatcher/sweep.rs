@@ -14,16 +14,12 @@ pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 /// Deletes expired results and runs, one database at a time.
 pub(super) async fn delete_expired_in(dispatcher: Weak<Dispatcher>, databases: Vec<DatabaseId>) {
     for database in databases {
-        if let Some(dispatcher) = dispatcher
-            .upgrade()
-            .filter(|dispatcher| dispatcher.should_sweep(&database))
+        if let Some(dispatcher) = dispatcher.upgrade()
+            && dispatcher.should_sweep(&database)
         {
-            dispatcher
-                .sources
-                .invocations
-                .delete_expired(&database)
-                .await;
-            dispatcher.sources.workflows.sweep_runs(&database).await;
+            let sources = &dispatcher.sources;
+            sources.invocations.delete_expired(&database).await;
+            sources.workflows.sweep_runs(&database).await;
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use orama_proto::Timestamp;
 use orama_proto::sql::{DatabaseId, SqlError};
-use orama_proto::{RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
 use super::Dispatcher;
@@ -58,18 +58,15 @@ impl ClockWatch {
             );
             self.needs_correction = true;
             // Wake the servers, because they computed their sleep times from the wrong clock.
-            let servers = dispatcher.servers.lock();
-            servers
-                .values()
-                .for_each(|server| server.wakeup.notify_one());
+            for server in dispatcher.servers.lock().values() {
+                server.wakeup.notify_one();
+            }
         }
         self.needs_correction |= !dispatcher.cluster.wrong_clocks().is_empty();
         if self.needs_correction && self.corrected_at.elapsed() >= CORRECTION_INTERVAL {
             (self.needs_correction, self.corrected_at) = (false, Instant::now());
-            tokio::spawn(correct_all(
-                Arc::downgrade(dispatcher),
-                dispatcher.led_databases(),
-            ));
+            let databases = dispatcher.led_databases();
+            tokio::spawn(correct_all(Arc::downgrade(dispatcher), databases));
         }
     }
 }
@@ -105,9 +102,7 @@ impl Dispatcher {
                     .rows::<IgnoredAny>(namespace, find, vec![threshold.clone()]);
             if !future_rows.await?.is_empty() {
                 let ops = vec![platform_op(update, vec![threshold.clone(), integer(now)])];
-                self.queue
-                    .commit_in(database, &RequestId::random(), ops)
-                    .await?;
+                self.queue.commit_in(database, ops).await?;
                 tracing::warn!(%namespace, "events or runs were scheduled by a clock that was ahead; they are due now");
             }
         }

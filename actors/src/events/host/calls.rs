@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use orama_proto::api::events::InvokeOptions;
 use orama_proto::limits::{CALL_DEPTH_MAX, INVOKE_BODY_MAX_BYTES};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName};
@@ -60,13 +61,8 @@ async fn invoke(
 ) -> HostResult {
     let output = match parse_call(&mut caller, callee, input) {
         Ok((context, callee, input)) => {
-            let slot = Arc::clone(
-                &caller
-                    .data_mut()
-                    .host_state
-                    .get_or_default::<CallersSlot>()
-                    .0,
-            );
+            let guest = caller.data_mut();
+            let slot = Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0);
             let call = async {
                 let _borrowed = slot.acquire().await;
                 Box::pin(callees.invoke_for_guest(&context, callee, input)).await
@@ -129,25 +125,19 @@ async fn enqueue(
 ) -> HostResult<u32> {
     let queued = match parse_call(&mut caller, callee, input) {
         Ok((context, callee, input)) => {
-            slices::wait(
-                &mut caller,
-                Box::pin(callees.enqueue_for_guest(&context, callee, input)),
-            )
-            .await
+            let options = InvokeOptions::default();
+            let enqueue = Box::pin(callees.enqueue_for_guest(&context, &callee, input, &options));
+            slices::wait(&mut caller, enqueue).await
         }
         Err(error) => Err(error),
     };
-    let queued = queued.map(|()| 1);
+    let queued = queued.map(|_| 1);
     Ok(record(&mut caller, "function_invoke_async", queued))
 }
 
 async fn last_error(mut caller: Caller<'_, Guest>) -> HostResult {
-    let json = caller
-        .data_mut()
-        .host_state
-        .get_or_default::<LastError>()
-        .0
-        .clone();
+    let guest = caller.data_mut();
+    let json = guest.host_state.get_or_default::<LastError>().0.clone();
     return_bytes(&mut caller, json.as_bytes()).await
 }
 

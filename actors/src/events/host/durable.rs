@@ -86,11 +86,8 @@ async fn durable(
 ) -> HostResult {
     let result = match arguments(&mut caller, request, payload) {
         Ok((context, request, payload)) => {
-            slices::wait(
-                &mut caller,
-                Box::pin(serve(&events, &context, &request, payload)),
-            )
-            .await
+            let served = Box::pin(serve(&events, &context, &request, payload));
+            slices::wait(&mut caller, served).await
         }
         Err(error) => Err(ApiError::validation(error)),
     };
@@ -110,7 +107,7 @@ async fn serve(
     let request = serde_json::from_slice(request);
     let request = request
         .map_err(|error| ApiError::validation(format!("the request is not valid: {error}")))?;
-    let namespace = context.namespace();
+    let (namespace, workflows) = (context.namespace(), events.workflows());
     Ok(match request {
         Request::Invoke { .. } | Request::Start { .. }
             if context.lineage.call_depth >= CALL_DEPTH_MAX =>
@@ -119,11 +116,10 @@ async fn serve(
                 "functions may call each other {CALL_DEPTH_MAX} deep"
             )));
         }
-        Request::Invoke { function, options } => json!(
-            events
-                .enqueue_with(context, &function, payload, &options)
-                .await?
-        ),
+        Request::Invoke { function, options } => {
+            let accepted = events.enqueue_for_guest(context, &function, payload, &options);
+            json!(accepted.await?)
+        }
         Request::CancelInvocation { id } => {
             json!(events.invocations().cancel(namespace, &id).await?)
         }
@@ -137,23 +133,19 @@ async fn serve(
                 is_from_function: true,
                 input: &payload,
             };
-            json!(events.workflows().add_run(new).await?)
+            json!(workflows.add_run(new).await?)
         }
         Request::Signal { id, name } => {
-            json!(
-                events
-                    .workflows()
-                    .signal_run(namespace, &id, &name, &payload)
-                    .await?
-            )
+            let run = workflows.signal_run(namespace, &id, &name, &payload);
+            json!(run.await?)
         }
         Request::Send { queue, messages } => {
             events.await_messages(context, messages.len()).await?;
             events.queue().send(context, &queue, &messages).await?;
             Value::Null
         }
-        Request::Get { id } => json!(events.workflows().run_details(namespace, &id).await?),
-        Request::Cancel { id } => json!(events.workflows().cancel_run(namespace, &id).await?),
+        Request::Get { id } => json!(workflows.run_details(namespace, &id).await?),
+        Request::Cancel { id } => json!(workflows.cancel_run(namespace, &id).await?),
     })
 }
 

@@ -70,7 +70,8 @@ impl Events {
         Ok(callee)
     }
 
-    async fn enqueue_with(
+    /// Queues a call that survives a restart of the node.
+    async fn enqueue_for_guest(
         &self,
         context: &CallerContext,
         name: &FunctionName,
@@ -121,20 +122,10 @@ impl Events {
         let admitted = self.await_messages(context, 1).await;
         admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
         let sender = publisher(context);
-        let result = self.topics().execute_and_publish(
-            sender,
-            ops,
-            topic,
-            template,
-            (context.deadline, context.sql_caller()),
-        );
-        let result = result.await?;
-        Ok(Published {
-            written: result.written,
-            message: result
-                .published
-                .map(|message| (message.sequence, message.error)),
-        })
+        let sql = (context.deadline, context.sql_caller());
+        self.topics()
+            .execute_and_publish(sender, ops, topic, template, sql)
+            .await
     }
 
     /// Runs a function and returns its output. The function is stopped when the future is dropped.
@@ -162,18 +153,5 @@ impl Events {
         let parent = context.function.name.clone();
         let run = self.0.router.run_in_parallel(parent, invoke, callers_slot);
         Ok(run.await?.output)
-    }
-
-    /// Queues a call that survives a restart of the node.
-    async fn enqueue_for_guest(
-        &self,
-        context: &CallerContext,
-        name: FunctionName,
-        input: Bytes,
-    ) -> Result<(), ApiError> {
-        let options = InvokeOptions::default();
-        self.enqueue_with(context, &name, input, &options)
-            .await
-            .map(drop)
     }
 }

@@ -104,11 +104,8 @@ async fn send(
     });
     let published = match messages {
         Ok(messages) => {
-            slices::wait(
-                &mut caller,
-                Box::pin(topics.publish_for_guest(&context, messages)),
-            )
-            .await
+            let publish = Box::pin(topics.publish_for_guest(&context, messages));
+            slices::wait(&mut caller, publish).await
         }
         Err(error) => Err(error),
     };
@@ -117,19 +114,13 @@ async fn send(
 
 /// Serves the calls that the SDKs forward from native tests.
 pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> NativeResult {
-    let context = call.context;
-    match (call.function, call.bytes, call.numbers) {
+    let messages = match (call.function, call.bytes, call.numbers) {
         ("pubsub_publish", [topic, data], []) => {
-            let message = Message::new(native::topic(topic)?, data.clone());
-            events
-                .publish_for_guest(context, vec![message])
-                .await
-                .map(native::success)
+            vec![Message::new(native::topic(topic)?, data.clone())]
         }
-        ("pubsub_publish_batch", [batch], []) => events
-            .publish_for_guest(context, read_batch(batch)?)
-            .await
-            .map(native::success),
-        _ => Err(native::not_offered()),
-    }
+        ("pubsub_publish_batch", [batch], []) => read_batch(batch)?,
+        _ => return Err(native::not_offered()),
+    };
+    let published = events.publish_for_guest(call.context, messages).await;
+    published.map(native::success)
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use orama_cluster::Written;
 use orama_proto::Topic;
 use orama_proto::limits::MESSAGE_MAX_BYTES;
 use orama_proto::sql::SqlError;
@@ -20,15 +19,6 @@ use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
-
-/// The result of a transaction that publishes a message.
-pub struct Published {
-    /// The results of the function's statements.
-    pub written: Written,
-    /// The message's sequence number, and why it did not reach current subscribers. `None` when the transaction
-    /// was rolled back.
-    pub message: Option<(u64, Option<String>)>,
-}
 
 type Topics = Arc<Events>;
 
@@ -88,28 +78,25 @@ async fn publish(
 
 /// Serves the calls that the SDKs forward from native tests.
 pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> NativeResult {
-    let envelope = match (call.function, call.bytes) {
-        ("exec_and_publish", [request, topic, template]) => {
-            let request = TransactionRequest::parse(request);
-            let ops = request.iter().flat_map(|request| &request.ops);
-            let kinds: Vec<_> = ops.map(|op| op.kind).collect();
-            let published = async {
-                let topic = native::topic(topic).map_err(SqlError::invalid)?;
-                let template = native::text(template).map_err(SqlError::invalid)?;
-                events
-                    .commit_for_guest(call.context, request?.ops, topic, template)
-                    .await
-            };
-            let (written, message) = match published.await {
-                Ok(published) => (Ok(published.written), published.message),
-                Err(error) => (Err(error), None),
-            };
-            let message = message
-                .as_ref()
-                .map(|(sequence, error)| (*sequence, error.as_deref()));
-            published_envelope(&written, &kinds, message)
-        }
-        _ => return Err(native::not_offered()),
+    let ("exec_and_publish", [request, topic, template]) = (call.function, call.bytes) else {
+        return Err(native::not_offered());
     };
-    Ok(native::bytes(envelope))
+    let request = TransactionRequest::parse(request);
+    let ops = request.iter().flat_map(|request| &request.ops);
+    let kinds: Vec<_> = ops.map(|op| op.kind).collect();
+    let published = async {
+        let topic = native::topic(topic).map_err(SqlError::invalid)?;
+        let template = native::text(template).map_err(SqlError::invalid)?;
+        events
+            .commit_for_guest(call.context, request?.ops, topic, template)
+            .await
+    };
+    let (written, message) = match published.await {
+        Ok(published) => (Ok(published.written), published.message),
+        Err(error) => (Err(error), None),
+    };
+    let message = message
+        .as_ref()
+        .map(|(sequence, error)| (*sequence, error.as_deref()));
+    Ok(native::bytes(published_envelope(&written, &kinds, message)))
 }

@@ -8,7 +8,7 @@ use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 use serde::Deserialize;
 
 use super::AsyncInvocations;
-use crate::database::{self, platform_op};
+use crate::database::platform_op;
 use crate::events::queue::statements::{integer, text};
 use crate::events::time::after;
 
@@ -47,15 +47,9 @@ impl AsyncInvocations {
             event: String,
         }
         let sql = "SELECT event FROM _orama_invocation_ids WHERE function = ?1 AND id = ?2";
-        let lookup =
-            self.queue
-                .rows::<Row>(namespace, sql, vec![text(function.as_str()), text(id)]);
-        let lookup = lookup
-            .await
-            .map_err(|error| database::api_error(&error))?
-            .pop();
-        let expired =
-            || crate::errors::unavailable("the id has just expired; nothing was queued".to_owned());
+        let args = vec![text(function.as_str()), text(id)];
+        let lookup: Option<Row> = self.queue.api_rows(namespace, sql, args).await?.pop();
+        let expired = || crate::errors::unavailable("the id has just expired; nothing was queued");
         lookup.map(|row| row.event).ok_or_else(expired)
     }
 }

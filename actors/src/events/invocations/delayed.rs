@@ -1,7 +1,6 @@
 //! Reads and cancels delayed invocations that are not due yet.
 
 use orama_proto::api::events::InvocationState;
-use orama_proto::sql::SqlOutcome;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
 
 use super::AsyncInvocations;
@@ -22,8 +21,8 @@ impl AsyncInvocations {
             rfc3339!("due"),
             " AS run_at FROM _orama_timers WHERE event = ?1 AND kind = 'function'"
         );
-        let rows = self.queue.rows(namespace, sql, vec![text(id)]).await;
-        Ok(rows.map_err(|error| database::api_error(&error))?.pop())
+        let rows = self.queue.api_rows(namespace, sql, vec![text(id)]);
+        Ok(rows.await?.pop())
     }
 
     /// Cancels a delayed invocation that is not due yet. Cancelling it again changes nothing.
@@ -50,15 +49,10 @@ impl AsyncInvocations {
                 ),
                 platform_op("DELETE FROM _orama_timers WHERE event = ?1", vec![text(id)]),
             ];
-            let written = self
-                .queue
-                .change(namespace, &RequestId::random(), ops)
-                .await;
-            let outcome = written
-                .map_err(|error| database::api_error(&error))?
-                .outcome;
-            if matches!(&outcome, SqlOutcome::Committed(results) if results.iter().any(|op| op.rows_affected > 0))
-            {
+            let request_id = RequestId::random();
+            let written = self.queue.change(namespace, &request_id, ops).await;
+            let results = written.map_err(|error| database::api_error(&error))?;
+            if results.iter().any(|op| op.rows_affected > 0) {
                 (state.status, state.completed_at, state.run_at) =
                     ("cancelled".into(), Some(now), None);
                 return Ok(state);

@@ -23,7 +23,7 @@ use super::queue::event::{ORDERED, caller_text, text_or_base64};
 use super::queue::guard::{Guard, GuardedTransaction};
 use super::queue::statements::{self, NewEvent, Receiver, blob, integer, text};
 use super::queue::{Queue, timers};
-use crate::database::{self, platform_op};
+use crate::database::platform_op;
 use crate::errors;
 use crate::invoke::{Invoke, Invoker};
 use crate::metadata::Metadata;
@@ -82,17 +82,9 @@ impl AsyncInvocations {
         invoke: Invoke,
         options: &InvokeOptions,
     ) -> Result<InvocationAccepted, ApiError> {
-        let Invoke {
-            request_id,
-            principal,
-            namespace,
-            name,
-            version,
-            input,
-            ..
-        } = invoke;
+        let (principal, namespace) = (invoke.principal, invoke.namespace);
         invoker
-            .target(&principal, &namespace, &name, version)
+            .target(&principal, &namespace, &invoke.name, invoke.version)
             .await?;
         // A credential of another namespace is treated as anonymous, also for quotas.
         let is_foreign = principal
@@ -107,17 +99,17 @@ impl AsyncInvocations {
             return Err(ApiError::new(ErrorCode::Forbidden, message));
         }
         let call = self.enqueue(AsyncCall {
-            id: request_id.cause(None),
+            id: invoke.request_id.cause(None),
             namespace: &namespace,
-            function: &name,
-            version,
+            function: &invoke.name,
+            version: invoke.version,
             principal: if is_foreign {
                 &Principal::Anonymous
             } else {
                 &principal
             },
             lineage: Lineage::default(),
-            input,
+            input: invoke.input,
             options,
         });
         call.await
@@ -183,12 +175,8 @@ impl AsyncInvocations {
             transaction.push_guard(Guard::UniqueId, reserve);
         }
         if let Some(due) = due {
-            transaction.extend(timers::set(
-                new,
-                &receiver,
-                due,
-                self.queue.max_bytes(call.namespace),
-            ));
+            let max_bytes = self.queue.max_bytes(call.namespace);
+            transaction.extend(timers::set(new, &receiver, due, max_bytes));
         } else {
             self.record_pending(&call, now, &mut transaction);
             transaction.push(statements::add(new, self.queue.capacity(call.namespace)));
@@ -244,8 +232,7 @@ impl AsyncInvocations {
         let sql = "SELECT id, function, status, at, ended_at, duration_ms, error, output FROM _orama_calls \
              WHERE id = ?1 AND at >= ?2";
         let args = vec![text(id), integer(expiry_cutoff(Timestamp::now()).0)];
-        let rows = self.queue.rows::<CallRow>(namespace, sql, args).await;
-        let mut rows = rows.map_err(|error| database::api_error(&error))?;
+        let mut rows: Vec<CallRow> = self.queue.api_rows(namespace, sql, args).await?;
         let row = rows.pop().ok_or_else(|| {
             ApiError::not_found(format!(
                 "Invocation not found: {id:?} (results are kept for {ASYNC_CALL_KEPT_HOURS} hours)"

@@ -5,7 +5,7 @@
 use orama_proto::limits::{ANONYMOUS_CALLS_SHARE, ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
 use orama_proto::sql::{DatabaseId, SqlError, SqlOp, SqlValue};
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -162,8 +162,7 @@ impl AsyncInvocations {
                 break;
             }
             let ops = vec![platform_op(DELETE, vec![text(&json!(ids).to_string())])];
-            let request_id = RequestId::random();
-            self.queue.commit_in(database, &request_id, ops).await?;
+            self.queue.commit_in(database, ops).await?;
             deleted += ids.len() as u64;
         }
         Ok(deleted)

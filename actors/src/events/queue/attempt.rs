@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use crate::events::metrics::AttemptResult;
-
 /// Stored errors are truncated to this length.
 const ERROR_MAX_CHARS: usize = 2_000;
 
@@ -17,19 +15,22 @@ pub(crate) enum NextStep {
     Done,
     /// No attempt was used, because the function had no concurrency slot or its module was unavailable.
     Postponed(Duration),
+    /// The event will be tried again.
     Retry(Duration),
     Dead(String),
+    /// The function does not exist any more.
     Dropped,
 }
 
 impl NextStep {
-    pub(crate) fn counted_as(&self) -> AttemptResult {
+    /// The `result` label of `orama_events_total`.
+    pub(crate) fn counted_as(&self) -> &'static str {
         match self {
-            Self::Done => AttemptResult::Done,
-            Self::Postponed(_) => AttemptResult::Postponed,
-            Self::Retry(_) => AttemptResult::Failed,
-            Self::Dead(_) => AttemptResult::Dead,
-            Self::Dropped => AttemptResult::Dropped,
+            Self::Done => "done",
+            Self::Postponed(_) => "put_off",
+            Self::Retry(_) => "failed",
+            Self::Dead(_) => "dead",
+            Self::Dropped => "dropped",
         }
     }
 }

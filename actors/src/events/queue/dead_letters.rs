@@ -2,7 +2,7 @@
 
 use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList};
 use orama_proto::limits::{EVENTS_UNCOUNTED_MAX, EVENTS_WAITING_MAX};
-use orama_proto::sql::{SqlError, SqlOp, SqlOutcome, SqlValue};
+use orama_proto::sql::{SqlError, SqlOp, SqlValue};
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
@@ -162,6 +162,7 @@ impl Queue {
             false => DeadLetterRow::deserialize(row).ok().map(Into::into),
         };
         let letters: Option<Vec<DeadLetter>> = rows.iter().map(parse_row).collect();
+        let unreadable = || errors::unexpected("a dead letter cannot be read");
         let dead_letters = letters.ok_or_else(unreadable)?;
         let last = rows.last().and_then(|row| row["id"].as_u64());
         let sql = "SELECT dead, dropped FROM _orama_event_counts WHERE function = ?1";
@@ -281,10 +282,8 @@ impl Queue {
                 vec![ids],
             ));
             let request_id = RequestId::random();
-            let written = self.change(namespace, &request_id, ops).await?;
-            if let SqlOutcome::Committed(done) = written.outcome {
-                *moved += done.last().map_or(0, |done| done.rows_affected);
-            }
+            let done = self.change(namespace, &request_id, ops).await?;
+            *moved += done.last().map_or(0, |done| done.rows_affected);
         }
     }
 
@@ -350,11 +349,8 @@ impl Queue {
                 args,
             ),
         ];
-        let written = self.change(namespace, &RequestId::random(), ops).await?;
-        Ok(match written.outcome {
-            SqlOutcome::Committed(done) => done.last().map_or(0, |done| done.rows_affected),
-            SqlOutcome::RolledBack { .. } => 0,
-        })
+        let done = self.change(namespace, &RequestId::random(), ops).await?;
+        Ok(done.last().map_or(0, |done| done.rows_affected))
     }
 }
 
@@ -393,10 +389,6 @@ fn requeue(ids: &SqlValue, capacity: Capacity) -> [SqlOp; 2] {
         }
     };
     [pending, platform_op(sql, args)]
-}
-
-fn unreadable() -> ApiError {
-    errors::unexpected("a dead letter cannot be read")
 }
 
 fn not_found_error(event: &str) -> ApiError {

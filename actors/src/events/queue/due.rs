@@ -154,10 +154,7 @@ impl Queue {
             (BY_FUNCTION, args.clone()),
             (PROBES, probe_args),
             (COUNTS, count_args),
-            (
-                "SELECT waiting FROM _orama_queue WHERE id = 1",
-                Vec::<SqlValue>::new(),
-            ),
+            ("SELECT waiting FROM _orama_queue WHERE id = 1", Vec::new()),
             (DISPATCH, Vec::new()),
         ];
         let results = self.read(namespace, queries, level).await?;

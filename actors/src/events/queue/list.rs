@@ -6,7 +6,6 @@ use serde::Deserialize;
 
 use super::Queue;
 use super::statements::{integer, text};
-use crate::database;
 
 const LISTED_MAX: usize = 1_000;
 
@@ -28,8 +27,7 @@ impl Queue {
     /// The functions that have queued events or dead letters.
     pub async fn list(&self, namespace: &Namespace) -> Result<QueueList, ApiError> {
         let args = vec![integer(LISTED_MAX as u64 + 1)];
-        let rows = self.rows::<Row>(namespace, LIST, args).await;
-        let rows = rows.map_err(|error| database::api_error(&error))?;
+        let rows: Vec<Row> = self.api_rows(namespace, LIST, args).await?;
         let truncated = rows.len() > LISTED_MAX;
         let exists = |row: &Row| self.meta.function(namespace, &row.function, None).is_some();
         let rows = rows.into_iter().take(LISTED_MAX).filter(exists);
@@ -59,8 +57,7 @@ impl Queue {
         }
         let sql = "SELECT count(*) AS waiting FROM _orama_events WHERE function = ?1";
         let args = vec![text(function.as_str())];
-        let rows = self.rows::<Waiting>(namespace, sql, args).await;
-        let rows = rows.map_err(|error| database::api_error(&error))?;
+        let rows: Vec<Waiting> = self.api_rows(namespace, sql, args).await?;
         Ok(rows.first().map_or(0, |row| row.waiting))
     }
 }

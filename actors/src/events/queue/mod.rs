@@ -20,7 +20,7 @@ use orama_proto::sql::{
 use orama_proto::{ApiError, Namespace, RequestId};
 
 use super::metrics::Metrics;
-use crate::database::{Headroom, Sql, SqlCaller, platform_query, read_rows};
+use crate::database::{self, Headroom, Sql, SqlCaller, platform_query, read_rows};
 use crate::errors;
 use crate::metadata::{Metadata, NamespaceFlag};
 use guard::{GuardedTransaction, WriteError};
@@ -36,10 +36,10 @@ pub struct Queue {
     pub(super) metrics: Arc<Metrics>,
 }
 
-fn committed(written: Written) -> Result<Written, SqlError> {
+fn committed(written: Written) -> Result<Vec<OpDone>, SqlError> {
     match written.outcome {
         SqlOutcome::RolledBack { error, .. } => Err(error),
-        SqlOutcome::Committed(_) => Ok(written),
+        SqlOutcome::Committed(done) => Ok(done),
     }
 }
 
@@ -70,7 +70,7 @@ impl Queue {
         namespace: &Namespace,
         request_id: &RequestId,
         ops: Vec<SqlOp>,
-    ) -> Result<Written, SqlError> {
+    ) -> Result<Vec<OpDone>, SqlError> {
         committed(self.execute(namespace, request_id, ops).await?)
     }
 
@@ -118,10 +118,9 @@ impl Queue {
     pub(super) async fn commit_in(
         &self,
         database: &DatabaseId,
-        request_id: &RequestId,
         ops: Vec<SqlOp>,
     ) -> Result<(), SqlError> {
-        self.try_commit_in(database, request_id, ops, Headroom::Platform)
+        self.try_commit_in(database, &RequestId::random(), ops, Headroom::Platform)
             .await?
             .map_or(Ok(()), Err)
     }
@@ -133,15 +132,8 @@ impl Queue {
         sql: &'static str,
         args: Vec<SqlValue>,
     ) -> Result<(Vec<T>, bool), SqlError> {
-        let request_id = RequestId::random();
-        let caller = SqlCaller::new(namespace, &request_id);
-        let queries = vec![platform_query(sql, args)];
-        let deadline = Instant::now() + DATABASE_TIMEOUT;
-        let results = self
-            .sql
-            .query_internal(caller, queries, ReadOptions::default(), deadline)
-            .await?;
-        match results.first() {
+        let results = self.read(namespace, vec![(sql, args)], ReadLevel::Linearizable);
+        match results.await?.first() {
             Some(rows) => Ok((read_rows(rows)?, rows.truncated)),
             None => Ok((Vec::new(), false)),
         }
@@ -156,9 +148,18 @@ impl Queue {
     ) -> Result<Vec<T>, SqlError> {
         self.page(namespace, sql, args).await.map(|(rows, _)| rows)
     }
-}
 
-impl Queue {
+    /// Like [`Self::rows`], with the error for a client.
+    pub(super) async fn api_rows<T: serde::de::DeserializeOwned>(
+        &self,
+        namespace: &Namespace,
+        sql: &'static str,
+        args: Vec<SqlValue>,
+    ) -> Result<Vec<T>, ApiError> {
+        let rows = self.rows(namespace, sql, args).await;
+        rows.map_err(|error| database::api_error(&error))
+    }
+
     /// Runs queries on one snapshot.
     pub(super) async fn read(
         &self,

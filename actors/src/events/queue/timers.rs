@@ -1,9 +1,9 @@
 //! Timers: delayed invocations and sleeping workflow runs. They wait in a separate table, and move to the event queue
 //! when they are due.
 
+use orama_proto::Timestamp;
 use orama_proto::limits::EVENTS_WAITING_MAX;
 use orama_proto::sql::{DatabaseId, SqlError, SqlOp};
-use orama_proto::{RequestId, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -107,15 +107,10 @@ impl Queue {
             ),
             due_timers!("DELETE FROM", ""),
         ];
-        let mut ops = vec![platform_op(
-            record_pending,
-            [
-                &args[..],
-                &[integer(self.results_max_bytes(&database.namespace))],
-            ]
-            .concat(),
-        )];
+        let mut pending_args = args.clone();
+        pending_args.push(integer(self.results_max_bytes(&database.namespace)));
+        let mut ops = vec![platform_op(record_pending, pending_args)];
         ops.extend(statements.map(|sql| platform_op(sql, args.clone())));
-        self.commit_in(database, &RequestId::random(), ops).await
+        self.commit_in(database, ops).await
     }
 }

@@ -72,11 +72,8 @@ impl Schedules {
         let mut served = HashSet::new();
         for trigger in self.meta.schedules() {
             let record = &trigger.record;
-            if !self
-                .queue
-                .database_of(&record.namespace)
-                .is_some_and(|database| is_served(&database))
-            {
+            let database = self.queue.database_of(&record.namespace);
+            if !database.is_some_and(|database| is_served(&database)) {
                 continue;
             }
             // The key includes the namespace, because a restored copy has the same trigger ids as the original.
@@ -109,6 +106,10 @@ impl Schedules {
 
     /// Reads a schedule's last tick. Returns `None` if its expression cannot be parsed.
     async fn read_state(&self, trigger: &Trigger) -> Result<Option<ScheduleState>, SqlError> {
+        #[derive(serde::Deserialize)]
+        struct Last {
+            ticked_at: u64,
+        }
         let record = &trigger.record;
         let TriggerSource::Schedule(expression) = &record.source else {
             return Ok(None);
@@ -124,11 +125,11 @@ impl Schedules {
             }
             return Ok(None);
         };
-        let last = self.last_tick(&record.namespace, &record.id).await?;
-        Ok(Some(ScheduleState::new(
-            schedule,
-            last.max(record.created_at),
-        )))
+        let sql = "SELECT ticked_at FROM _orama_triggers WHERE id = ?1";
+        let args = vec![text(&record.id)];
+        let rows: Vec<Last> = self.queue.rows(&record.namespace, sql, args).await?;
+        let last = Timestamp(rows.first().map_or(0, |last| last.ticked_at)).max(record.created_at);
+        Ok(Some(ScheduleState::new(schedule, last)))
     }
 
     /// Queues the latest tick that is due.
@@ -151,16 +152,6 @@ impl Schedules {
         Ok(())
     }
 
-    async fn last_tick(&self, namespace: &Namespace, id: &str) -> Result<Timestamp, SqlError> {
-        #[derive(serde::Deserialize)]
-        struct Last {
-            ticked_at: u64,
-        }
-        let sql = "SELECT ticked_at FROM _orama_triggers WHERE id = ?1";
-        let rows: Vec<Last> = self.queue.rows(namespace, sql, vec![text(id)]).await?;
-        Ok(Timestamp(rows.first().map_or(0, |last| last.ticked_at)))
-    }
-
     /// Queues a tick, or skips it if it is too late. The `earlier_count` ticks before it count as missed.
     async fn tick(
         &self,
@@ -171,25 +162,13 @@ impl Schedules {
     ) -> Result<(), SqlError> {
         let record = &trigger.record;
         let is_late = now.0.saturating_sub(tick.0) > LATENESS_MAX.as_micros() as u64;
-        let is_active = self
-            .meta
-            .resolve(&record.namespace, &record.function, None)
-            .is_some();
+        let active = self.meta.resolve(&record.namespace, &record.function, None);
         let request_id = RequestId::random();
-        let ops = match is_late || !is_active {
+        let ops = match active {
             // A disabled function is not started, and this does not count as missed.
-            true => ticks::skip(
-                &record.id,
-                tick,
-                if is_active { earlier_count + 1 } else { 0 },
-            ),
-            false => ticks::enqueue(
-                (&record.id, record.source.as_str()),
-                &record.function,
-                tick,
-                request_id.as_str(),
-                earlier_count,
-            ),
+            None => ticks::skip(&record.id, tick, 0),
+            Some(_) if is_late => ticks::skip(&record.id, tick, earlier_count + 1),
+            Some(_) => ticks::enqueue(record, tick, request_id.as_str(), earlier_count),
         };
         let Some(database) = self.queue.database_of(&record.namespace) else {
             return Ok(());

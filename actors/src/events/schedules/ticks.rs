@@ -1,7 +1,8 @@
 //! The statements that record cron ticks. They are idempotent, so a tick runs once even if the leader changes.
 
+use orama_proto::Timestamp;
 use orama_proto::sql::SqlOp;
-use orama_proto::{FunctionName, Timestamp};
+use orama_proto::trigger::TriggerRecord;
 
 use crate::database::platform_op;
 use crate::events::queue::statements::{integer, text};
@@ -10,12 +11,12 @@ use crate::events::queue::statements::{integer, text};
 /// without a run are counted as missed. A recorded tick is ignored if it is more than `CLOCK_ERROR_MIN` ahead of the
 /// leader's clock.
 pub(super) fn enqueue(
-    (trigger, expression): (&str, &str),
-    function: &FunctionName,
+    record: &TriggerRecord,
     tick: Timestamp,
     event: &str,
     missed: u64,
 ) -> Vec<SqlOp> {
+    let trigger = record.id.as_str();
     let ensure_row = platform_op(
         "INSERT OR IGNORE INTO _orama_triggers (id, ticked_at, missed) VALUES (?1, 0, 0)",
         vec![text(trigger)],
@@ -30,8 +31,8 @@ pub(super) fn enqueue(
             text(trigger),
             integer(tick.0),
             text(event),
-            text(function.as_str()),
-            text(expression),
+            text(record.function.as_str()),
+            text(record.source.as_str()),
         ],
     );
     let advance = platform_op(

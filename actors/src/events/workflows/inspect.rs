@@ -72,22 +72,14 @@ impl Workflows {
              ORDER BY r.id DESC LIMIT ?4"
         );
         let limit = filter.limit.clamp(1, LISTED_MAX);
+        let (function, status) = (filter.function.as_ref(), filter.status);
         let args = vec![
             integer(filter.after.unwrap_or(u64::MAX)),
-            filter
-                .function
-                .as_ref()
-                .map_or(SqlValue::Null, |name| text(name.as_str())),
-            filter
-                .status
-                .map_or(SqlValue::Null, |status| text(status.as_str())),
+            function.map_or(SqlValue::Null, |name| text(name.as_str())),
+            status.map_or(SqlValue::Null, |status| text(status.as_str())),
             integer(limit + 1),
         ];
-        let rows = self
-            .queue
-            .rows::<Row<WorkflowRun>>(namespace, sql, args)
-            .await;
-        let mut rows = rows.map_err(|error| database::api_error(&error))?;
+        let mut rows: Vec<Row<WorkflowRun>> = self.queue.api_rows(namespace, sql, args).await?;
         let has_more = rows.len() as u64 > limit && rows.pop().is_some();
         Ok(RunList {
             next: rows.last().map(|row| row.position).filter(|_| has_more),
@@ -100,14 +92,9 @@ impl Workflows {
         namespace: &Namespace,
         id: &str,
     ) -> Result<WorkflowRun, ApiError> {
-        let result = self
-            .queue
-            .rows(namespace, runs_where!("", "run = ?1"), vec![text(id)])
-            .await;
-        result
-            .map_err(|error| database::api_error(&error))?
-            .pop()
-            .ok_or_else(|| no_run(id))
+        let sql = runs_where!("", "run = ?1");
+        let runs = self.queue.api_rows(namespace, sql, vec![text(id)]);
+        runs.await?.pop().ok_or_else(|| no_run(id))
     }
 
     /// # Errors

@@ -106,10 +106,8 @@ impl Workflows {
         };
         let postpone = |pause, attempts: u32| {
             let sql = "UPDATE _orama_events SET due = ?3, attempts = ?4 WHERE id = ?1 AND due = ?2";
-            vec![op(
-                sql,
-                vec![integer(after(now, pause).0), integer(attempts.into())],
-            )]
+            let due = integer(after(now, pause).0);
+            vec![op(sql, vec![due, integer(attempts.into())])]
         };
         let end_run = |status, output, error| {
             self.metrics.count_run(status);

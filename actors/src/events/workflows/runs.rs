@@ -102,10 +102,8 @@ impl Workflows {
         } else {
             new.input
         };
-        let (id, input) = (
-            new.id.unwrap_or(new.event.as_str()),
-            json_value("the input", input)?,
-        );
+        let id = new.id.unwrap_or(new.event.as_str());
+        let input = json_value("the input", input)?;
         self.meta.require_everywhere(Release::WORKFLOWS)?;
         self.queue.expect_events(namespace).await?;
         self.pin(namespace, function, version).await?;
@@ -155,20 +153,17 @@ impl Workflows {
         let (version, existing) = match written.await {
             Ok(_) => (version, None),
             Err(error) if error.guard == Some(Guard::UniqueId) => {
-                match self.run(namespace, id).await? {
-                    run if run.function == *function => (run.version, Some(run.status)),
-                    run => {
-                        let message = format!(
-                            "the id {id:?} belongs to a run of the function {:?}",
-                            run.function.as_str()
-                        );
-                        return Err(ApiError::new(ErrorCode::Conflict, message));
-                    }
+                let run = self.run(namespace, id).await?;
+                if run.function != *function {
+                    let message = format!(
+                        "the id {id:?} belongs to a run of the function {:?}",
+                        run.function.as_str()
+                    );
+                    return Err(ApiError::new(ErrorCode::Conflict, message));
                 }
+                (run.version, Some(run.status))
             }
-            Err(error) => {
-                return Err(self.queue.rejected_durable(&error));
-            }
+            Err(error) => return Err(self.queue.rejected_durable(&error)),
         };
         if existing.is_none() {
             self.metrics.count_run("started");
@@ -193,10 +188,8 @@ impl Workflows {
             (SELECT 1 FROM _orama_runs WHERE run = ?1 AND status IN (SELECT value FROM json_each(?2)))";
         let statuses = serde_json::json!(statuses).to_string();
         let mut transaction = GuardedTransaction::default();
-        transaction.push_guard(
-            Guard::RunStatus,
-            platform_op(check, vec![text(id), text(&statuses)]),
-        );
+        let check = platform_op(check, vec![text(id), text(&statuses)]);
+        transaction.push_guard(Guard::RunStatus, check);
         transaction.extend(ops);
         let request_id = RequestId::random();
         match self
@@ -251,11 +244,8 @@ impl Workflows {
         ];
         // A failed run may be retried, so it must keep receiving signals.
         let allowed_statuses = [RunStatus::Running, RunStatus::Sleeping, RunStatus::Failed];
-        match self
-            .change_run(namespace, id, &allowed_statuses, ops)
-            .await?
-            .as_deref()
-        {
+        let row_counts = self.change_run(namespace, id, &allowed_statuses, ops);
+        match row_counts.await?.as_deref() {
             Some([0, ..]) => Err(ApiError::new(
                 ErrorCode::RateLimited,
                 format!("run {id:?} has {RUN_SIGNALS_MAX} signals that no step has received"),
@@ -285,11 +275,8 @@ impl Workflows {
             vec![text(id), integer(Timestamp::now().0)],
         ));
         let unfinished = [RunStatus::Running, RunStatus::Sleeping];
-        if self
-            .change_run(namespace, id, &unfinished, ops)
-            .await?
-            .is_some()
-        {
+        let changed = self.change_run(namespace, id, &unfinished, ops).await?;
+        if changed.is_some() {
             self.metrics.count_run("cancelled");
         }
         match self.run(namespace, id).await? {
@@ -316,11 +303,8 @@ impl Workflows {
         };
         let version = version.unwrap_or(run.version);
         self.meta.catch_up().await?;
-        if self
-            .meta
-            .function(namespace, &run.function, Some(version))
-            .is_none()
-        {
+        let target = self.meta.function(namespace, &run.function, Some(version));
+        if target.is_none() {
             let function = &run.function;
             return Err(ApiError::not_found(format!(
                 "Function not found: \"{function}@{version}\"; name another version"

@@ -79,18 +79,10 @@ impl Workflows {
         // Read the pins before the runs, so that a version that is pinned in between stays pinned.
         let mut unused_pins = self.meta.pinned_versions(namespace);
         let sql = "SELECT DISTINCT function, version FROM _orama_runs WHERE status IN ('running', 'sleeping', 'failed')";
-        let used = self
-            .queue
-            .rows::<UsedVersion>(namespace, sql, Vec::new())
-            .await;
-        for UsedVersion { function, version } in
-            used.map_err(|error| database::api_error(&error))?
-        {
-            if self
-                .meta
-                .function(namespace, &function, Some(version))
-                .is_some()
-            {
+        let used: Vec<UsedVersion> = self.queue.api_rows(namespace, sql, Vec::new()).await?;
+        for UsedVersion { function, version } in used {
+            let deployed = self.meta.function(namespace, &function, Some(version));
+            if deployed.is_some() {
                 self.pin(namespace, &function, version).await?;
                 unused_pins.retain(|pin| (&pin.0, pin.1) != (&function, version));
                 continue;
@@ -101,29 +93,18 @@ impl Workflows {
                 "SELECT id FROM _orama_timers WHERE due > ?1 AND kind = 'workflow' AND function = ?2 AND version = ?3 \
                  LIMIT 1000"
             );
-            self.run_in_batches(
-                database,
-                wake,
-                vec![integer(now), text(function.as_str()), integer(version)],
-            )
-            .await?;
+            let args = vec![integer(now), text(function.as_str()), integer(version)];
+            self.run_in_batches(database, wake, args).await?;
         }
         for (function, version) in unused_pins {
             // Keep the current version pinned, since the next run would only pin it again.
-            let current = self
-                .meta
-                .resolve(namespace, &function, None)
-                .map(|current| current.version);
-            if let Some(name) = pin_setting(&function, version).filter(|_| current != Some(version))
+            let current = self.meta.resolve(namespace, &function, None);
+            if current.is_none_or(|current| current.version != version)
+                && let Some(name) = pin_setting(&function, version)
             {
                 let namespace = namespace.clone();
-                let unpinned = self
-                    .meta
-                    .propose(
-                        &RequestId::random(),
-                        MetaCommand::DeleteSetting { namespace, name },
-                    )
-                    .await;
+                let command = MetaCommand::DeleteSetting { namespace, name };
+                let unpinned = self.meta.propose(&RequestId::random(), command).await;
                 unpinned.map_err(errors::propose)?;
             }
         }
@@ -137,20 +118,16 @@ impl Workflows {
         (select, change): (&'static str, &'static str),
         args: Vec<SqlValue>,
     ) -> Result<(), ApiError> {
-        let to_api_error = |error| database::api_error(&error);
+        let namespace = &database.namespace;
         loop {
-            let rows = self
-                .queue
-                .rows::<IgnoredAny>(&database.namespace, select, args.clone())
-                .await;
-            if rows.map_err(to_api_error)?.is_empty() || !self.queue.exists(database) {
+            let rows: Vec<IgnoredAny> =
+                self.queue.api_rows(namespace, select, args.clone()).await?;
+            if rows.is_empty() || !self.queue.exists(database) {
                 return Ok(());
             }
             let ops = vec![platform_op(change, args.clone())];
-            self.queue
-                .commit_in(database, &RequestId::random(), ops)
-                .await
-                .map_err(to_api_error)?;
+            let committed = self.queue.commit_in(database, ops).await;
+            committed.map_err(|error| database::api_error(&error))?;
         }
     }
 

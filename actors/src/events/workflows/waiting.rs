@@ -122,14 +122,11 @@ impl Stepper<'_> {
         let max_delay = delay.and_then(|text| duration("delay", at_least_zero(text)).ok());
         let recorded_due = self.recorded_due(position, max_delay.unwrap_or(DELAY_MAX));
         let due = match (recorded_due, delay.and_then(Timestamp::parse)) {
-            (Some(due), _) => due,
-            (None, Some(at)) => due_time(None, Some(at), now)?.unwrap_or(now).0,
-            (None, None) => {
-                due_time(delay.map(at_least_zero), at, now)?
-                    .unwrap_or(now)
-                    .0
-            }
+            (Some(due), _) => Some(Timestamp(due)),
+            (None, Some(at)) => due_time(None, Some(at), now)?,
+            (None, None) => due_time(delay.map(at_least_zero), at, now)?,
         };
+        let due = due.unwrap_or(now).0;
         let state = match self.may_end(position) && self.has_passed(due) {
             true => State::Done("null"),
             false if recorded_due.is_some() => return Ok(self.wait_until(position, due)),
@@ -166,13 +163,10 @@ impl Stepper<'_> {
         if self.should_defer(position) {
             return Ok(yielded());
         }
-        let (now, waiting) = (
-            self.execution.history.next_timestamp(),
-            State::Waiting(Some(due), None),
-        );
+        let now = self.execution.history.next_timestamp();
         let mut ops = Vec::new();
         if recorded_due.is_none() {
-            ops.push(self.checkpoint(position, waiting, now));
+            ops.push(self.checkpoint(position, State::Waiting(Some(due), None), now));
         }
         if self.may_end(position) {
             let (run, signal) = (text(&self.execution.run), text(signal));
