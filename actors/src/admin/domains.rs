@@ -33,12 +33,8 @@ impl Admin {
             }
         }
         let domains = self.meta.domains();
-        if domains
-            .iter()
-            .filter(|(_, owner)| owner == namespace)
-            .count()
-            >= DOMAINS_PER_NAMESPACE
-        {
+        let owned = domains.iter().filter(|(_, owner)| owner == namespace);
+        if owned.count() >= DOMAINS_PER_NAMESPACE {
             let rejection = MetaRejection::LimitReached {
                 what: "domains of a namespace".into(),
                 limit: DOMAINS_PER_NAMESPACE as u64,

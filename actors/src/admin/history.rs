@@ -24,12 +24,8 @@ impl Admin {
     ) -> Result<DatabaseHistory, ApiError> {
         let deadline = Instant::now() + LIST_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
-        let history = self
-            .cluster
-            .data()
-            .histories()
-            .describe(&database, deadline)
-            .await;
+        let histories = self.cluster.data().histories();
+        let history = histories.describe(&database, deadline).await;
         history.map_err(|error| history_error(error, Timestamp::now(), read_failed))
     }
 
@@ -43,9 +39,8 @@ impl Admin {
         check_query(&query).map_err(|error| api_error(&error))?;
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
-        let data = self.cluster.data();
-        let response = data
-            .histories()
+        let histories = self.cluster.data().histories();
+        let response = histories
             .query_at(&database, at, vec![query], deadline)
             .await;
         let mut response = response.map_err(|error| history_error(error, at, read_failed))?;
@@ -60,12 +55,8 @@ impl Admin {
     ) -> Result<Export, ApiError> {
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
-        let export = self
-            .cluster
-            .data()
-            .histories()
-            .export_at(&database, at, deadline)
-            .await;
+        let histories = self.cluster.data().histories();
+        let export = histories.export_at(&database, at, deadline).await;
         export.map_err(|error| history_error(error, at, read_failed))
     }
 
@@ -81,18 +72,16 @@ impl Admin {
         self.meta.require(Release::CHECKED_RESTORES)?;
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
-        let (data, limits) = (self.cluster.data(), self.sql.limits_of(namespace));
-        match data
-            .histories()
-            .restore(&database, at, tables, limits, deadline)
-            .await
-        {
+        let histories = self.cluster.data().histories();
+        let limits = self.sql.limits_of(namespace);
+        let restored = histories.restore(&database, at, tables, limits, deadline);
+        match restored.await {
             Ok(restored) => Ok(restored.undo_at),
             Err(error) => Err(history_error(error, at, write_failed)),
         }
     }
 
-    async fn existing_database(
+    pub(super) async fn existing_database(
         &self,
         namespace: &Namespace,
         deadline: Instant,

@@ -38,10 +38,8 @@ impl Admin {
                 }
                 if let Some(namespace) = namespace {
                     let caller = SqlCaller::new(namespace, request_id);
-                    used = self
-                        .stored_bytes(caller, limit)
-                        .await
-                        .map(|bytes| bytes as f64);
+                    let stored = self.stored_bytes(caller, limit).await;
+                    used = stored.map(|bytes| bytes as f64);
                 }
             }
             let used = used.zip(quota);
@@ -112,11 +110,8 @@ impl Admin {
         namespace: &Namespace,
         suspended: bool,
     ) -> Result<(), ApiError> {
-        let command = setting(
-            namespace,
-            SUSPENDED_SETTING,
-            suspended.then(SealedValue::flag),
-        )?;
+        let value = suspended.then(SealedValue::flag);
+        let command = setting(namespace, SUSPENDED_SETTING, value)?;
         self.meta.change(request_id, command).await
     }
 
@@ -166,18 +161,13 @@ impl Admin {
             return self.storage.used(caller).await.ok();
         }
         let data = self.cluster.data();
-        let created_at = self.meta.namespace(caller.namespace)?.created_at;
-        let namespace = caller.namespace.clone();
         let database = orama_proto::sql::DatabaseId {
-            namespace,
-            created_at,
+            namespace: caller.namespace.clone(),
+            created_at: self.meta.namespace(caller.namespace)?.created_at,
         };
         let replicas = data.databases(data.group_of(&database).ok()?, RESPONSE_TIMEOUT);
-        let replicas = replicas
-            .await
-            .ok()?
-            .into_iter()
-            .filter(|replica| replica.database == database);
+        let replicas = replicas.await.ok()?.into_iter();
+        let replicas = replicas.filter(|replica| replica.database == database);
         Some(replicas.map(|replica| replica.bytes).max().unwrap_or(0))
     }
 

@@ -12,7 +12,7 @@ use orama_proto::sql::StatementStats;
 use orama_proto::{ApiError, GroupId, Namespace, NodeId, RequestId};
 
 use super::Admin;
-use crate::{database, errors};
+use crate::errors;
 
 /// Registers whose keys begin with this belong to the platform itself.
 const RESERVED_KEY_PREFIX: &str = "_orama/";
@@ -29,15 +29,10 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Admin {
-    /// The status of members and groups, with the members' loads.
+    /// The status of members and groups, with the members' recent load reports.
     pub async fn cluster_status(&self) -> ClusterStatus {
         let status = self.cluster.status(Instant::now() + STATUS_TIMEOUT).await;
-        with_loads(status, &self.loads())
-    }
-
-    /// The recent load reports of the members.
-    fn loads(&self) -> BTreeMap<NodeId, LoadReport> {
-        self.router.loads().into_iter().collect()
+        with_loads(status, &self.router.loads().into_iter().collect())
     }
 
     /// Stops a member from leading and taking forwarded work, or undoes that.
@@ -101,13 +96,9 @@ impl Admin {
     /// The cost of a namespace's SQL statements on all members, most expensive first.
     pub async fn statements(&self, namespace: &Namespace) -> Result<Vec<StatementStats>, ApiError> {
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        let database = self.sql.database(namespace, deadline).await;
-        let database = database.map_err(|error| database::api_error(&error))?;
-        Ok(self
-            .cluster
-            .data()
-            .statements(&database, STATUS_TIMEOUT)
-            .await)
+        let database = self.existing_database(namespace, deadline).await?;
+        let data = self.cluster.data();
+        Ok(data.statements(&database, STATUS_TIMEOUT).await)
     }
 
     /// Reads a register of a data group linearizably.

@@ -62,10 +62,8 @@ impl Admin {
             sealed: keys.wrap(masters).map_err(|e| secrets::api_error(&e))?,
         };
         self.meta.change(request_id, command).await?;
-        let adopted = self
-            .auth
-            .credentials
-            .adopt(masters, self.meta.platform_keys());
+        let credentials = &self.auth.credentials;
+        let adopted = credentials.adopt(masters, self.meta.platform_keys());
         adopted.map_err(|error| errors::unexpected(&error))?;
         tracing::info!(%request_id, "the cluster now uses the keys from the backup");
         Ok(true)
@@ -137,16 +135,11 @@ impl Admin {
                 tracing::warn!(%namespace, %error, "a restored namespace will not see its earlier usage and audit log");
             }
         }
-        let resealer = Resealer {
-            admin: self,
-            key,
-            source: &record.name,
-            entry: &entry,
-        };
+        let source = &record.name;
         for (name, value) in record.secrets {
             let command = MetaCommand::PutSecret {
                 namespace: namespace.clone(),
-                value: resealer.reseal(&name, &value).await?,
+                value: self.reseal(&key, source, &entry, &name, &value).await?,
                 name,
             };
             self.restore(request_id, command).await?;
@@ -162,7 +155,7 @@ impl Admin {
                 value: match value.nonce.is_empty() {
                     // A flag has no value to encrypt.
                     true => value,
-                    false => resealer.reseal(&name, &value).await?,
+                    false => self.reseal(&key, source, &entry, &name, &value).await?,
                 },
                 name,
             };
@@ -181,20 +174,17 @@ impl Admin {
                 .await?;
         }
         let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
-        let new_api_key = match keys_are_valid {
-            true => {
-                for key in record.api_keys {
-                    self.restore(request_id, MetaCommand::CreateApiKey { key })
-                        .await?;
-                }
-                None
+        let new_api_key = if keys_are_valid {
+            for key in record.api_keys {
+                self.restore(request_id, MetaCommand::CreateApiKey { key })
+                    .await?;
             }
-            false => Some(
+            None
+        } else {
+            let created =
                 self.auth
-                    .create_key(request_id, namespace, NEW_KEY_LABEL, KeyLimits::NONE)
-                    .await?
-                    .1,
-            ),
+                    .create_key(request_id, namespace, NEW_KEY_LABEL, KeyLimits::NONE);
+            Some(created.await?.1)
         };
         self.meta.settle().await;
         Ok(new_api_key)
@@ -234,10 +224,8 @@ impl Admin {
             .sql
             .execute_internal(caller, ops, Headroom::None, deadline)
             .await;
-        match written
-            .map_err(|error| database::api_error(&error))?
-            .outcome
-        {
+        let written = written.map_err(|error| database::api_error(&error))?;
+        match written.outcome {
             SqlOutcome::Committed(_) => Ok(()),
             SqlOutcome::RolledBack { error, .. } => Err(database::api_error(&error)),
         }
@@ -290,6 +278,20 @@ impl Admin {
     async fn restore(&self, request_id: &RequestId, command: MetaCommand) -> Result<(), ApiError> {
         let result = self.meta.propose(request_id, command).await;
         result.map(drop).map_err(errors::propose)
+    }
+
+    /// Re-encrypts a value for the namespace that is being restored. It was sealed with `key` in `source`.
+    async fn reseal(
+        &self,
+        key: &DataKey,
+        source: &Namespace,
+        entry: &std::sync::Arc<NamespaceEntry>,
+        name: &SecretName,
+        value: &SealedValue,
+    ) -> Result<SealedValue, ApiError> {
+        let value = open(key, source, name, value).map_err(|e| secrets::api_error(&e))?;
+        let sealed = self.vaults.seal(entry, name, &value).await;
+        sealed.map_err(|error| secrets::api_error(&error))
     }
 
     async fn restore_function(
@@ -352,26 +354,4 @@ fn wrong_backup_key() -> ApiError {
     ApiError::validation(
         "the backup cannot be decrypted: ORAMA_BACKUP_KEY belongs to another backup",
     )
-}
-
-/// Re-encrypts values that were sealed in another namespace or cluster.
-struct Resealer<'a> {
-    admin: &'a Admin,
-    key: DataKey,
-    source: &'a Namespace,
-    entry: &'a std::sync::Arc<NamespaceEntry>,
-}
-
-impl Resealer<'_> {
-    /// Seals a value for the namespace that is being restored.
-    async fn reseal(
-        &self,
-        name: &SecretName,
-        value: &SealedValue,
-    ) -> Result<SealedValue, ApiError> {
-        let value =
-            open(&self.key, self.source, name, value).map_err(|e| secrets::api_error(&e))?;
-        let sealed = self.admin.vaults.seal(self.entry, name, &value).await;
-        sealed.map_err(|error| secrets::api_error(&error))
-    }
 }

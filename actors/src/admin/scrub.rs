@@ -22,8 +22,7 @@ impl Admin {
     ) -> Result<Duration, ApiError> {
         self.meta.require(Release::ERASURE)?;
         let deadline = Instant::now() + SCRUB_TIMEOUT;
-        let database = self.sql.database(namespace, deadline).await;
-        let database = database.map_err(|error| api_error(&error))?;
+        let database = self.existing_database(namespace, deadline).await?;
         let (cluster, request_id) = (self.cluster.clone(), request_id.clone());
         // A scrub has two steps. A separate task completes both even if the client disconnects.
         let scrub =

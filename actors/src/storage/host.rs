@@ -220,15 +220,11 @@ pub(crate) async fn call_natively(files: &Storage, call: NativeCall<'_>) -> Nati
             .put_bytes(context, native::text(name)?, content.clone())
             .await
             .map(native::bytes),
-        ("storage_get", [cid], [from, length]) if *from >= 0 && *length >= 0 => files
-            .read_range(
-                context,
-                native::text(cid)?,
-                from.cast_unsigned(),
-                length.cast_unsigned(),
-            )
-            .await
-            .map(native::optional),
+        ("storage_get", [cid], [from, length]) if *from >= 0 && *length >= 0 => {
+            let (from, length) = (from.cast_unsigned(), length.cast_unsigned());
+            let content = files.read_range(context, native::text(cid)?, from, length);
+            content.await.map(native::optional)
+        }
         ("storage_size", [cid], []) => {
             let size = files.file_size(context, native::text(cid)?).await?;
             Ok(native::number(size.map_or(-1, u64::cast_signed)))

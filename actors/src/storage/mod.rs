@@ -205,52 +205,6 @@ impl Storage {
         }
     }
 
-    /// Lists files in content ID order, starting after the cursor `after`. Parts of objects are listed only for
-    /// a backup, which passes the age of its database snapshot in seconds.
-    pub async fn list(
-        &self,
-        caller: SqlCaller<'_>,
-        after: &str,
-        snapshot_age: Option<u64>,
-    ) -> Result<Vec<FileRecord>, StorageError> {
-        self.0.list(caller, after, snapshot_age).await
-    }
-
-    /// Lists the files whose names start with `prefix`, ordered by name and content ID. `after` is the pagination
-    /// cursor.
-    pub async fn list_by_name(
-        &self,
-        caller: SqlCaller<'_>,
-        prefix: &str,
-        after: (&str, &str),
-        limit: usize,
-    ) -> Result<Vec<FileRecord>, StorageError> {
-        self.0.list_by_name(caller, prefix, after, limit).await
-    }
-
-    /// Keeps a file until it is unpinned, and renames it if a name is given.
-    pub async fn pin(
-        &self,
-        caller: SqlCaller<'_>,
-        cid: &str,
-        name: Option<&str>,
-    ) -> Result<FileRecord, StorageError> {
-        name.map_or(Ok(()), check_name)?;
-        self.status(caller, cid).await?;
-        self.0.pin(caller, cid, name).await?;
-        self.status(caller, cid).await
-    }
-
-    /// Removes a file from the namespace. Returns whether it existed.
-    pub async fn remove(&self, caller: SqlCaller<'_>, cid: &str) -> Result<bool, StorageError> {
-        // Look the file up first, because even an empty DELETE would create the platform's tables.
-        match self.status(caller, cid).await {
-            Err(StorageError::NotFound(_)) => return Ok(false),
-            found => found?,
-        };
-        self.0.remove(caller, cid).await
-    }
-
     /// How many nodes should have each file now.
     pub fn copies(&self) -> usize {
         self.0.copies()
@@ -377,11 +331,8 @@ impl Inner {
     /// The members that can take a copy of a new file now, with their states.
     fn reachable(&self) -> BTreeMap<NodeId, NodeState> {
         let (topology, this_node) = (self.cluster.topology(), self.cluster.node_id());
-        let members = self
-            .cluster
-            .linked()
-            .into_iter()
-            .chain(topology.nodes.get(&this_node).cloned());
+        let linked = self.cluster.linked().into_iter();
+        let members = linked.chain(topology.nodes.get(&this_node).cloned());
         let staying = members.filter(|member| member.state != NodeState::Leaving);
         staying.map(|member| (member.id, member.state)).collect()
     }
@@ -395,12 +346,8 @@ impl Inner {
     ) -> Result<Vec<NodeId>, StorageError> {
         let (this_node, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
         let copy = async |node| {
-            node == this_node
-                || self
-                    .files
-                    .copy_to(node, database, id, this_node)
-                    .await
-                    .is_ok()
+            let files = &self.files;
+            node == this_node || files.copy_to(node, database, id, this_node).await.is_ok()
         };
         let members = self.reachable();
         let is_draining = |node| members.get(&node) != Some(&NodeState::Active);

@@ -13,10 +13,10 @@ use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
 use serde::Deserialize;
 
 use super::placement::by_preference;
-use super::record::{self, format_holders};
-use super::replication::{COPY_CONCURRENCY, MOVE, Nodes};
+use super::record;
+use super::replication::{COPY_CONCURRENCY, Nodes, move_op};
 use super::{Inner, StorageError};
-use crate::database::{SqlCaller, platform_op};
+use crate::database::SqlCaller;
 
 /// The time limit for rebalancing one database, so that repairs and other databases are not delayed.
 const TIME_PER_DATABASE: Duration = Duration::from_secs(2);
@@ -82,11 +82,6 @@ impl Inner {
                 .await
                 .then_some(())?;
         }
-        let args = [
-            row.cid.clone(),
-            row.holders.clone(),
-            format_holders(targets),
-        ];
-        Some(platform_op(MOVE, args.map(SqlValue::Text).to_vec()))
+        Some(move_op(&row.cid, &row.holders, targets))
     }
 }

@@ -9,7 +9,7 @@ use orama_proto::{NodeId, RequestId, Timestamp};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::{Inner, StorageError};
+use super::{Inner, Storage, StorageError, check_name};
 use crate::database::{Headroom, SqlCaller, platform_op, platform_query};
 
 /// The timeout of each request to the database.
@@ -133,12 +133,10 @@ impl Inner {
         caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
     ) -> Result<Vec<OpDone>, StorageError> {
-        let written = self.sql.execute_internal(
-            caller,
-            ops,
-            Headroom::None,
-            Instant::now() + DATABASE_TIMEOUT,
-        );
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
+        let written = self
+            .sql
+            .execute_internal(caller, ops, Headroom::None, deadline);
         match written.await.map_err(StorageError::Record)?.outcome {
             SqlOutcome::Committed(results) => Ok(results),
             SqlOutcome::RolledBack { error, .. } => Err(StorageError::Record(error)),
@@ -184,7 +182,24 @@ impl Inner {
         found.pop().map(|record| (record, id)).ok_or_else(missing)
     }
 
-    pub(super) async fn list(
+    pub(super) async fn record(
+        &self,
+        caller: SqlCaller<'_>,
+        record: &FileRecord,
+    ) -> Result<(), StorageError> {
+        let limit = self.quota(caller.namespace);
+        let results = self.change(caller, vec![record.insert_op(limit)]).await?;
+        match results.first().map_or(0, |op| op.rows_affected) {
+            0 => Err(StorageError::Quota { limit }),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Storage {
+    /// Lists files in content ID order, starting after the cursor `after`. Parts of objects are listed only for
+    /// a backup, which passes the age of its database snapshot in seconds.
+    pub async fn list(
         &self,
         caller: SqlCaller<'_>,
         after: &str,
@@ -198,10 +213,12 @@ impl Inner {
             )
         });
         let args = vec![text(after), now, number(FILES_LISTED as u64), earliest_end];
-        self.rows(caller, LIST, args).await
+        self.0.rows(caller, LIST, args).await
     }
 
-    pub(super) async fn list_by_name(
+    /// Lists the files whose names start with `prefix`, ordered by name and content ID. `(name, cid)` is the
+    /// pagination cursor.
+    pub async fn list_by_name(
         &self,
         caller: SqlCaller<'_>,
         prefix: &str,
@@ -210,42 +227,32 @@ impl Inner {
     ) -> Result<Vec<FileRecord>, StorageError> {
         let (now, limit) = (number(Timestamp::now().0), number(limit as u64));
         let args = vec![text(prefix), text(name), text(cid), now, limit];
-        self.rows(caller, LIST_BY_NAME, args).await
+        self.0.rows(caller, LIST_BY_NAME, args).await
     }
 
-    pub(super) async fn record(
-        &self,
-        caller: SqlCaller<'_>,
-        record: &FileRecord,
-    ) -> Result<(), StorageError> {
-        let limit = self.quota(caller.namespace);
-        let results = self.change(caller, vec![record.insert_op(limit)]).await?;
-        match results.first().map_or(0, |op| op.rows_affected) {
-            0 => Err(StorageError::Quota { limit }),
-            _ => Ok(()),
-        }
-    }
-
-    pub(super) async fn pin(
+    /// Keeps a file until it is unpinned, and renames it if a name is given.
+    pub async fn pin(
         &self,
         caller: SqlCaller<'_>,
         cid: &str,
         name: Option<&str>,
-    ) -> Result<(), StorageError> {
+    ) -> Result<FileRecord, StorageError> {
+        name.map_or(Ok(()), check_name)?;
+        self.status(caller, cid).await?;
         let args = vec![text(cid), name.map_or(SqlValue::Null, text)];
-        self.change(caller, vec![platform_op(PIN, args)])
-            .await
-            .map(drop)
+        self.0.change(caller, vec![platform_op(PIN, args)]).await?;
+        self.status(caller, cid).await
     }
 
-    pub(super) async fn remove(
-        &self,
-        caller: SqlCaller<'_>,
-        cid: &str,
-    ) -> Result<bool, StorageError> {
-        let results = self
-            .change(caller, vec![platform_op(REMOVE, vec![text(cid)])])
-            .await?;
+    /// Removes a file from the namespace. Returns whether it existed.
+    pub async fn remove(&self, caller: SqlCaller<'_>, cid: &str) -> Result<bool, StorageError> {
+        // Look the file up first, because even an empty DELETE would create the platform's tables.
+        match self.status(caller, cid).await {
+            Err(StorageError::NotFound(_)) => return Ok(false),
+            found => found?,
+        };
+        let ops = vec![platform_op(REMOVE, vec![text(cid)])];
+        let results = self.0.change(caller, ops).await?;
         Ok(results.first().is_some_and(|op| op.rows_affected > 0))
     }
 }

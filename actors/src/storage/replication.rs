@@ -9,13 +9,13 @@ use futures::future::ready;
 use futures::{StreamExt, stream};
 use orama_cluster::membership::Locations;
 use orama_proto::file::FileId;
-use orama_proto::sql::{DatabaseId, SqlValue};
+use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
 use orama_proto::topology::NodeState;
 use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
 use serde::Deserialize;
 
 use super::placement::by_preference;
-use super::record::{format_holders, is_transient, nodes};
+use super::record::{format_holders, is_transient, nodes, number, text};
 use super::{Inner, StorageError};
 use crate::database::{SqlCaller, platform_op};
 use crate::metadata::NamespaceFlag;
@@ -40,8 +40,7 @@ const LEAVE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const SETS: &str = "SELECT holders, count(*) AS files FROM _orama_files GROUP BY holders";
 const FILES_IN_SET: &str =
     "SELECT cid FROM _orama_files WHERE holders = ?1 AND cid > ?2 ORDER BY cid LIMIT ?3";
-pub(super) const MOVE: &str =
-    "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
+const MOVE: &str = "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
 const EXPIRED: &str = "SELECT cid FROM _orama_files WHERE ends <= ?1 LIMIT 1";
 /// The limit keeps the statement within a transaction's steps.
 const DELETE_EXPIRED: &str = "DELETE FROM _orama_files \
@@ -88,6 +87,12 @@ struct Pass {
     after: Option<String>,
 }
 
+/// The statement that replaces a file's holders, unless they have changed.
+pub(super) fn move_op(cid: &str, holders: &str, new_holders: Vec<NodeId>) -> SqlOp {
+    let new_holders = SqlValue::Text(format_holders(new_holders));
+    platform_op(MOVE, vec![text(cid), text(holders), new_holders])
+}
+
 pub(super) async fn run(storage: Weak<Inner>) {
     let mut last_checks: HashMap<DatabaseId, LastCheck> = HashMap::new();
     let mut passes: HashMap<DatabaseId, Pass> = HashMap::new();
@@ -117,10 +122,9 @@ pub(super) async fn run(storage: Weak<Inner>) {
             }
             match storage.repair(&database, &nodes).await {
                 Ok((missing, bytes)) => {
-                    let (at, nodes) = (Instant::now(), nodes.clone());
                     let check = LastCheck {
-                        at,
-                        nodes,
+                        at: Instant::now(),
+                        nodes: nodes.clone(),
                         missing,
                         bytes,
                     };
@@ -134,13 +138,11 @@ pub(super) async fn run(storage: Weak<Inner>) {
                 }
             }
         }
-        let sum = |field: fn(&LastCheck) -> u64| last_checks.values().map(field).sum::<u64>();
-        let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-        storage
-            .metrics
-            .missing
-            .set(number(sum(|check| check.missing)));
-        storage.metrics.bytes.set(number(sum(|check| check.bytes)));
+        let sum = |field: fn(&LastCheck) -> u64| {
+            i64::try_from(last_checks.values().map(field).sum::<u64>()).unwrap_or(i64::MAX)
+        };
+        storage.metrics.missing.set(sum(|check| check.missing));
+        storage.metrics.bytes.set(sum(|check| check.bytes));
         for database in &databases {
             passes.entry(database.clone()).or_insert_with(|| Pass {
                 began: Instant::now(),
@@ -200,11 +202,10 @@ impl Inner {
         if sets.is_empty() {
             return Ok((0, 0));
         }
-        let now = i64::try_from(Timestamp::now().0).unwrap_or(i64::MAX);
-        let now = || vec![SqlValue::Integer(now)];
-        let expired: Vec<Row> = self.rows(caller, EXPIRED, now()).await?;
+        let now = vec![number(Timestamp::now().0)];
+        let expired: Vec<Row> = self.rows(caller, EXPIRED, now.clone()).await?;
         if !expired.is_empty() {
-            self.maintain(database, vec![platform_op(DELETE_EXPIRED, now())])
+            self.maintain(database, vec![platform_op(DELETE_EXPIRED, now)])
                 .await?;
         }
         let target_copies = nodes.staying.len().min(self.copies());
@@ -212,11 +213,8 @@ impl Inner {
         let mut missing = 0;
         for set in sets {
             let current = self::nodes(&set.holders);
-            let healthy: Vec<NodeId> = current
-                .iter()
-                .copied()
-                .filter(|n| nodes.staying.contains(n))
-                .collect();
+            let mut healthy = current.clone();
+            healthy.retain(|node| nodes.staying.contains(node));
             let shortfall = target_copies.saturating_sub(healthy.len());
             let has_leaving_holder = current.iter().any(|node| self.is_leaving(*node));
             if shortfall == 0 && !has_leaving_holder {
@@ -247,11 +245,7 @@ impl Inner {
     ) -> Result<u64, StorageError> {
         let (mut after, mut copied) = (String::new(), 0);
         while Instant::now() < deadline {
-            let args = vec![
-                SqlValue::Text(holders.to_owned()),
-                SqlValue::Text(after),
-                SqlValue::Integer(PAGE.cast_signed()),
-            ];
+            let args = vec![text(holders), SqlValue::Text(after), number(PAGE)];
             let rows: Vec<Row> = self.rows(caller, FILES_IN_SET, args).await?;
             let Some(last) = rows.last() else {
                 break;
@@ -265,45 +259,28 @@ impl Inner {
             // Copies are recorded soon after they are made, because unrecorded ones are deleted after a while.
             let mut batches = pin!(copies.ready_chunks(COPY_CONCURRENCY));
             while let Some(batch) = batches.next().await {
-                copied += if job.needs_copy {
-                    batch.len() as u64
-                } else {
-                    0
-                };
-                let moved = batch.into_iter().map(|(id, new_holders)| {
-                    let args = [
-                        id.to_string(),
-                        holders.to_owned(),
-                        format_holders(new_holders),
-                    ];
-                    platform_op(MOVE, args.map(SqlValue::Text).to_vec())
-                });
+                if job.needs_copy {
+                    copied += batch.len() as u64;
+                }
+                let moved = batch
+                    .into_iter()
+                    .map(|(id, new_holders)| move_op(&id.to_string(), holders, new_holders));
                 self.maintain(job.database, moved.collect()).await?;
             }
         }
-        if job.needs_copy {
-            self.metrics.copied.inc_by(copied);
-        }
+        self.metrics.copied.inc_by(copied);
         Ok(copied)
     }
 
     /// Copies a file if it is under-replicated, and returns its new holders. Returns `None` if the copy failed.
     async fn copy_one(&self, id: FileId, job: &CopyJob<'_>) -> Option<(FileId, Vec<NodeId>)> {
-        let CopyJob {
-            database,
-            current,
-            healthy,
-            needs_copy,
-            nodes,
-        } = job;
-        if !needs_copy {
+        let (database, nodes) = (job.database, job.nodes);
+        let (current, healthy) = (job.current, job.healthy);
+        if !job.needs_copy {
             return Some((id, healthy.to_vec()));
         }
-        let targets = nodes
-            .writable
-            .iter()
-            .copied()
-            .filter(|node| !current.contains(node));
+        let writable = nodes.writable.iter().copied();
+        let targets = writable.filter(|node| !current.contains(node));
         let is_slow = |node| !self.cluster.is_healthy(node);
         let targets = by_preference(id, targets, healthy, &nodes.locations, is_slow);
         for to in Vec::from_iter(targets.take(NODES_TRIED_MAX)) {
@@ -324,11 +301,8 @@ impl Inner {
         to: NodeId,
         nodes: &Nodes,
     ) -> bool {
-        let from = holders
-            .iter()
-            .copied()
-            .filter(|node| nodes.readable.contains(node));
-        let mut from: Vec<NodeId> = from.take(NODES_TRIED_MAX).collect();
+        let readable = holders.iter().filter(|node| nodes.readable.contains(*node));
+        let mut from: Vec<NodeId> = readable.copied().take(NODES_TRIED_MAX).collect();
         from.sort_by_key(|node| !self.cluster.is_healthy(*node));
         if from.is_empty() {
             // After a recovery, this node may have a copy although the recorded holders are lost.
@@ -375,11 +349,11 @@ impl Inner {
             let request_id = RequestId::random();
             let caller = SqlCaller::new(&database.namespace, &request_id);
             let this_node = SqlValue::Text(self.cluster.node_id().to_string());
-            let held_files: Result<Vec<Row>, _> =
-                self.rows(caller, HELD_BY_NODE, vec![this_node]).await;
-            match held_files.map_err(|error| error.to_string())?.is_empty() {
-                true => {}
-                false => return Err(format!("files of {} are being copied", database.namespace)),
+            let held_files = self
+                .rows::<Row>(caller, HELD_BY_NODE, vec![this_node])
+                .await;
+            if !held_files.map_err(|error| error.to_string())?.is_empty() {
+                return Err(format!("files of {} are being copied", database.namespace));
             }
         }
         Ok(())

@@ -41,13 +41,19 @@ pub(super) async fn run(storage: Weak<Inner>) {
     }
 }
 
+/// Runs file operations on a blocking thread.
+async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
+}
+
 impl Storage {
     /// Deletes the files of deleted namespaces.
     pub(crate) async fn erase(&self) -> Result<(), String> {
         let files = self.0.files.clone();
-        let listed = tokio::task::spawn_blocking(move || files.directories()).await;
-        let listed = listed.map_err(|e| e.to_string())?;
-        let listed = listed.map_err(|e| e.to_string())?;
+        let listed = on_disk(move || files.directories()).await?;
         self.0.confirm_metadata().await?;
         // An error in one directory does not stop the others.
         let mut result = Ok(());
@@ -72,9 +78,7 @@ impl Inner {
             return Ok(());
         }
         let files = self.files.clone();
-        let listed = tokio::task::spawn_blocking(move || files.list(SWEEP_MIN_AGE)).await;
-        let listed = listed.map_err(|e| e.to_string())?;
-        let listed = listed.map_err(|e| e.to_string())?;
+        let listed = on_disk(move || files.list(SWEEP_MIN_AGE)).await?;
         self.confirm_metadata().await?;
         for (directory, ids) in listed {
             // An error in one directory does not stop the others.
@@ -98,24 +102,17 @@ impl Inner {
         let files = self.files.clone();
         if entry.is_none_or(|entry| entry.created_at != database.created_at) {
             let directory = directory.to_owned();
-            let deleted = tokio::task::spawn_blocking(move || files.delete_all(&directory));
-            let deleted = deleted.await.map_err(|e| e.to_string())?;
-            return deleted.map_err(|e| e.to_string());
+            return on_disk(move || files.delete_all(&directory)).await;
         }
-        let unused = self
-            .unused(&database, ids)
-            .await
-            .map_err(|e| e.to_string())?;
+        let unused = self.unused(&database, ids).await;
+        let unused = unused.map_err(|e| e.to_string())?;
         let delete = move || -> std::io::Result<()> {
             for id in unused {
                 files.delete(&database, id, SWEEP_MIN_AGE)?;
             }
             Ok(())
         };
-        let deleted = tokio::task::spawn_blocking(delete).await;
-        deleted
-            .map_err(|e| e.to_string())?
-            .map_err(|e| e.to_string())
+        on_disk(delete).await
     }
 
     /// The files whose records do not list this node as a holder.

@@ -50,10 +50,8 @@ fn check_length(what: &str, value: &str, limit: usize) -> Result<(), StorageErro
 
 /// Validates a store and a key, and returns them as the first two arguments of a statement.
 fn key_args(store: &str, key: &str) -> Result<Vec<SqlValue>, StorageError> {
-    if !["kv:", "r2:", UPLOADS]
-        .iter()
-        .any(|kind| store.starts_with(kind))
-    {
+    let kinds = ["kv:", "r2:", UPLOADS];
+    if !kinds.iter().any(|kind| store.starts_with(kind)) {
         return Err(StorageError::Invalid(
             "a store is named kv:ID or r2:BUCKET".into(),
         ));
