@@ -41,18 +41,18 @@ impl Credentials {
         wrapped: Option<Arc<WrappedKey>>,
     ) -> Result<(), String> {
         let mut source_keys = self.source_keys.lock();
-        let is_unchanged =
-            |in_use: &Arc<WrappedKey>| wrapped.as_ref().is_some_and(|w| Arc::ptr_eq(w, in_use));
-        let Some(wrapped) = wrapped
-            .as_ref()
-            .filter(|_| !source_keys.as_ref().is_some_and(is_unchanged))
-        else {
+        let is_new = |keys: &Arc<WrappedKey>| {
+            source_keys
+                .as_ref()
+                .is_none_or(|in_use| !Arc::ptr_eq(keys, in_use))
+        };
+        let Some(wrapped) = wrapped.filter(is_new) else {
             return Ok(());
         };
-        let keys = PlatformKeys::unwrap(masters, wrapped).map_err(|error| error.to_string())?;
+        let keys = PlatformKeys::unwrap(masters, &wrapped).map_err(|error| error.to_string())?;
         let identity = Identity::new(&keys, &self.admin_token)?;
         self.identity.store(Arc::new(identity));
-        *source_keys = Some(Arc::clone(wrapped));
+        *source_keys = Some(wrapped);
         Ok(())
     }
 }

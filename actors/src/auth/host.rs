@@ -11,7 +11,7 @@ use orama_web::crypto::PasswordHash;
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
-use super::EndUsers;
+use super::{EndUsers, tokens};
 use crate::hostfn::bytes::{or_warn, return_bytes, text, warn};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
@@ -66,7 +66,8 @@ fn issued(
     let request = serde_json::from_str(request).map_err(|error| {
         format!("the request must be JSON such as {{\"subject\":\"ada\"}}: {error}")
     })?;
-    end_users.issue(namespace, request)
+    let issued = tokens::issue(&end_users.credentials, &end_users.meta, namespace, request);
+    issued.map_err(|error| error.message)
 }
 
 /// Returns the hash to store. On failure, logs a warning and returns 0.
@@ -120,12 +121,10 @@ async fn derive(
     let function = Arc::clone(&caller.data().function);
     let ranges = [options, password, salt];
     let derived = match slow_hash(&mut caller, ranges) {
-        Ok(work) => slices::wait(
-            &mut caller,
-            end_users.passwords.compute(&function.namespace, work),
-        )
-        .await
-        .flatten(),
+        Ok(work) => {
+            let computed = end_users.passwords.compute(&function.namespace, work);
+            slices::wait(&mut caller, computed).await.flatten()
+        }
         Err(problem) => Err(problem),
     };
     let result = Zeroizing::new(match derived.map(Zeroizing::new) {
@@ -153,12 +152,11 @@ fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [Slice; 3]) -> Result<SlowH
     let reservation = guest.account.separate_reservation();
     Ok(Box::new(move || {
         // Reserved only now, so that a hash holds no memory while it waits for its turn.
-        match reservation
-            .as_ref()
-            .is_none_or(|memory| memory.grow_to(hash.memory()))
-        {
-            true => Ok(hash.compute()),
-            false => Err("the node has no memory for this hash now".into()),
+        match &reservation {
+            Some(memory) if !memory.grow_to(hash.memory()) => {
+                Err("the node has no memory for this hash now".into())
+            }
+            _ => Ok(hash.compute()),
         }
     }))
 }
@@ -185,11 +183,8 @@ pub(crate) async fn call_natively(end_users: &EndUsers, call: NativeCall<'_>) ->
             .await
             .map(native::bytes),
         ("check_password", [password, hash], []) => {
-            let checked = end_users.passwords.check(
-                namespace,
-                native_password(password)?,
-                native::text(hash)?.to_owned(),
-            );
+            let (password, hash) = (native_password(password)?, native::text(hash)?.to_owned());
+            let checked = end_users.passwords.check(namespace, password, hash);
             Ok(native::number(checked.await?.into()))
         }
         _ => Err(native::not_offered()),

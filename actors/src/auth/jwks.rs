@@ -165,9 +165,7 @@ impl IssuerKeys {
             url: address.to_owned(),
             ..Request::default()
         };
-        let request_with_timeout =
-            tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request));
-        let response = request_with_timeout
+        let response = tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request))
             .await
             .map_err(|_| format!("{address} did not respond in time"))?;
         let response = response.map_err(|failure| format!("{address}: {failure}"))?;

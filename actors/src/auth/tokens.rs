@@ -21,17 +21,6 @@ pub struct EndUsers {
     pub(crate) passwords: Passwords,
 }
 
-impl EndUsers {
-    pub(super) fn issue(
-        &self,
-        namespace: &Namespace,
-        request: CreateTokenRequest,
-    ) -> Result<TokenResponse, String> {
-        let issued = issue(&self.credentials, &self.meta, namespace, request);
-        issued.map_err(|error| error.message)
-    }
-}
-
 /// Signs a token for an end user of the namespace.
 pub(super) fn issue(
     credentials: &Credentials,

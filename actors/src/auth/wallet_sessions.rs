@@ -64,10 +64,8 @@ pub(super) struct Sessions<'a> {
 impl Sessions<'_> {
     /// Starts a session. Returns false if the id was used before.
     pub(super) async fn begin(&self, id: &str, wallet: &str) -> Result<bool, ApiError> {
-        let begin = op(
-            BEGIN,
-            vec![text(id), text(wallet), in_secs(SESSION_TTL_SECS)],
-        );
+        let expires_at = in_secs(SESSION_TTL_SECS);
+        let begin = op(BEGIN, vec![text(id), text(wallet), expires_at]);
         let results = self.write(vec![op(SWEEP, vec![in_secs(0)]), begin]).await?;
         Ok(results
             .last()
@@ -120,14 +118,10 @@ impl Sessions<'_> {
     async fn write(&self, ops: Vec<SqlOp>) -> Result<Vec<OpDone>, ApiError> {
         let table = SCHEMA.iter().map(|sql| op(sql, Vec::new()));
         let deadline = Instant::now() + DATABASE_TIMEOUT;
-        let written = self
-            .sql
-            .execute(self.caller, table.chain(ops).collect(), deadline);
-        match written
-            .await
-            .map_err(|error| database::api_error(&error))?
-            .outcome
-        {
+        let ops = table.chain(ops).collect();
+        let written = self.sql.execute(self.caller, ops, deadline).await;
+        let written = written.map_err(|error| database::api_error(&error))?;
+        match written.outcome {
             SqlOutcome::Committed(results) => Ok(results),
             SqlOutcome::RolledBack { error, .. } => Err(database::api_error(&error)),
         }

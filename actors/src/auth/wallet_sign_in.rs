@@ -85,10 +85,8 @@ impl Auth {
                 "chain_id must be a number for Ethereum, and mainnet, testnet, devnet or localnet for Solana",
             )
         })?;
-        let (scheme, domain) = match (
-            site.origin.and_then(|origin| origin.split_once("://")),
-            settings.domains.first(),
-        ) {
+        let origin = site.origin.and_then(|origin| origin.split_once("://"));
+        let (scheme, domain) = match (origin, settings.domains.first()) {
             (Some((scheme @ ("http" | "https"), host)), _) if accepts(&settings, host) => {
                 (scheme, host)
             }
@@ -103,10 +101,8 @@ impl Auth {
         let at = |seconds: u64| Timestamp(seconds * 1_000_000);
         let now = Timestamp::now().secs();
         let expires_at = now + NONCE_TTL_SECS;
-        let nonce = self
-            .credentials
-            .current()
-            .new_nonce(&namespace, &wallet, expires_at);
+        let identity = self.credentials.current();
+        let nonce = identity.new_nonce(&namespace, &wallet, expires_at);
         let message = SignInMessage {
             domain,
             wallet,
@@ -132,12 +128,8 @@ impl Auth {
         site: &SignInSite<'_>,
         request: &VerifyRequest,
     ) -> Result<WalletSession, ApiError> {
-        let message = request
-            .message
-            .as_deref()
-            .map(SignInMessage::parse)
-            .transpose();
-        let message = message.map_err(|reason| {
+        let message = request.message.as_deref().map(SignInMessage::parse);
+        let message = message.transpose().map_err(|reason| {
             ApiError::validation(format!("message does not follow EIP-4361: {reason}"))
         })?;
         let (wallet, nonce) = match (&message, &request.wallet, &request.nonce) {
@@ -166,18 +158,13 @@ impl Auth {
                 "the nonce has expired: ask for a new challenge",
             ));
         }
-        if !wallet.has_signed(
-            request.message.as_deref().unwrap_or(nonce),
-            &request.signature,
-        ) {
+        let signed_text = request.message.as_deref().unwrap_or(nonce);
+        if !wallet.has_signed(signed_text, &request.signature) {
             return Err(unauthorized("the signature is not this wallet's"));
         }
         let subject = wallet.subject();
-        if !self
-            .sessions(request_id, &namespace)
-            .begin(&decoded.session, &subject)
-            .await?
-        {
+        let sessions = self.sessions(request_id, &namespace);
+        if !sessions.begin(&decoded.session, &subject).await? {
             return Err(unauthorized(
                 "the nonce was used before: ask for a new challenge",
             ));
@@ -200,11 +187,8 @@ impl Auth {
         token: &str,
     ) -> Result<WalletSession, ApiError> {
         let mut token = self.refresh_token(token)?;
-        match self
-            .sessions(request_id, &token.namespace)
-            .refresh(&token)
-            .await?
-        {
+        let sessions = self.sessions(request_id, &token.namespace);
+        match sessions.refresh(&token).await? {
             RefreshOutcome::Rotated(wallet) => {
                 token.generation = token.generation.saturating_add(1);
                 self.session_tokens(request_id, &token, wallet).await
@@ -223,11 +207,8 @@ impl Auth {
         principal: &Principal,
         request: &LogoutRequest,
     ) -> Result<(), ApiError> {
-        match (
-            request.all,
-            principal.namespace().zip(principal.end_user()),
-            &request.refresh_token,
-        ) {
+        let end_user = principal.namespace().zip(principal.end_user());
+        match (request.all, end_user, &request.refresh_token) {
             (true, Some((namespace, subject)), _) => {
                 self.enabled_wallets(namespace)?;
                 self.sessions(request_id, namespace).end_all(subject).await
@@ -320,22 +301,19 @@ impl Auth {
         if self.meta.resolve(namespace, &name, None).is_none() {
             return Ok(BTreeMap::new());
         }
-        let invocation = Box::pin(
-            self.invoker.invoke(Invoke {
-                request_id: request_id.clone(),
-                namespace: namespace.clone(),
-                name,
-                version: None,
-                principal: Arc::new(Principal::System),
-                trigger: Trigger::Http,
-                lineage: Lineage::default(),
-                http_request: None,
-                input: json!({"wallet": wallet, "namespace": namespace})
-                    .to_string()
-                    .into(),
-                repeatable: true,
-            }),
-        );
+        let input = json!({"wallet": wallet, "namespace": namespace}).to_string();
+        let invocation = Box::pin(self.invoker.invoke(Invoke {
+            request_id: request_id.clone(),
+            namespace: namespace.clone(),
+            name,
+            version: None,
+            principal: Arc::new(Principal::System),
+            trigger: Trigger::Http,
+            lineage: Lineage::default(),
+            http_request: None,
+            input: input.into(),
+            repeatable: true,
+        }));
         let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invocation).await;
         let completed =
             completed.map_err(|_| ApiError::new(ErrorCode::Timeout, "it took too long"))??;

@@ -99,12 +99,10 @@ impl Push {
     }
 
     async fn write(&self, caller: SqlCaller<'_>, ops: Vec<SqlOp>) -> Result<Vec<OpDone>, ApiError> {
-        let written = self.sql.execute_internal(
-            caller,
-            ops,
-            Headroom::None,
-            Instant::now() + DATABASE_TIMEOUT,
-        );
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
+        let written = self
+            .sql
+            .execute_internal(caller, ops, Headroom::None, deadline);
         match written.await.map_err(|e| database::api_error(&e))?.outcome {
             SqlOutcome::Committed(results) => Ok(results),
             SqlOutcome::RolledBack { error, .. } => Err(database::api_error(&error)),
@@ -166,12 +164,8 @@ impl Push {
     async fn forget(&self, caller: SqlCaller<'_>, devices: impl Iterator<Item = Device>) {
         let ops: Vec<_> = devices
             .filter(|device| !device.id.is_empty())
-            .map(|device| {
-                platform_op(
-                    DELETE_UNREGISTERED,
-                    vec![text(&device.id), text(&device.token)],
-                )
-            })
+            .map(|device| vec![text(&device.id), text(&device.token)])
+            .map(|args| platform_op(DELETE_UNREGISTERED, args))
             .collect();
         if ops.is_empty() {
             return;
@@ -266,8 +260,8 @@ impl Push {
             SqlValue::Text(request.device_id),
             text(request.provider.as_str()),
             SqlValue::Text(request.token),
-            optional(request.platform),
-            optional(request.app_version),
+            request.platform.map_or(SqlValue::Null, SqlValue::Text),
+            request.app_version.map_or(SqlValue::Null, SqlValue::Text),
             SqlValue::Integer(now),
         ];
         let max_devices = SqlValue::Integer(PUSH_DEVICES_PER_USER as i64);
@@ -278,14 +272,9 @@ impl Push {
         ];
         let results = self.write(caller, ops).await?;
         let rows = results.first().and_then(|op| op.rows.as_ref());
-        let registered: Vec<Registered> = match rows {
-            Some(rows) => read_rows(rows).map_err(|e| database::api_error(&e))?,
-            None => Vec::new(),
-        };
-        let first = registered
-            .into_iter()
-            .next()
-            .map(|registered| registered.id);
+        let rows = rows.map(read_rows::<Registered>).transpose();
+        let rows = rows.map_err(|e| database::api_error(&e))?;
+        let first = rows.into_iter().flatten().next().map(|row| row.id);
         first.ok_or_else(|| errors::unexpected("a device was registered and has no id"))
     }
 
@@ -390,8 +379,4 @@ fn not_set_up(namespace: &Namespace) -> String {
 
 fn text(text: &str) -> SqlValue {
     SqlValue::Text(text.to_owned())
-}
-
-fn optional(text: Option<String>) -> SqlValue {
-    text.map_or(SqlValue::Null, SqlValue::Text)
 }

@@ -146,12 +146,8 @@ impl Sender {
             Ok(request) => request,
             Err(error) => return Attempt::Rejected(error),
         };
-        match timeout(
-            self.response_timeout,
-            self.outbound.send(namespace, request),
-        )
-        .await
-        {
+        let response = self.outbound.send(namespace, request);
+        match timeout(self.response_timeout, response).await {
             Ok(Ok(response)) => match device.provider {
                 Provider::Ntfy => ntfy::parse_response(&response),
                 Provider::Expo => expo::parse_response(&response),

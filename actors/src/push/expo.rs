@@ -27,11 +27,6 @@ struct Message<'a> {
     channel_id: Option<&'a str>,
 }
 
-#[derive(Serialize)]
-struct ReceiptsRequest<'a> {
-    ids: &'a [&'a str],
-}
-
 /// The receipts that exist, by the ids of their tickets.
 #[derive(Deserialize)]
 struct ReceiptsResponse {
@@ -82,11 +77,8 @@ pub(super) fn request(service: &Service, token: &str, notification: &Notificatio
 /// Builds a request for receipts. Their endpoint is a sibling of the endpoint for notifications.
 pub(super) fn receipts_request(service: &Service, ids: &[&str]) -> Request {
     let base_url = service.url.rsplit_once('/').map_or("", |(base, _)| base);
-    post(
-        service,
-        format!("{base_url}/getReceipts"),
-        &ReceiptsRequest { ids },
-    )
+    let url = format!("{base_url}/getReceipts");
+    post(service, url, &serde_json::json!({ "ids": ids }))
 }
 
 fn post(service: &Service, url: String, body: &impl Serialize) -> Request {
@@ -105,19 +97,14 @@ fn post(service: &Service, url: String, body: &impl Serialize) -> Request {
 pub(super) fn parse_receipts(response: &Response) -> Option<HashMap<String, Attempt>> {
     let parsed: ReceiptsResponse = serde_json::from_slice(&response.body).ok()?;
     let receipts = parsed.data.into_iter();
-    Some(
-        receipts
-            .map(|(id, receipt)| (id, to_attempt(receipt, response.status)))
-            .collect(),
-    )
+    let attempts = receipts.map(|(id, receipt)| (id, to_attempt(receipt, response.status)));
+    Some(attempts.collect())
 }
 
 pub(super) fn parse_response(response: &Response) -> Attempt {
     let parsed: TicketResponse = serde_json::from_slice(&response.body).unwrap_or_default();
-    to_attempt(
-        parsed.errors.into_iter().next().unwrap_or(parsed.data),
-        response.status,
-    )
+    let ticket = parsed.errors.into_iter().next().unwrap_or(parsed.data);
+    to_attempt(ticket, response.status)
 }
 
 /// Interprets a ticket or a receipt.

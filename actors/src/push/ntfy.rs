@@ -48,13 +48,8 @@ pub(super) fn request(
     };
     header("Title", title);
     header("Tags", notification.channel.as_deref().unwrap_or_default());
-    header(
-        "Priority",
-        match notification.priority.as_deref() {
-            Some("high") => "high",
-            _ => "default",
-        },
-    );
+    let is_urgent = notification.priority.as_deref() == Some("high");
+    header("Priority", if is_urgent { "high" } else { "default" });
     Ok(Request {
         method: "POST".into(),
         url: format!("{}/{topic}", service.url.trim_end_matches('/')),

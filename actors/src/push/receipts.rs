@@ -57,10 +57,7 @@ impl Receipts {
         loop {
             let first = self.waiting.lock().front().map(|ticket| ticket.due);
             match first {
-                Some(due) => {
-                    sleep_until(due + batch_window).await;
-                    break;
-                }
+                Some(due) => break sleep_until(due + batch_window).await,
                 None => self.added.notified().await,
             }
         }
@@ -119,12 +116,8 @@ impl Sender {
         };
         let ids: Vec<&str> = tickets.iter().map(|ticket| ticket.id.as_str()).collect();
         let request = expo::receipts_request(&first.service, &ids);
-        let response = timeout(
-            self.response_timeout,
-            self.outbound.send(&first.namespace, request),
-        )
-        .await;
-        let receipts = match response {
+        let response = self.outbound.send(&first.namespace, request);
+        let receipts = match timeout(self.response_timeout, response).await {
             Ok(Ok(response)) => expo::parse_receipts(&response),
             _ => None,
         };

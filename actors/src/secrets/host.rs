@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::Secrets;
 use super::vault::VaultError;
-use crate::hostfn::bytes::{name, return_bytes, warn};
+use crate::hostfn::bytes::{name, or_warn, return_bytes, warn};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -90,12 +90,9 @@ async fn secret(
     let Some(key) = name(&mut caller, "get_secret", key) else {
         return Ok(0);
     };
-    let key = match SecretName::parse(&key) {
-        Ok(key) => key,
-        Err(e) => {
-            warn(&mut caller, &format!("get_secret: {e}"));
-            return Ok(0);
-        }
+    let key = SecretName::parse(&key).map_err(|error| error.to_string());
+    let Some(key) = or_warn(&mut caller, "get_secret", key) else {
+        return Ok(0);
     };
     let function = caller.data().function.clone();
     let found = secrets.secret(&function.namespace, &key);
@@ -144,19 +141,15 @@ impl SecretStore for Secrets {
                 }
                 Err(format!("secret {name:?} is not available now"))
             }
-            Err(error @ VaultError::MasterKey { .. }) => {
-                if LIMITER.due() {
-                    tracing::error!(%namespace, secret = %name, %error, "a secret cannot be opened");
-                }
-                Err(format!(
-                    "secret {name:?} cannot be opened on this node, which lacks a master key"
-                ))
-            }
             Err(error) => {
                 if LIMITER.due() {
                     tracing::error!(%namespace, secret = %name, %error, "a secret cannot be opened");
                 }
-                Err(format!("secret {name:?} cannot be opened; set it again"))
+                let detail = match error {
+                    VaultError::MasterKey { .. } => " on this node, which lacks a master key",
+                    _ => "; set it again",
+                };
+                Err(format!("secret {name:?} cannot be opened{detail}"))
             }
         }
     }

@@ -26,7 +26,6 @@ pub(crate) use wallet::Wallet;
 pub(crate) use wallet_tokens::RefreshToken;
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -209,8 +208,7 @@ impl Identity {
             return false;
         };
         Namespace::parse(&claims.namespace)
-            .ok()
-            .is_some_and(|namespace| !is_binding_valid(directory, &namespace, &claims))
+            .is_ok_and(|namespace| !is_binding_valid(directory, &namespace, &claims))
     }
 
     /// The hash under which an API key is stored. A limited key is hashed differently, so that releases without key

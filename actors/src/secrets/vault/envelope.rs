@@ -66,14 +66,9 @@ pub(crate) fn wrap(
 ) -> Result<WrappedKey, VaultError> {
     let master = masters.active();
     let nonce = random::bytes::<XNONCE_BYTES>();
+    let (msg, aad) = (plaintext, &purpose.associated());
     let ciphertext = XChaCha20Poly1305::new(&(*master.key).into())
-        .encrypt(
-            &nonce.into(),
-            Payload {
-                msg: plaintext,
-                aad: &purpose.associated(),
-            },
-        )
+        .encrypt(&nonce.into(), Payload { msg, aad })
         .map_err(|_| {
             VaultError::Unavailable(format!("{} cannot be wrapped", purpose.description()))
         })?;
@@ -152,14 +147,9 @@ pub(crate) fn seal(
 ) -> Result<SealedValue, VaultError> {
     let version = random::number();
     let nonce = random::bytes::<NONCE_BYTES>();
+    let (msg, aad) = (value, &value_aad(namespace, name, version));
     let ciphertext = Aes256Gcm::new(&(**key).into())
-        .encrypt(
-            &nonce.into(),
-            Payload {
-                msg: value,
-                aad: &value_aad(namespace, name, version),
-            },
-        )
+        .encrypt(&nonce.into(), Payload { msg, aad })
         .map_err(|_| VaultError::Unavailable(format!("secret {name:?} cannot be sealed")))?;
     Ok(SealedValue {
         version,
@@ -178,14 +168,10 @@ pub(crate) fn open(
 ) -> Result<Zeroizing<Vec<u8>>, VaultError> {
     let damaged = || VaultError::Damaged(format!("secret {name:?} of namespace {namespace:?}"));
     let nonce = <[u8; NONCE_BYTES]>::try_from(sealed.nonce.as_slice()).map_err(|_| damaged())?;
+    let msg = &sealed.ciphertext;
+    let aad = &value_aad(namespace, name, sealed.version);
     Aes256Gcm::new(&(**key).into())
-        .decrypt(
-            &nonce.into(),
-            Payload {
-                msg: &sealed.ciphertext,
-                aad: &value_aad(namespace, name, sealed.version),
-            },
-        )
+        .decrypt(&nonce.into(), Payload { msg, aad })
         .map(Zeroizing::new)
         .map_err(|_| damaged())
 }

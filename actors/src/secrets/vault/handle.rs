@@ -112,15 +112,12 @@ impl Vaults {
         name: &SecretName,
         sealed: &Arc<SealedValue>,
     ) -> Result<Zeroizing<Vec<u8>>, VaultError> {
-        let result = self
-            .call(entry, || Decrypt {
-                entry: Arc::clone(entry),
-                name: name.clone(),
-                sealed: Arc::clone(sealed),
-            })
-            .await;
-        self.count("open", result.is_ok());
-        result
+        let message = || Decrypt {
+            entry: Arc::clone(entry),
+            name: name.clone(),
+            sealed: Arc::clone(sealed),
+        };
+        self.counted("open", self.call(entry, message).await)
     }
 
     /// Encrypts a value for the namespace.
@@ -130,15 +127,12 @@ impl Vaults {
         name: &SecretName,
         value: &Zeroizing<Vec<u8>>,
     ) -> Result<SealedValue, VaultError> {
-        let result = self
-            .call(entry, || Encrypt {
-                entry: Arc::clone(entry),
-                name: name.clone(),
-                value: value.clone(),
-            })
-            .await;
-        self.count("seal", result.is_ok());
-        result
+        let message = || Encrypt {
+            entry: Arc::clone(entry),
+            name: name.clone(),
+            value: value.clone(),
+        };
+        self.counted("seal", self.call(entry, message).await)
     }
 
     /// Ends a namespace's vault, which zeroizes its data key.
@@ -186,13 +180,10 @@ impl Vaults {
         infos
     }
 
-    fn count(&self, operation: &str, succeeded: bool) {
-        let result = if succeeded { "ok" } else { "error" };
-        self.0
-            .metrics
-            .operations
-            .with_label_values(&[operation, result])
-            .inc();
+    fn counted<T>(&self, operation: &str, result: Result<T, VaultError>) -> Result<T, VaultError> {
+        let labels = [operation, if result.is_ok() { "ok" } else { "error" }];
+        self.0.metrics.operations.with_label_values(&labels).inc();
+        result
     }
 
     async fn call<M, T>(

@@ -1,18 +1,14 @@
 //! Random bytes for keys and nonces.
 
-/// Fills `buffer` from the operating system's generator.
+/// Returns bytes from the operating system's generator.
 ///
 /// The generator fails only during boot, before the machine has entropy. There is no fallback, so this retries until it
 /// succeeds.
-pub(crate) fn fill(buffer: &mut [u8]) {
-    while getrandom::fill(buffer).is_err() {
-        std::thread::yield_now();
-    }
-}
-
 pub(crate) fn bytes<const N: usize>() -> [u8; N] {
     let mut out = [0; N];
-    fill(&mut out);
+    while getrandom::fill(&mut out).is_err() {
+        std::thread::yield_now();
+    }
     out
 }
 
