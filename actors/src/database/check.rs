@@ -12,28 +12,7 @@ use orama_proto::sql::{RowFormat, SessionState, SqlCode, SqlError, SqlOp, SqlVal
 const VALUE_FRAME_BYTES: usize = 10;
 
 /// A statement with its arguments.
-pub(super) struct Statement<'a> {
-    sql: &'a str,
-    args: &'a [SqlValue],
-}
-
-impl<'a> From<&'a SqlOp> for Statement<'a> {
-    fn from(op: &'a SqlOp) -> Self {
-        Self {
-            sql: &op.sql,
-            args: &op.args,
-        }
-    }
-}
-
-impl<'a> From<&'a SqlQuery> for Statement<'a> {
-    fn from(query: &'a SqlQuery) -> Self {
-        Self {
-            sql: &query.sql,
-            args: &query.args,
-        }
-    }
-}
+type Statement<'a> = (&'a str, &'a [SqlValue]);
 
 /// Checks the number of statements and their sizes.
 pub(super) fn statements<'a>(
@@ -52,40 +31,35 @@ pub(super) fn statements<'a>(
         ));
     }
     let mut bytes = 0usize;
-    for (index, statement) in statements.enumerate() {
+    for (index, (sql, args)) in statements.enumerate() {
         // Errors omit the `ops[i]` prefix if there is only one statement.
         let path = |field: &str| match count {
             1 => field.to_owned(),
             _ => format!("ops[{index}].{field}"),
         };
-        if statement.sql.trim().is_empty() {
-            return Err(SqlError::invalid(format!("{} is empty", path("sql"))));
+        let invalid_sql = |problem: &str| Err(SqlError::invalid(path("sql") + problem));
+        if sql.trim().is_empty() {
+            return invalid_sql(" is empty");
         }
         // Reject the internal row format prefix, which only the platform may add.
-        if statement.sql.starts_with(RowFormat::ARRAYS_PREFIX) {
-            return Err(SqlError::invalid(format!(
-                "{}: it holds a NUL character",
-                path("sql")
-            )));
+        if sql.starts_with(RowFormat::ARRAYS_PREFIX) {
+            return invalid_sql(": it holds a NUL character");
         }
-        if statement.sql.starts_with(SessionState::MARK) {
-            return Err(SqlError::invalid(format!(
-                "{}: it begins with a control character",
-                path("sql")
-            )));
+        if sql.starts_with(SessionState::MARK) {
+            return invalid_sql(": it begins with a control character");
         }
-        if statement.sql.len() > SQL_STATEMENT_MAX_BYTES {
-            return Err(sql_too_large(&path("sql"), statement.sql.len()));
+        if sql.len() > SQL_STATEMENT_MAX_BYTES {
+            return Err(sql_too_large(&path("sql"), sql.len()));
         }
-        if statement.args.len() > SQL_PARAMETERS_MAX {
+        if args.len() > SQL_PARAMETERS_MAX {
             return Err(SqlError::invalid(format!(
                 "{}: {} arguments, the limit is {SQL_PARAMETERS_MAX}",
                 path("args"),
-                statement.args.len()
+                args.len()
             )));
         }
-        bytes += statement.sql.len();
-        for (number, value) in statement.args.iter().enumerate() {
+        bytes += sql.len();
+        for (number, value) in args.iter().enumerate() {
             if matches!(value, SqlValue::Real(real) if !real.is_finite()) {
                 return Err(SqlError::invalid(format!(
                     "{}[{number}] is not a finite number",
@@ -108,7 +82,7 @@ pub(super) fn statements<'a>(
 
 /// Checks the size of a single query.
 pub(crate) fn check_query(query: &SqlQuery) -> Result<(), SqlError> {
-    statements(std::iter::once(query.into()))
+    statements(std::iter::once((&*query.sql, &*query.args)))
 }
 
 /// The step limit of a transaction. It is higher for building a single index, which cannot be split. PRAGMAs may

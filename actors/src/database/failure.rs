@@ -19,7 +19,7 @@ pub(crate) fn write_failed(error: DataError) -> SqlError {
         DataError::Unavailable(_) => {
             unavailable("the database has no leader that can be reached now")
         }
-        DataError::Unknown(_) => unknown("the database did not respond in time"),
+        DataError::Unknown(_) => write_timeout(),
         DataError::Limit { .. } => SqlError::new(
             SqlCode::PayloadTooLarge,
             format!("{error}; {NOTHING_CHANGED}"),
@@ -40,10 +40,7 @@ pub(crate) fn write_failed(error: DataError) -> SqlError {
             )
         }
         DataError::NoGroup(_) | DataError::Differs(_) => unexpected(&error),
-        DataError::Stopped { .. } => {
-            stopped(&error);
-            unavailable("the database has stopped on this node; another node may serve it")
-        }
+        DataError::Stopped { .. } => unavailable(stopped(&error)),
     }
 }
 
@@ -63,17 +60,14 @@ pub(crate) fn read_failed(error: DataError) -> SqlError {
         DataError::Unavailable(_) => {
             unavailable("no eligible replica of the database can be reached now")
         }
-        DataError::Unknown(_) => unavailable("the database did not respond in time"),
+        DataError::Unknown(_) => read_timeout(),
         DataError::Limit { .. } => SqlError::new(SqlCode::PayloadTooLarge, error.to_string()),
         DataError::Fenced(_) => unavailable(&error.to_string()),
         DataError::Stale(_) => SqlError::new(SqlCode::Stale, error.to_string()),
         DataError::NoGroup(_) | DataError::Differs(_) => unexpected(&error),
         DataError::Busy(retry_after) => busy(unavailable(&error.to_string()), retry_after),
         DataError::Full(_) => unavailable("the disk of a node that serves the database is full"),
-        DataError::Stopped { .. } => {
-            stopped(&error);
-            unavailable("the database has stopped on this node; another node may serve it")
-        }
+        DataError::Stopped { .. } => unavailable(stopped(&error)),
     }
 }
 
@@ -87,7 +81,8 @@ fn busy(error: SqlError, retry_after: Duration) -> SqlError {
 
 /// A write timed out.
 pub(super) fn write_timeout() -> SqlError {
-    unknown("the database did not respond in time")
+    let message = format!("the database did not respond in time; {OUTCOME_UNKNOWN}");
+    SqlError::new(SqlCode::OutcomeUnknown, message)
 }
 
 /// A read timed out.
@@ -111,15 +106,13 @@ pub(super) fn no_namespace(namespace: &Namespace) -> SqlError {
     SqlError::invalid(format!("there is no namespace {:?}", namespace.as_str()))
 }
 
-fn unknown(why: &str) -> SqlError {
-    SqlError::new(SqlCode::OutcomeUnknown, format!("{why}; {OUTCOME_UNKNOWN}"))
-}
-
-fn stopped(error: &DataError) {
+/// Logs the cause and returns the message for the caller.
+fn stopped(error: &DataError) -> &'static str {
     static LIMITER: LogLimiter = LogLimiter::new();
     if LIMITER.due() {
         tracing::error!(%error, "a data group has stopped");
     }
+    "the database has stopped on this node; another node may serve it"
 }
 
 fn unexpected(error: &DataError) -> SqlError {

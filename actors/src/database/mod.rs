@@ -49,9 +49,9 @@ pub use statements::ReadOrWrite;
 
 use crate::hostfn::sql_session::SqlSession;
 use crate::instrumentation::telemetry::Span;
-use check::Statement;
 use databases::{Databases, Node};
 pub(crate) use failure::{read_failed, write_failed};
+use failure::{read_timeout, write_timeout};
 use metrics::{Kind, Metrics};
 pub(crate) use platform_tables::{Headroom, platform_op, platform_query, read_rows};
 
@@ -179,7 +179,7 @@ impl Sql {
         limits: SqlLimits,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        check::statements(ops.iter().map(Statement::from))?;
+        check::statements(ops.iter().map(|op| (&*op.sql, &*op.args)))?;
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
@@ -217,11 +217,8 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Written, SqlError> {
         let write = self.0.databases.execute(transaction, deadline);
-        match until_deadline(deadline + DEADLINE_GRACE, write).await {
-            Some(Ok(written)) => Ok(written),
-            Some(Err(error)) => Err(write_failed(error)),
-            None => Err(failure::write_timeout()),
-        }
+        let written = until_deadline(deadline + DEADLINE_GRACE, write).await;
+        written.ok_or_else(write_timeout)?.map_err(write_failed)
     }
 
     /// Runs 1 to 100 queries on one snapshot of the database.
@@ -275,7 +272,7 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
-        check::statements(queries.iter().map(Statement::from))?;
+        check::statements(queries.iter().map(|query| (&*query.sql, &*query.args)))?;
         for query in &mut queries {
             // A write that begins with WITH is first tried as a read, and must not fail with a syntax error.
             rewrite_limit(&mut query.sql)?;
@@ -284,11 +281,8 @@ impl Sql {
         set_row_format(format, queries.iter_mut().map(|query| &mut query.sql));
         let database = self.database(caller.namespace, deadline).await?;
         let read = self.0.databases.query(&database, queries, read, deadline);
-        match until_deadline(deadline + DEADLINE_GRACE, read).await {
-            Some(Ok(response)) => Ok(response),
-            Some(Err(error)) => Err(read_failed(error)),
-            None => Err(failure::read_timeout()),
-        }
+        let response = until_deadline(deadline + DEADLINE_GRACE, read).await;
+        response.ok_or_else(read_timeout)?.map_err(read_failed)
     }
 
     /// A copy of the whole database as an SQLite file.
@@ -329,23 +323,21 @@ impl Sql {
     ) -> Result<DatabaseId, SqlError> {
         let databases = &self.0.databases;
         let created_at = match databases.created_at(namespace) {
-            Some(created_at) => Some(created_at),
+            Some(created_at) => created_at,
             None => {
                 let confirm_deadline = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
                 databases.confirm(confirm_deadline).await.map_err(|why| {
                     tracing::debug!(%namespace, why, "a namespace cannot be looked up");
                     failure::unconfirmed(namespace)
                 })?;
-                databases.created_at(namespace)
+                let confirmed = databases.created_at(namespace);
+                confirmed.ok_or_else(|| failure::no_namespace(namespace))?
             }
         };
-        match created_at {
-            Some(created_at) => Ok(DatabaseId {
-                namespace: namespace.clone(),
-                created_at,
-            }),
-            None => Err(failure::no_namespace(namespace)),
-        }
+        Ok(DatabaseId {
+            namespace: namespace.clone(),
+            created_at,
+        })
     }
 }
 

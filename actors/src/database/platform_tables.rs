@@ -125,16 +125,12 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let databases = &self.0.databases;
         let read = databases.query_own(&database, queries, read, deadline);
-        let response = match until_deadline(deadline + DEADLINE_GRACE, read).await {
-            Some(response) => response.map_err(read_failed)?,
-            None => return Err(read_timeout()),
-        };
+        let response = until_deadline(deadline + DEADLINE_GRACE, read).await;
+        let response = response.ok_or_else(read_timeout)?.map_err(read_failed)?;
         let rows = |result: Result<Rows, SqlError>| match result {
             Err(error) if error.message.contains(MISSING_TABLE) => Ok(Rows {
-                columns: Vec::new(),
                 json: b"[]".to_vec(),
-                count: 0,
-                truncated: false,
+                ..Rows::default()
             }),
             other => other,
         };

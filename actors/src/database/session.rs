@@ -30,6 +30,7 @@ impl SqlSession {
 }
 
 /// The session's state during one call.
+#[derive(Default)]
 struct Call {
     values: SessionValues,
     has_inserted: bool,
@@ -38,13 +39,10 @@ struct Call {
 
 impl Call {
     fn new(caller: SqlCaller<'_>) -> Self {
+        let values = caller.session.map(|session| *session.0.lock());
         Self {
-            values: caller
-                .session
-                .map(|session| *session.0.lock())
-                .unwrap_or_default(),
-            has_inserted: false,
-            has_changed: false,
+            values: values.unwrap_or_default(),
+            ..Self::default()
         }
     }
 
@@ -67,11 +65,8 @@ impl Call {
             state.rowid = rowid.ok_or_else(|| needs_earlier("last_insert_rowid", "INSERT"))?;
         }
         if statement.reads_changes && !self.has_changed {
-            state.changes = Some(
-                self.values
-                    .changes
-                    .ok_or_else(|| needs_earlier("changes", "write"))?,
-            );
+            let changes = self.values.changes;
+            state.changes = Some(changes.ok_or_else(|| needs_earlier("changes", "write"))?);
         }
         self.has_inserted |= statement.sets_rowid;
         self.has_changed |= statement.sets_changes;

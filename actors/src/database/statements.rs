@@ -75,9 +75,7 @@ impl Sql {
                 }));
             }
         }
-        let kind = OpKind::Exec;
-        let op = |SqlQuery { sql, args }| SqlOp { kind, sql, args };
-        let ops = statements.into_iter().map(op).collect();
+        let ops = statements.into_iter().map(exec_op).collect();
         let mut result = self
             .execute_as(caller, ops, RowFormat::Arrays, deadline)
             .await;
@@ -99,12 +97,14 @@ impl Sql {
     }
 }
 
+pub(super) fn exec_op(SqlQuery { sql, args }: SqlQuery) -> SqlOp {
+    let kind = OpKind::Exec;
+    SqlOp { kind, sql, args }
+}
+
 fn needs_write(response: &QueryResponse) -> bool {
-    let mut errors = response
-        .results
-        .iter()
-        .filter_map(|result| result.as_ref().err());
-    errors.any(|error| error.hint == Some(SqlHint::Execute))
+    let mut results = response.results.iter();
+    results.any(|result| matches!(result, Err(error) if error.hint == Some(SqlHint::Execute)))
 }
 
 /// The statements of the texts, and for each text the index after its last statement.

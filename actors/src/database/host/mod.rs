@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
-use orama_proto::sql::{OpKind, ReadOptions, Rows, SqlCode, SqlError, SqlOp, SqlOutcome};
+use orama_proto::sql::{ReadOptions, Rows, SqlCode, SqlError, SqlOutcome};
 use orama_proto::topology::Release;
 use wasmtime::Caller;
 
+use super::statements::exec_op;
 use super::{SqlCaller, execute_envelope, guest_message, parse_args, query_envelope};
 use crate::database;
 use crate::hostfn::CallerContext;
@@ -44,12 +45,14 @@ pub(crate) struct DatabaseUse {
     pub(crate) session: Arc<SqlSession>,
 }
 
+fn database_use(guest: &mut Guest) -> &mut DatabaseUse {
+    guest.host_state.get_or_default()
+}
+
 impl CallerContext {
     /// Like [`Self::from_guest`], for a call that runs the function's SQL.
     pub(crate) fn for_sql(guest: &mut Guest) -> Option<Self> {
-        let sql_session = Some(Arc::clone(
-            &guest.host_state.get_or_default::<DatabaseUse>().session,
-        ));
+        let sql_session = Some(Arc::clone(&database_use(guest).session));
         Self::from_guest(guest).map(|context| Self {
             sql_session,
             ..context
@@ -115,12 +118,9 @@ async fn execute(
 ) -> HostResult<u32> {
     let result = write_one(&mut caller, &*store, sql, args).await;
     log_write_error(&mut caller, "db_execute", &result);
-    let done = match &result {
-        Ok(written) => match &written.outcome {
-            SqlOutcome::Committed(done) => done.first(),
-            SqlOutcome::RolledBack { .. } => None,
-        },
-        Err(_) => None,
+    let done = match result.as_ref().map(|written| &written.outcome) {
+        Ok(SqlOutcome::Committed(done)) => done.first(),
+        Ok(SqlOutcome::RolledBack { .. }) | Err(_) => None,
     };
     // The result is an i32.
     let affected = done.map_or(0, |done| done.rows_affected.min(i32::MAX as u64));
@@ -149,41 +149,22 @@ async fn execute_v2(
     return_write_result(&mut caller, result, execute_envelope).await
 }
 
+/// Runs a query. It sees this invocation's writes at every consistency level.
 async fn read_one(
     caller: &mut Caller<'_, Guest>,
     store: &dyn SqlStore,
     sql: Slice,
     args: Slice,
 ) -> Result<QueryResponse, SqlError> {
-    let SqlOp { sql, args, .. } = statement(caller, OpKind::Query, sql, args)?;
-    let queries = vec![SqlQuery { sql, args }];
-    read(caller, store, queries).await
-}
-
-async fn write_one(
-    caller: &mut Caller<'_, Guest>,
-    store: &dyn SqlStore,
-    sql: Slice,
-    args: Slice,
-) -> Result<Written, SqlError> {
-    let op = statement(caller, OpKind::Exec, sql, args)?;
-    write(caller, store, vec![op]).await
-}
-
-/// Runs queries. They see this invocation's writes at every consistency level.
-async fn read(
-    caller: &mut Caller<'_, Guest>,
-    store: &dyn SqlStore,
-    queries: Vec<SqlQuery>,
-) -> Result<QueryResponse, SqlError> {
+    let queries = vec![statement(caller, sql, args)?];
     let guest = caller.data_mut();
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let deadline = guest.deadline.at;
     let options = ReadOptions {
-        at_least: guest.host_state.get_or_default::<DatabaseUse>().written,
+        at_least: database_use(guest).written,
         ..ReadOptions::default()
     };
-    let session = Arc::clone(&guest.host_state.get_or_default::<DatabaseUse>().session);
+    let session = Arc::clone(&database_use(guest).session);
     let sql_caller = SqlCaller {
         session: Some(&session),
         ..SqlCaller::new(&function.namespace, &request_id)
@@ -228,13 +209,15 @@ pub(crate) fn sql_summary<'a>(mut statements: impl ExactSizeIterator<Item = &'a 
     }
 }
 
-async fn write(
+async fn write_one(
     caller: &mut Caller<'_, Guest>,
     store: &dyn SqlStore,
-    ops: Vec<SqlOp>,
+    sql: Slice,
+    args: Slice,
 ) -> Result<Written, SqlError> {
+    let ops = vec![exec_op(statement(caller, sql, args)?)];
     let guest = caller.data_mut();
-    let session = Arc::clone(&guest.host_state.get_or_default::<DatabaseUse>().session);
+    let session = Arc::clone(&database_use(guest).session);
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let (deadline, fence) = (guest.deadline.at, guest.lineage.fence);
     let sql_caller = SqlCaller {
@@ -246,7 +229,7 @@ async fn write(
     let sql = sql_summary(ops.iter().map(|op| &op.sql));
     let written = store.execute(sql_caller, ops, deadline);
     let written = wait(caller, sql, written).await?;
-    let database = caller.data_mut().host_state.get_or_default::<DatabaseUse>();
+    let database = database_use(caller.data_mut());
     database.written = database.written.max(written.index);
     Ok(written)
 }
@@ -254,10 +237,9 @@ async fn write(
 /// Reads one statement with its arguments from the guest's memory.
 fn statement(
     caller: &mut Caller<'_, Guest>,
-    kind: OpKind,
     sql: Slice,
     args: Slice,
-) -> Result<SqlOp, SqlError> {
+) -> Result<SqlQuery, SqlError> {
     if sql.len as usize > SQL_STATEMENT_MAX_BYTES {
         return Err(database::sql_too_large("sql", sql.len as usize));
     }
@@ -270,11 +252,7 @@ fn statement(
         0 => Vec::new(),
         _ => json(caller, args, "the arguments", parse_args)?,
     };
-    Ok(SqlOp {
-        kind,
-        sql: text,
-        args,
-    })
+    Ok(SqlQuery { sql: text, args })
 }
 
 /// Parses a string in the guest's memory without copying it.
@@ -376,15 +354,11 @@ pub(crate) fn log_write_error(
     function: &str,
     result: &Result<Written, SqlError>,
 ) {
-    match result {
-        Ok(Written {
-            outcome:
-                SqlOutcome::RolledBack {
-                    failed,
-                    error,
-                    before,
-                },
-            ..
+    match result.as_ref().map(|written| &written.outcome) {
+        Ok(SqlOutcome::RolledBack {
+            failed,
+            error,
+            before,
         }) => {
             let index = (matches!(function, "db_transaction" | "exec_and_publish")
                 || !before.is_empty())
@@ -398,11 +372,7 @@ pub(crate) fn log_write_error(
 
 /// Logs an error for the function's author. The message never includes argument values.
 fn log_error(caller: &mut Caller<'_, Guest>, function: &str, op: Option<usize>, error: &SqlError) {
-    let logged_errors = &mut caller
-        .data_mut()
-        .host_state
-        .get_or_default::<DatabaseUse>()
-        .logged_errors;
+    let logged_errors = &mut database_use(caller.data_mut()).logged_errors;
     *logged_errors = logged_errors.saturating_add(1);
     let logged_errors = *logged_errors;
     if logged_errors > LOGGED_ERRORS_MAX {
@@ -424,33 +394,17 @@ fn log_error(caller: &mut Caller<'_, Guest>, function: &str, op: Option<usize>, 
 pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> NativeResult {
     let deadline = call.context.deadline;
     let caller = SqlCaller::new(call.context.namespace(), &call.context.request_id);
-    let args = |json: &[u8]| match json.is_empty() {
-        true => Ok(Vec::new()),
-        false => parse_args(json),
-    };
+    let parse = |sql: String, json: &[u8]| parse_args(json).map(|args| SqlQuery { sql, args });
     let envelope = match (call.function, call.bytes) {
         ("db_query_v2", [statement, json]) => {
-            let statement = native::text(statement)?.to_owned();
-            let read = async {
-                let query = SqlQuery {
-                    sql: statement,
-                    args: args(json)?,
-                };
-                sql.query(caller, vec![query], ReadOptions::default(), deadline)
-                    .await
-            };
+            let query = parse(native::text(statement)?.to_owned(), json);
+            let options = ReadOptions::default();
+            let read = async { sql.query(caller, vec![query?], options, deadline).await };
             query_envelope(&read.await)
         }
         ("db_execute_v2", [statement, json]) => {
-            let statement = native::text(statement)?.to_owned();
-            let written = async {
-                let op = SqlOp {
-                    kind: OpKind::Exec,
-                    sql: statement,
-                    args: args(json)?,
-                };
-                sql.execute(caller, vec![op], deadline).await
-            };
+            let op = parse(native::text(statement)?.to_owned(), json).map(exec_op);
+            let written = async { sql.execute(caller, vec![op?], deadline).await };
             execute_envelope(&written.await)
         }
         ("db_transaction", [request]) => {

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use wasmtime::Caller;
 
 use super::{
-    DatabaseUse, SqlStore, Store, begin_wait, json, log_read_errors, log_write_error,
+    SqlStore, Store, begin_wait, database_use, json, log_read_errors, log_write_error,
     return_envelope, return_write_result, sql_summary, wait,
 };
 use crate::database::{
@@ -127,7 +127,7 @@ impl Response {
         if let Self::Transaction(Ok(written), _)
         | Self::Statements(ReadOrWrite::Write(Ok(written))) = &self
         {
-            let database = caller.data_mut().host_state.get_or_default::<DatabaseUse>();
+            let database = database_use(caller.data_mut());
             database.written = database.written.max(written.index);
         }
         match self {
@@ -160,11 +160,7 @@ async fn run_blocking(
 ) -> HostResult {
     let response = match Request::read(&mut caller, kind, ops) {
         Ok((request, context)) => {
-            let at_least = caller
-                .data_mut()
-                .host_state
-                .get_or_default::<DatabaseUse>()
-                .written;
+            let at_least = database_use(caller.data_mut()).written;
             let sql = request.sql_summary();
             wait(&mut caller, sql, request.run(&*store, &context, at_least)).await
         }
@@ -196,21 +192,15 @@ pub(super) async fn start(
     let kind = kinds
         .into_iter()
         .find(|candidate| *candidate as u32 == kind);
-    let (Some(kind), None) = (
-        kind,
-        &caller
-            .data_mut()
-            .host_state
-            .get_or_default::<PendingRequest>()
-            .0,
-    ) else {
+    let PendingRequest(pending) = caller.data_mut().host_state.get_or_default();
+    let (Some(kind), None) = (kind, pending) else {
         return Ok(0);
     };
     let Ok((request, context)) = Request::read(&mut caller, kind, ops) else {
         return Ok(0);
     };
     let guest = caller.data_mut();
-    let at_least = guest.host_state.get_or_default::<DatabaseUse>().written;
+    let at_least = database_use(guest).written;
     let sql = request.sql_summary();
     let (sender, receiver) = oneshot::channel();
     let mut task = Box::pin(async move {
@@ -240,13 +230,8 @@ pub(super) async fn start(
 
 /// Waits for the request if its operation has not ended. Returns 0 if none was started.
 pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
-    let Some((kind, receiver)) = caller
-        .data_mut()
-        .host_state
-        .get_or_default::<PendingRequest>()
-        .0
-        .take()
-    else {
+    let PendingRequest(pending) = caller.data_mut().host_state.get_or_default();
+    let Some((kind, receiver)) = pending.take() else {
         return Ok(0);
     };
     let (response, ended_at) = slices::wait(&mut caller, receiver)

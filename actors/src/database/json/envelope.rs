@@ -130,13 +130,7 @@ pub(crate) fn published_envelope(
 pub fn batch_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
     match result {
         Ok(response) => {
-            let bytes = response
-                .results
-                .iter()
-                .flatten()
-                .map(|r| r.json.len())
-                .sum();
-            let mut out = Object::with_capacity(bytes);
+            let mut out = Object::with_capacity(response_bytes(response));
             out.array("results", &response.results, |out, result| {
                 out.raw("kind", b"\"query\"");
                 match result {
@@ -167,13 +161,7 @@ pub(crate) fn array_read_envelope(result: &Result<QueryResponse, SqlError>) -> V
     let Ok(response) = result else {
         return batch_envelope(result);
     };
-    let bytes = response
-        .results
-        .iter()
-        .flatten()
-        .map(|r| r.json.len())
-        .sum();
-    let mut out = Object::with_capacity(bytes);
+    let mut out = Object::with_capacity(response_bytes(response));
     out.array("results", &response.results, |out, result| match result {
         Ok(rows) => {
             out.describe(rows);
@@ -202,13 +190,10 @@ pub(crate) fn array_write_envelope(result: &Result<Written, SqlError>) -> Vec<u8
 
 /// The rows of a read with one query.
 pub(crate) fn single_result(result: &Result<QueryResponse, SqlError>) -> Result<&Rows, SqlError> {
-    match result {
-        Ok(response) => match response.results.as_slice() {
-            [Ok(rows)] => Ok(rows),
-            [Err(error)] => Err(error.clone()),
-            _ => Err(unexpected_results()),
-        },
-        Err(error) => Err(error.clone()),
+    match result.as_ref().map_err(SqlError::clone)?.results.as_slice() {
+        [Ok(rows)] => Ok(rows),
+        [Err(error)] => Err(error.clone()),
+        _ => Err(unexpected_results()),
     }
 }
 
@@ -230,6 +215,11 @@ fn unexpected_results() -> SqlError {
         SqlCode::Internal,
         "the database did not return exactly one result for the statement",
     )
+}
+
+fn response_bytes(response: &QueryResponse) -> usize {
+    let results = response.results.iter().flatten();
+    results.map(|rows| rows.json.len()).sum()
 }
 
 fn rows_bytes(done: &OpDone) -> usize {

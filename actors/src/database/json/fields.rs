@@ -8,7 +8,9 @@ use orama_proto::sql::{SqlError, SqlValue};
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::value::{Text, args, elements, kind, not_json, present, quote_for_error, string, text};
+use super::value::{
+    Text, args, elements, expect_kind, not_json, present, quote_for_error, string, text, type_error,
+};
 
 /// How unknown fields are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,16 +110,16 @@ impl<'a> Fields<'a> {
         let flag = |raw: &RawValue| match raw.get() {
             "true" => Ok(true),
             "false" => Ok(false),
-            _ => Err(self.type_error(name, raw, "true or false")),
+            _ => Err(type_error(raw, "true or false", &self.path(name))),
         };
         self.raw(name).map(flag).transpose()
     }
 
     /// An integer of 64 bits.
     pub fn integer(&self, name: &str) -> Result<Option<i64>, SqlError> {
-        let parse_integer = |raw: &RawValue| match raw.get().parse() {
-            Ok(number) => Ok(number),
-            Err(_) => Err(self.type_error(name, raw, "a whole number of 64 bits")),
+        let parse_integer = |raw: &RawValue| {
+            let number = raw.get().parse();
+            number.map_err(|_| type_error(raw, "a whole number of 64 bits", &self.path(name)))
         };
         self.raw(name).map(parse_integer).transpose()
     }
@@ -186,11 +188,6 @@ impl<'a> Fields<'a> {
         })?;
         Ok(entries)
     }
-
-    fn type_error(&self, name: &str, raw: &RawValue, expected: &str) -> SqlError {
-        let (path, kind) = (self.path(name), kind(raw));
-        SqlError::invalid(format!("{path}: {kind} where {expected} is expected"))
-    }
 }
 
 /// Passes each member of an object to `on_member`, and stops at its first error.
@@ -200,12 +197,7 @@ fn members<'a>(
     on_member: impl FnMut(Cow<'a, str>, &'a RawValue) -> Result<(), SqlError>,
 ) -> Result<(), SqlError> {
     // serde would also accept an array here.
-    if kind(raw) != "an object" {
-        let kind = kind(raw);
-        return Err(SqlError::invalid(format!(
-            "{location}: {kind} where an object is expected"
-        )));
-    }
+    expect_kind(raw, "an object", location)?;
     let mut first_error = None;
     let read = serde_json::Deserializer::from_str(raw.get()).deserialize_map(Members {
         on_member,

@@ -115,12 +115,7 @@ fn ops<T>(
 }
 
 fn statement(fields: &Fields<'_>) -> Result<(String, Vec<SqlValue>), SqlError> {
-    let invalid_sql = |problem| {
-        Err(SqlError::invalid(format!(
-            "{} is {problem}",
-            fields.path("sql")
-        )))
-    };
+    let invalid_sql = |problem: &str| Err(SqlError::invalid(fields.path("sql") + " is " + problem));
     match fields.text("sql")? {
         None => invalid_sql("missing"),
         Some(sql) if sql.trim().is_empty() => invalid_sql("empty"),

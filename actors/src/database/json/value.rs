@@ -69,6 +69,18 @@ pub(super) fn kind(raw: &RawValue) -> &'static str {
     }
 }
 
+pub(super) fn expect_kind(raw: &RawValue, expected: &str, path: &str) -> Result<(), SqlError> {
+    match kind(raw) == expected {
+        true => Ok(()),
+        false => Err(type_error(raw, expected, path)),
+    }
+}
+
+pub(super) fn type_error(raw: &RawValue, expected: &str, path: &str) -> SqlError {
+    let kind = kind(raw);
+    SqlError::invalid(format!("{path}: {kind} where {expected} is expected"))
+}
+
 /// Returns `None` for `null` too, which counts as a missing field.
 pub(super) fn present(raw: Option<&RawValue>) -> Option<&RawValue> {
     raw.filter(|raw| raw.get() != "null")
@@ -92,12 +104,7 @@ pub fn abbreviate(text: &str) -> Cow<'_, str> {
 pub(super) struct Text<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
 
 pub(super) fn string<'a>(raw: &'a RawValue, path: &str) -> Result<Cow<'a, str>, SqlError> {
-    if kind(raw) != "a string" {
-        let kind = kind(raw);
-        return Err(SqlError::invalid(format!(
-            "{path}: {kind} where a string is expected"
-        )));
-    }
+    expect_kind(raw, "a string", path)?;
     match serde_json::from_str::<Text<'a>>(raw.get()) {
         Ok(Text(text)) => Ok(text),
         // An escape is not a valid character, such as half a surrogate pair.
@@ -113,12 +120,7 @@ pub(super) fn elements<'a>(
     max: usize,
     path: &str,
 ) -> Result<(Vec<&'a RawValue>, usize), SqlError> {
-    if kind(raw) != "an array" {
-        let kind = kind(raw);
-        return Err(SqlError::invalid(format!(
-            "{path}: {kind} where an array is expected"
-        )));
-    }
+    expect_kind(raw, "an array", path)?;
     let mut parser = serde_json::Deserializer::from_str(raw.get());
     parser
         .deserialize_seq(Bounded { max })
@@ -139,13 +141,11 @@ impl<'a> Visitor<'a> for Bounded {
     fn visit_seq<A: SeqAccess<'a>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
         let mut items = Vec::new();
         while items.len() < self.max {
-            match seq.next_element::<&RawValue>()? {
-                Some(element) => items.push(element),
-                None => {
-                    let count = items.len();
-                    return Ok((items, count));
-                }
-            }
+            let Some(element) = seq.next_element::<&RawValue>()? else {
+                let count = items.len();
+                return Ok((items, count));
+            };
+            items.push(element);
         }
         let mut count = items.len();
         while seq.next_element::<IgnoredAny>()?.is_some() {
