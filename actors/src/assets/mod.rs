@@ -19,13 +19,13 @@ use orama_proto::asset_archive::{self, AssetArchive};
 use orama_proto::asset_rules::AssetRules;
 use orama_proto::function::FunctionSpec;
 use orama_proto::metrics::Metric;
-use orama_proto::{ApiError, ContentId, ErrorCode};
+use orama_proto::{ApiError, ContentId};
 use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 use tokio::sync::OnceCell;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::budget::{Holder, MemoryBudget, Reservation};
+use crate::budget::{Holder, MemoryBudget, with_guard};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::{errors, media_type};
 
@@ -63,7 +63,7 @@ impl Asset {
             compressed.shrink_to_fit();
             let memory = reserved.split(compressed.len());
             let is_smaller = compressed.len() < self.content.len();
-            Ok::<_, ()>(is_smaller.then(|| with_reservation(compressed.into(), memory)))
+            Ok::<_, ()>(is_smaller.then(|| with_guard(compressed, memory)))
         };
         self.gzip.get_or_try_init(compress).await.ok()?.clone()
     }
@@ -85,23 +85,6 @@ pub fn cache_control(spec: &FunctionSpec) -> &'static str {
         true => "no-cache",
         false => "private, no-cache",
     }
-}
-
-/// Bytes that keep their reservation until the last response has sent its slice of them.
-fn with_reservation(bytes: Bytes, memory: Reservation) -> Bytes {
-    struct ReservedBytes {
-        bytes: Bytes,
-        _memory: Reservation,
-    }
-    impl AsRef<[u8]> for ReservedBytes {
-        fn as_ref(&self) -> &[u8] {
-            &self.bytes
-        }
-    }
-    Bytes::from_owner(ReservedBytes {
-        bytes,
-        _memory: memory,
-    })
 }
 
 struct CachedArchive {
@@ -183,22 +166,17 @@ impl AssetCache {
     }
 
     async fn load(&self, cid: ContentId, bytes: usize) -> Result<Assets, ApiError> {
-        let unavailable =
-            |message| ApiError::new(ErrorCode::ServiceUnavailable, message).after(1.0);
         let Some(reserved) = self.memory.reserve(bytes) else {
             self.memory.count_rejection();
-            return Err(unavailable(
+            return Err(errors::unavailable(
                 "this node has no free memory for the static assets right now",
             ));
         };
         let archive = self.blobs.get(cid).await.map_err(|error| {
             tracing::warn!(%cid, %error, "a static asset archive cannot be read");
-            unavailable("the static assets cannot be read on this node right now")
+            errors::unavailable("the static assets cannot be read on this node right now")
         })?;
-        let (archive, memory) = (
-            with_reservation(archive, reserved),
-            Arc::clone(&self.memory),
-        );
+        let (archive, memory) = (with_guard(archive, reserved), Arc::clone(&self.memory));
         let read = tokio::task::spawn_blocking(move || {
             let index = asset_archive::index(&archive)?;
             // Ignore invalid rules: the deploy has validated them if the version uses them.

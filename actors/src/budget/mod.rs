@@ -7,6 +7,7 @@
 //! A holder's limit depends on the memory that stays free for other holders. A single holder gets up to three quarters
 //! of the budget, two get three sevenths each, and some is always left for the next.
 
+mod guarded;
 mod idle;
 mod recent;
 
@@ -19,6 +20,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 use tokio::sync::{Mutex, Notify};
 
+pub(crate) use guarded::with_guard;
 pub(crate) use idle::IdleMemory;
 pub(crate) use recent::RecentPeak;
 
@@ -156,12 +158,8 @@ impl Holder {
     /// large function can still start on a small, mostly idle node.
     pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         let bytes = bytes.min(self.shared.total / 8 * 5);
-        self.take(bytes, Demand::Start).then(|| Reservation {
-            holder: Arc::clone(self),
-            bytes: AtomicUsize::new(bytes),
-            needed: AtomicUsize::new(0),
-            recent: OnceLock::new(),
-        })
+        self.take(bytes, Demand::Start)
+            .then(|| Reservation::new(self, bytes))
     }
 
     /// Waits until memory can be reserved, for callers that hold none yet. Callers of one holder are served in
@@ -194,11 +192,8 @@ impl Holder {
     }
 
     fn fits(&self, used: usize, holder_bytes: usize, extra_bytes: usize, demand: Demand) -> bool {
-        let Some(free) = self
-            .shared
-            .total
-            .checked_sub(used.saturating_add(extra_bytes))
-        else {
+        let needed = used.saturating_add(extra_bytes);
+        let Some(free) = self.shared.total.checked_sub(needed) else {
             return false;
         };
         let limit = match demand {
@@ -279,6 +274,15 @@ impl std::fmt::Debug for Reservation {
 }
 
 impl Reservation {
+    fn new(holder: &Arc<Holder>, bytes: usize) -> Self {
+        Self {
+            holder: Arc::clone(holder),
+            bytes: AtomicUsize::new(bytes),
+            needed: AtomicUsize::new(0),
+            recent: OnceLock::new(),
+        }
+    }
+
     /// The maximum size to which this reservation can grow.
     pub(crate) fn max_bytes(&self) -> usize {
         self.holder.max_bytes()
@@ -292,12 +296,7 @@ impl Reservation {
     pub(crate) fn split(&self, bytes: usize) -> Self {
         let part = bytes.min(self.bytes());
         self.bytes.fetch_sub(part, Ordering::Relaxed);
-        Self {
-            holder: Arc::clone(&self.holder),
-            bytes: AtomicUsize::new(part),
-            needed: AtomicUsize::new(0),
-            recent: OnceLock::new(),
-        }
+        Self::new(&self.holder, part)
     }
 
     /// Adds another reservation of the same holder to this one.

@@ -116,10 +116,7 @@ impl Cache {
         }
         for entry in fs::read_dir(&dir)? {
             let path = entry?.path();
-            if path
-                .extension()
-                .is_some_and(|extension| extension == TEMPORARY)
-            {
+            if path.extension().unwrap_or_default() == TEMPORARY {
                 fs::remove_file(path)?;
             }
         }
@@ -187,11 +184,9 @@ impl Cache {
         if !orama_cluster::has_space_for_bulk(&self.dir, code.len() as u64) {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let mut hash = Xxh3::new();
-        hash.update(code);
         let check = Check {
             length: code.len() as u64,
-            xxh3: hash.digest128().to_le_bytes(),
+            xxh3: xxhash_rust::xxh3::xxh3_128(code).to_le_bytes(),
             metadata,
         };
         let check = record::encode(CHECK_VERSION, &check).map_err(io::Error::other)?;
@@ -203,10 +198,7 @@ impl Cache {
     /// Replaces a file as a whole, so that readers see the old bytes or the new ones. The old file is unlinked
     /// and not written to, because it may be mapped and running.
     fn replace(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let mut name = path.as_os_str().to_owned();
-        name.push(".");
-        name.push(TEMPORARY);
-        let temporary = PathBuf::from(name);
+        let temporary = path.with_added_extension(TEMPORARY);
         let written = File::create(&temporary).and_then(|mut file| {
             file.write_all(bytes)?;
             file.sync_all()?;

@@ -68,6 +68,7 @@ struct State {
 
 /// The request and response state that all attempts of an invocation share. It allocates no buffer until a guest sends
 /// a part.
+#[derive(Default)]
 pub struct HttpExchange {
     /// [`orama_proto::http::RequestHead`] as JSON, if the function reads it.
     pub(crate) request: Option<Arc<str>>,
@@ -93,10 +94,7 @@ impl HttpExchange {
         Arc::new(Self {
             request,
             streams,
-            state: Mutex::default(),
-            readable: Notify::new(),
-            writable: Notify::new(),
-            client_left: Notify::new(),
+            ..Self::default()
         })
     }
 

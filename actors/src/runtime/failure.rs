@@ -1,7 +1,5 @@
 //! Classifies why a guest stopped, with a message for its author.
 
-use std::time::Duration;
-
 use orama_proto::invocation::LogLevel;
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use wasmtime::{PoolConcurrencyLimitError, Trap};
@@ -41,6 +39,7 @@ pub(crate) enum Failure {
 
 /// Converts a failure to an error for the function's author. Returns `Ok` for a normal exit, such as `proc_exit(0)`.
 pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestError> {
+    let after = guest.deadline.after;
     let error = match failure {
         Failure::Timeout => {
             if let Some(sql) = guest.pending_sql.take() {
@@ -48,7 +47,7 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
                     .log
                     .warn(&format!("it timed out while running: {sql}"));
             }
-            return Err(timeout(guest.deadline.after));
+            return Err(GuestError::Timeout { after });
         }
         Failure::Instance(error) | Failure::Run(error)
             if error.is::<PoolConcurrencyLimitError>() =>
@@ -67,7 +66,7 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
     };
     match error.downcast_ref::<Stop>() {
         Some(Stop::Exit(0)) => return Ok(()),
-        Some(Stop::Timeout) => return Err(timeout(guest.deadline.after)),
+        Some(Stop::Timeout) => return Err(GuestError::Timeout { after }),
         Some(Stop::NodeMemory) => return Err(GuestError::NodeMemory),
         Some(Stop::OutputTooLarge) => {
             return Err(GuestError::OutputTooLarge {
@@ -98,10 +97,6 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
         detail if detail.is_empty() => reason,
         detail => format!("{reason}: {detail}"),
     }))
-}
-
-fn timeout(after: Duration) -> GuestError {
-    GuestError::Timeout { after }
 }
 
 /// The exit code of a Go program that panicked, or whose runtime failed.

@@ -174,17 +174,9 @@ impl Guest {
         // The monotonic clock continues across calls.
         let clock = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let clock = self.monotonic_start.saturating_add(clock);
-        let Self {
-            allocator, account, ..
-        } = self;
-        let next = Self::new(
-            call,
-            allocator.clone(),
-            Stdout::Log(LineStream::new(LogLevel::Info)),
-            Headroom::default(),
-        );
-        let placeholder = MemoryAccount::new(0, Headroom::default(), None);
-        let account = std::mem::replace(account, placeholder);
+        let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
+        let next = Self::new(call, self.allocator.clone(), stdout, Headroom::default());
+        let account = std::mem::take(&mut self.account);
         let memory = self.memory;
         let operations = std::mem::take(&mut self.operations);
         let stacks = std::mem::take(&mut self.stacks);

@@ -16,6 +16,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use orama_proto::limits::{MEMORY_MIN_MB, MIB};
 use serde::{Deserialize, Serialize};
+use wasm_encoder::Encode;
 use wasmparser::{FunctionBody, MemoryType, Operator, Parser, Payload};
 
 use super::engine::MAX_MEMORY_BYTES;
@@ -63,13 +64,13 @@ fn raised(wasm: &[u8]) -> Option<(Bytes, Headroom)> {
     }
     // One memory: a flag that says whether there is a maximum, the minimum, the maximum.
     let mut body = vec![1, u8::from(maximum.is_some())];
-    leb128(pages, &mut body);
+    pages.encode(&mut body);
     if let Some(maximum) = maximum {
-        leb128(maximum, &mut body);
+        maximum.encode(&mut body);
     }
     let mut raised = Vec::with_capacity(wasm.len() + 16);
     raised.extend_from_slice(&wasm[..section.start]);
-    leb128(body.len() as u64, &mut raised);
+    body.len().encode(&mut raised);
     raised.extend_from_slice(&body);
     raised.extend_from_slice(&wasm[section.end..]);
     let headroom = Headroom {
@@ -127,14 +128,6 @@ fn memory_section(wasm: &[u8]) -> Option<(Range<usize>, MemoryType, bool)> {
         previous_end = range.end;
     }
     None
-}
-
-fn leb128(mut value: u64, into: &mut Vec<u8>) {
-    while value >= 0x80 {
-        into.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    into.push(value as u8);
 }
 
 #[cfg(test)]

@@ -17,19 +17,12 @@ const HOST: [&str; 3] = ["env", "host", "orama"];
 pub(crate) type HostResult<T = u64> = Result<T, wasmtime::Error>;
 
 /// A number type of WebAssembly.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum WasmType {
+    #[display("i32")]
     I32,
+    #[display("i64")]
     I64,
-}
-
-impl WasmType {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::I32 => "i32",
-            Self::I64 => "i64",
-        }
-    }
 }
 
 /// Maps a Rust type to its WebAssembly type.

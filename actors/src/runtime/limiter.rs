@@ -9,7 +9,7 @@ use wasmtime::ResourceLimiter;
 use super::engine::WASM_STACK_BYTES;
 use super::failure::Stop;
 use super::headroom::Headroom;
-use crate::budget::Reservation;
+use crate::budget::{Reservation, with_guard};
 
 /// The maximum memory that a guest uses besides its linear memory: its stack, its tables and its log.
 pub(crate) const GUEST_BYTES: usize = MIB;
@@ -17,18 +17,8 @@ pub(crate) const GUEST_BYTES: usize = MIB;
 /// A result up to this size counts as a part of [`GUEST_BYTES`].
 const UNCOUNTED_OUTPUT: usize = 16 * KIB;
 
-struct CountedOutput {
-    output: Vec<u8>,
-    _memory: Reservation,
-}
-
-impl AsRef<[u8]> for CountedOutput {
-    fn as_ref(&self) -> &[u8] {
-        &self.output
-    }
-}
-
 /// Limits and counts the linear memory of one instance.
+#[derive(Default)]
 pub(crate) struct MemoryAccount {
     limit: usize,
     headroom: Headroom,
@@ -59,16 +49,8 @@ impl MemoryAccount {
             limit: limit.min(node_max_bytes.saturating_sub(GUEST_BYTES)),
             headroom,
             reserved,
-            linear: 0,
-            stacks: 0,
-            initial: 0,
-            peak: 0,
-            hit_limit: false,
+            ..Self::default()
         }
-    }
-
-    pub(crate) fn reservation(&self) -> Option<&Reservation> {
-        self.reserved.as_deref()
     }
 
     pub(super) fn set_reservation(&mut self, reserved: Option<Arc<Reservation>>) {
@@ -114,8 +96,8 @@ impl MemoryAccount {
     pub(crate) fn hand_over(&self, output: Vec<u8>) -> Bytes {
         match &self.reserved {
             Some(reserved) if output.len() > UNCOUNTED_OUTPUT => {
-                let _memory = reserved.split(output.len());
-                Bytes::from_owner(CountedOutput { output, _memory })
+                let memory = reserved.split(output.len());
+                with_guard(output, memory)
             }
             _ => Bytes::from(output),
         }

@@ -170,13 +170,11 @@ impl Runtime {
         cid: ContentId,
         wasm: Bytes,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
-        match self.loaded(&cid) {
-            Some(module) => Ok(module),
-            None => {
-                let now = self.inner.ticker.now();
-                self.inner.modules.prepare(cid, wasm, now).await
-            }
+        if let Some(module) = self.loaded(&cid) {
+            return Ok(module);
         }
+        let now = self.inner.ticker.now();
+        self.inner.modules.prepare(cid, wasm, now).await
     }
 
     /// A module that is already in memory. Every invocation tries this first.
@@ -203,13 +201,11 @@ impl Runtime {
 
     /// Loads a compiled module from disk; `None` when there is none for this engine.
     pub async fn load(&self, cid: ContentId) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
-        match self.loaded(&cid) {
-            Some(module) => Ok(Some(module)),
-            None => {
-                let now = self.inner.ticker.now();
-                self.inner.modules.load(cid, now).await
-            }
+        if let Some(module) = self.loaded(&cid) {
+            return Ok(Some(module));
         }
+        let now = self.inner.ticker.now();
+        self.inner.modules.load(cid, now).await
     }
 
     /// Runs a guest in the calling thread, in a fresh instance unless the function has `reuse: true`. Needs a tokio

@@ -7,13 +7,13 @@ mod scripts;
 mod snapshots;
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
 use orama_proto::ContentId;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wasmtime::{Engine, Linker};
 
@@ -29,6 +29,7 @@ use super::script::{Bundle, Engines};
 use super::snapshot;
 use super::validate;
 use crate::budget::Holder;
+use crate::keyed_semaphore::KeyedSemaphore;
 
 /// Modules that are read from disk at once.
 const LOAD_AT_ONCE: usize = 4;
@@ -59,7 +60,7 @@ pub(crate) struct Modules {
     capacity: usize,
     loaded: RwLock<HashMap<ContentId, Entry>>,
     /// Modules that are being loaded. The task that loads one holds its lock.
-    load_locks: Mutex<HashMap<ContentId, Weak<tokio::sync::Mutex<()>>>>,
+    load_locks: KeyedSemaphore<ContentId>,
     compiling: Arc<Semaphore>,
     loading: Arc<Semaphore>,
 }
@@ -91,7 +92,7 @@ impl Modules {
             memory,
             capacity: capacity.max(1),
             loaded: RwLock::default(),
-            load_locks: Mutex::default(),
+            load_locks: KeyedSemaphore::new(1),
             compiling: Arc::new(Semaphore::new(CpuShares::for_this_machine().at_once)),
             loading: Arc::new(Semaphore::new(LOAD_AT_ONCE)),
         })
@@ -124,7 +125,7 @@ impl Modules {
         cid: ContentId,
         now: u64,
     ) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
-        let load_lock = self.load_lock(cid).lock_owned().await;
+        let load_lock = permit(&self.load_locks.for_key(&cid)).await?;
         if let Some(module) = self.loaded(&cid, now) {
             return Ok(Some(module));
         }
@@ -145,7 +146,7 @@ impl Modules {
         wasm: Bytes,
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
-        let load_lock = self.load_lock(cid).lock_owned().await;
+        let load_lock = permit(&self.load_locks.for_key(&cid)).await?;
         if let Some(module) = self.loaded(&cid, now) {
             return Ok(module);
         }
@@ -224,17 +225,6 @@ impl Modules {
             Ok(removed)
         })
         .await
-    }
-
-    fn load_lock(&self, cid: ContentId) -> Arc<tokio::sync::Mutex<()>> {
-        let mut load_locks = self.load_locks.lock();
-        load_locks.retain(|_, load_lock| load_lock.strong_count() > 0);
-        if let Some(load_lock) = load_locks.get(&cid).and_then(Weak::upgrade) {
-            return load_lock;
-        }
-        let load_lock = Arc::new(tokio::sync::Mutex::new(()));
-        load_locks.insert(cid, Arc::downgrade(&load_lock));
-        load_lock
     }
 
     fn read(&self, cid: &ContentId, now: u64) -> Result<Option<Arc<PreparedModule>>, ModuleError> {

@@ -87,12 +87,8 @@ impl Log {
     /// The last panic message, from its first line, since a long stack trace may follow. That line's level is raised to
     /// error, because a reactor's stdout is logged at the info level.
     pub(crate) fn panic_message(&mut self) -> Option<String> {
-        let is_fatal = |line: &LogLine| {
-            FATAL_PREFIXES
-                .iter()
-                .any(|prefix| line.message.starts_with(prefix))
-        };
-        let first = self.lines.iter().rposition(is_fatal)?;
+        let mut lines = self.lines.iter();
+        let first = lines.rposition(|line| is_fatal(line.message.as_bytes()))?;
         self.lines[first].level = LogLevel::Error;
         let mut text = String::new();
         for line in &self.lines[first..] {
@@ -109,13 +105,15 @@ impl Log {
 
     /// Whether the log is too full for a line. Panic messages get extra space, because they come last.
     fn is_full(&self, text: &[u8]) -> bool {
-        let is_fatal = FATAL_PREFIXES
-            .iter()
-            .any(|prefix| text.starts_with(prefix.as_bytes()));
-        let extra_lines = if is_fatal { PANIC_EXTRA_LINES } else { 0 };
+        let extra_lines = if is_fatal(text) { PANIC_EXTRA_LINES } else { 0 };
         self.lines.len() >= LOG_LINES_MAX + extra_lines
             || self.bytes + text.len() > LOG_TOTAL_MAX_BYTES + extra_lines * LOG_LINE_MAX_BYTES
     }
+}
+
+fn is_fatal(text: &[u8]) -> bool {
+    let mut prefixes = FATAL_PREFIXES.iter();
+    prefixes.any(|prefix| text.starts_with(prefix.as_bytes()))
 }
 
 /// Drops a character that a cut has split.

@@ -6,8 +6,8 @@ use orama_proto::invocation::{LogLevel, Trigger};
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use tokio::time::timeout;
 use wasmtime::{
-    Extern, Instance, ModuleExport, PoolConcurrencyLimitError, Store, TypedFunc, WasmParams,
-    WasmResults,
+    Engine, Extern, Instance, ModuleExport, PoolConcurrencyLimitError, Store, TypedFunc,
+    WasmParams, WasmResults,
 };
 
 use super::call::{Call, GuestError, Outcome, PartialOutcome};
@@ -72,7 +72,12 @@ pub(super) fn store(module: &PreparedModule, call: Call) -> Store<Guest> {
     if let Some(resumed) = &module.resumed {
         guest.monotonic_start = resumed.clock();
     }
-    let mut store = Store::new(module.pre.module().engine(), guest);
+    new_store(module.pre.module().engine(), guest)
+}
+
+/// Creates a store that enforces the guest's memory limit and time slices.
+pub(super) fn new_store(engine: &Engine, guest: Guest) -> Store<Guest> {
+    let mut store = Store::new(engine, guest);
     store.limiter(|guest| &mut guest.account);
     store.epoch_deadline_callback(slices::at_tick);
     store.set_epoch_deadline(1);

@@ -12,8 +12,8 @@ use super::failure::{Failure, Stop};
 use super::guest::{Deadline, Guest, Stdout};
 use super::output::LineStream;
 use super::prepared::{PreparedModule, SocketExports};
-use super::run::{INITIALIZE_TIMEOUT, call, finish, function, len32};
-use super::{slices, warm_memory};
+use super::run::{INITIALIZE_TIMEOUT, call, finish, function, len32, new_store};
+use super::warm_memory;
 use crate::budget::Reservation;
 use orama_proto::invocation::LogLevel;
 
@@ -46,9 +46,7 @@ impl Session {
         let memory = call.memory.clone();
         let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
         let guest = Guest::new(call, module.allocator(), stdout, module.headroom);
-        let mut store = Store::new(module.pre.module().engine(), guest);
-        store.limiter(|guest| &mut guest.account);
-        store.epoch_deadline_callback(slices::at_tick);
+        let mut store = new_store(module.pre.module().engine(), guest);
         let initialized = begin(module, &mut store).await;
         let mut session = match initialized {
             Ok((instance, exports)) => Self {
@@ -64,10 +62,8 @@ impl Session {
             }
         };
         let (code, outcome) = session.enter(session.exports.open, &hello, true).await;
-        (
-            session.is_alive.then_some(session).filter(|_| code == 0),
-            outcome,
-        )
+        let is_accepted = session.is_alive && code == 0;
+        (is_accepted.then_some(session), outcome)
     }
 
     pub fn is_alive(&self) -> bool {

@@ -30,16 +30,8 @@ pub(super) async fn publish_notices(pubsub: PubSub, mut notices: mpsc::Receiver<
 }
 
 fn event(notice: &Notice) -> Option<Value> {
-    let Notice {
-        kind,
-        topic,
-        name,
-        client,
-        update,
-        ..
-    } = notice;
-    let client = client.to_string();
-    Some(match (kind, update) {
+    let (topic, name, client) = (&notice.topic, &notice.name, notice.client.to_string());
+    Some(match (&notice.kind, &notice.update) {
         (MapKind::Cache | MapKind::Responses, _) => return None,
         (MapKind::Ephemeral, Ok(value)) => json!({
             "_orama": "ephemeral.set",

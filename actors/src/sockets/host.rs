@@ -86,8 +86,12 @@ async fn run_command(
     let namespace = caller.data().function.namespace.clone();
     let result = match parsed {
         Ok((client, command)) => {
-            let command = Box::pin(clients.command(&namespace, client, command));
-            slices::wait(&mut caller, command).await
+            let request = ClientRequest {
+                namespace,
+                client,
+                command,
+            };
+            slices::wait(&mut caller, Box::pin(clients.0.request(request))).await
         }
         Err(error) => Err(error),
     };
@@ -240,21 +244,6 @@ async fn list(mut caller: Caller<'_, Guest>, clients: Store, topic: Slice) -> Ho
 }
 
 impl Clients {
-    /// Executes a command for one client.
-    async fn command(
-        &self,
-        namespace: &Namespace,
-        client: ClientId,
-        command: ClientCommand,
-    ) -> Result<(), String> {
-        let request = ClientRequest {
-            namespace: namespace.clone(),
-            client,
-            command,
-        };
-        self.0.request(request).await
-    }
-
     /// Sends a frame to all clients that are subscribed to a topic.
     async fn broadcast(
         &self,

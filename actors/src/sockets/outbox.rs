@@ -7,21 +7,10 @@ use orama_proto::limits::{KIB, SOCKET_FRAME_MAX_BYTES};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc};
 
 use super::Outgoing;
+use crate::budget::with_guard;
 
 /// The size of the queue in KiB. Every frame counts as at least one.
 const CAPACITY_KIB: usize = 2 * SOCKET_FRAME_MAX_BYTES / KIB;
-
-/// A queued frame. It holds its share of the queue's capacity until it is written.
-struct QueuedFrame {
-    frame: Bytes,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl AsRef<[u8]> for QueuedFrame {
-    fn as_ref(&self) -> &[u8] {
-        &self.frame
-    }
-}
 
 pub(super) struct Outbox {
     frames: mpsc::UnboundedSender<Outgoing>,
@@ -63,13 +52,10 @@ impl Outbox {
         }
     }
 
+    /// Queues a frame. It holds its share of the queue's capacity until it is written.
     fn put(&self, frame: Bytes, binary: bool, capacity: OwnedSemaphorePermit) {
-        let queued = QueuedFrame {
-            frame,
-            _permit: capacity,
-        };
         // Frames for a disconnected client are dropped.
-        let frame = Bytes::from_owner(queued);
+        let frame = with_guard(frame, capacity);
         let _ = self.frames.send(Outgoing::Frame { frame, binary });
     }
 

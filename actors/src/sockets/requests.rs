@@ -22,14 +22,9 @@ const QUEUE_RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 impl Inner {
     /// Executes a request on the client's node. An error is a message for the function's log.
     pub(super) async fn request(&self, request: ClientRequest) -> Result<(), String> {
-        let result = timeout(
-            QUEUE_TIMEOUT + REQUEST_TIMEOUT,
-            self.send_with_retries(request),
-        );
-        match result.await {
-            Ok(result) => result,
-            Err(_) => Err("the client's node does not respond".into()),
-        }
+        let sending = self.send_with_retries(request);
+        let result = timeout(QUEUE_TIMEOUT + REQUEST_TIMEOUT, sending).await;
+        result.map_err(|_| "the client's node does not respond")?
     }
 
     async fn send_with_retries(&self, mut request: ClientRequest) -> Result<(), String> {
@@ -42,9 +37,8 @@ impl Inner {
             _ => None,
         };
         if let Some((frame, binary_override)) = frame {
-            let Some(client) = self.client(&request.namespace, request.client) else {
-                return Err(NO_SUCH_CLIENT.into());
-            };
+            let client = self.client(&request.namespace, request.client);
+            let client = client.ok_or(NO_SUCH_CLIENT)?;
             let send = client
                 .outbox
                 .send(frame.into_vec().into(), client.is_binary(binary_override));
@@ -76,19 +70,15 @@ impl Inner {
     }
 
     async fn call_node(&self, request: &ClientRequest) -> Result<ClientResponse, String> {
-        let node = request.client.node;
+        let (node, topology) = (request.client.node, self.cluster.topology());
         if matches!(request.command, ClientCommand::SendAs { .. })
-            && !self
-                .cluster
-                .topology()
-                .members_support(Release::SOCKET_KINDS)
+            && !topology.members_support(Release::SOCKET_KINDS)
         {
             return Err(
                 "a node of an earlier release cannot choose between text and binary frames".into(),
             );
         }
-        let is_known_node = self.cluster.topology().knows(node);
-        let Some(mesh) = self.cluster.mesh().filter(|_| is_known_node) else {
+        let Some(mesh) = self.cluster.mesh().filter(|_| topology.knows(node)) else {
             return Ok(disconnected_response(&request.command));
         };
         let call = CLIENTS.call(mesh, node, request, Instant::now() + REQUEST_TIMEOUT);

@@ -36,7 +36,7 @@ impl Buffers {
             limit_mb: account.limit_mb(),
             allowance: AtomicUsize::new(0),
             used: AtomicUsize::new(0),
-            budget: account.reservation().map(|reserved| reserved.split(0)),
+            budget: account.separate_reservation(),
         }
     }
 

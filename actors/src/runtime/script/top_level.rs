@@ -15,8 +15,8 @@ use super::super::guest::{Allocator, Guest, Stdout};
 use super::super::headroom::Headroom;
 use super::super::import::Imports;
 use super::super::output::Output;
-use super::super::run::{call, finish, len32};
-use super::super::{slices, snapshot};
+use super::super::run::{call, finish, len32, new_store};
+use super::super::snapshot;
 use super::state::{self, Description};
 use super::{Bundle, DISPATCHER, Dispatcher, EnvReads};
 use crate::budget::Holder;
@@ -56,23 +56,15 @@ pub(crate) async fn state_after_top_level(
     let stdout = Stdout::Result(Output::default());
     let guest = Guest::new(anonymous_call, Allocator::None, stdout, Headroom::default());
     let limit = guest.deadline.after;
-    let mut store = Store::new(code.engine(), guest);
-    store.limiter(|guest| &mut guest.account);
-    store.epoch_deadline_callback(slices::at_tick);
-    store.set_epoch_deadline(1);
+    let mut store = new_store(code.engine(), guest);
 
     let ticks = tokio::spawn(tick(code.engine().clone()));
     let loading = load(code, bundle, &dispatcher, imports, &mut store);
     let loaded = tokio::time::timeout(limit, loading).await;
     ticks.abort();
-    let (memory, handler_flags) = match loaded.unwrap_or(Err(Failure::Timeout)) {
-        Ok(loaded) => loaded,
-        Err(failure) => {
-            return Err(module_error(
-                finish(store.data_mut(), Err(failure)).result.err(),
-            ));
-        }
-    };
+    let (memory, handler_flags) = loaded
+        .unwrap_or(Err(Failure::Timeout))
+        .map_err(|failure| module_error(finish(store.data_mut(), Err(failure)).result.err()))?;
     let description = Description {
         engine: bundle.engine,
         release: bundle.release.clone(),

@@ -182,14 +182,12 @@ fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
         let (function, offset) = position.ok_or("a function is not the module's")?;
         let (mut locals, mut operands) = (Vec::new(), Vec::new());
         for index in 0..frame.num_locals(&mut *caller).map_err(describe)? {
-            locals.push(Value::read(
-                &frame.local(&mut *caller, index).map_err(describe)?,
-            )?);
+            let local = frame.local(&mut *caller, index).map_err(describe)?;
+            locals.push(Value::read(&local)?);
         }
         for index in 0..frame.num_stacks(&mut *caller).map_err(describe)? {
-            operands.push(Value::read(
-                &frame.stack(&mut *caller, index).map_err(describe)?,
-            )?);
+            let operand = frame.stack(&mut *caller, index).map_err(describe)?;
+            operands.push(Value::read(&operand)?);
         }
         stack.push(Frame {
             function: function.as_u32(),
@@ -238,12 +236,8 @@ fn store(module: &PreparedModule, name: &FunctionName) -> Result<Store<Guest>, S
         Mode::Command { .. } => Stdout::Result(Output::default()),
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
     };
-    let mut guest = Guest::new(
-        anonymous_call(name)?,
-        module.allocator(),
-        stdout,
-        module.headroom,
-    );
+    let call = anonymous_call(name)?;
+    let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
     guest.becomes_snapshot = true;
     let mut store = Store::new(module.pre.module().engine(), guest);
     store.limiter(|guest| &mut guest.account);

@@ -86,15 +86,8 @@ pub(crate) fn take(
     };
     let mut reason = String::new();
     for start_up in origin.start_ups() {
-        let start = |seed| {
-            run_dry(
-                original,
-                linker,
-                name,
-                Until::StartedUp(*start_up),
-                script(seed),
-            )
-        };
+        let until = Until::StartedUp(*start_up);
+        let start = |seed| run_dry(original, linker, name, until, script(seed));
         let (first, other) = (start(seed)?, start(!seed)?);
         let mut took = first.took.min(other.took);
         if took < SURELY_WORTHWHILE_START_UP {
@@ -180,14 +173,8 @@ pub(crate) fn suspend(
     let module = PreparedModule::link(&linker, &Compiled { module, metadata })?;
     let ticker = Ticker::start(&engine).map_err(|e| e.to_string())?;
     let _running = ticker.enter();
-    Ok(run_dry(
-        &module,
-        &linker,
-        name,
-        Until::StartedUp(start_up),
-        script(seed),
-    )?
-    .frames)
+    let until = Until::StartedUp(start_up);
+    Ok(run_dry(&module, &linker, name, until, script(seed))?.frames)
 }
 
 /// Measures how long it takes until a guest's own work begins.

@@ -36,12 +36,8 @@ impl Origin {
             let Payload::CustomSection(section) = payload else {
                 continue;
             };
-            let mentions = |producer: &[u8]| {
-                section
-                    .data()
-                    .windows(producer.len())
-                    .any(|w| w == producer)
-            };
+            let data = section.data();
+            let mentions = |producer: &[u8]| data.windows(producer.len()).any(|w| w == producer);
             match section.name() {
                 GO_SECTION => return Self::StandardGo,
                 "producers" if mentions(b"TinyGo") => return Self::TinyGo,

@@ -70,11 +70,8 @@ pub(super) fn copies(wasm: &[u8], frames: &[Frame]) -> Result<Additions, String>
             bodies[depth] = Some((ty, copy));
         }
     }
-    for body in bodies {
-        additions
-            .functions
-            .push(body.ok_or("a frame has no function")?);
-    }
+    let bodies: Option<Vec<_>> = bodies.into_iter().collect();
+    additions.functions = bodies.ok_or("a frame has no function")?;
     Ok(additions)
 }
 
@@ -104,17 +101,10 @@ impl<'a> CallSite<'a> {
         body: &FunctionBody<'a>,
         frame: &Frame,
     ) -> Result<Self, String> {
-        let mut operators = Vec::new();
-        let mut offsets = Vec::new();
-        for operator in body
-            .get_operators_reader()
-            .map_err(describe)?
-            .into_iter_with_offsets()
-        {
-            let (operator, offset) = operator.map_err(describe)?;
-            operators.push(operator);
-            offsets.push(offset);
-        }
+        let reader = body.get_operators_reader().map_err(describe)?;
+        let read: Result<(Vec<Operator<'a>>, Vec<usize>), _> =
+            reader.into_iter_with_offsets().collect();
+        let (operators, offsets) = read.map_err(describe)?;
         // A calling frame's offset points at the instruction after the call.
         let after = offsets
             .iter()
@@ -192,8 +182,7 @@ impl<'a> CallSite<'a> {
             copy.instruction(&constant(value));
             copy.instruction(&Instruction::LocalSet(index));
         }
-        copy.instruction(&Instruction::I32Const(1));
-        copy.instruction(&Instruction::LocalSet(resuming));
+        copy.instructions().i32_const(1).local_set(resuming);
 
         for (depth, level) in self.levels.iter().enumerate() {
             if let Some(opener) = level.opener {
@@ -212,12 +201,8 @@ impl<'a> CallSite<'a> {
             if end == level.first && result_types.is_empty() {
                 continue;
             }
-            copy.instruction(&Instruction::LocalGet(resuming));
-            copy.instruction(&Instruction::If(additions.block_type(
-                functions,
-                &[],
-                &result_types,
-            )));
+            let block = additions.block_type(functions, &[], &result_types);
+            copy.instructions().local_get(resuming).if_(block);
             for at in level.height..height {
                 // The call has consumed its arguments. Zeros replace them, and are dropped later.
                 let value = frame.operands.get(at).copied();
@@ -264,12 +249,8 @@ impl<'a> CallSite<'a> {
         additions: &mut Additions,
         copy: &mut Function,
     ) -> Result<(), String> {
-        let clear_resuming = |copy: &mut Function| {
-            copy.instruction(&Instruction::I32Const(0));
-            copy.instruction(&Instruction::LocalSet(resuming));
-        };
         let Some(inner) = inner else {
-            clear_resuming(copy);
+            copy.instructions().i32_const(0).local_set(resuming);
             return self.repeat(self.call..self.call + 1, copy);
         };
         let (ty, indirect) = match &self.operators[self.call] {
@@ -281,15 +262,13 @@ impl<'a> CallSite<'a> {
         let mut params = value_types(signature.params())?;
         params.extend(indirect.then_some(ValType::I32));
         let results = value_types(signature.results())?;
-        copy.instruction(&Instruction::LocalGet(resuming));
         let block = additions.block_type(functions, &params, &results);
-        copy.instruction(&Instruction::If(block));
+        copy.instructions().local_get(resuming).if_(block);
         for _ in &params {
             copy.instruction(&Instruction::Drop);
         }
-        clear_resuming(copy);
-        copy.instruction(&Instruction::Call(inner));
-        copy.instruction(&Instruction::Else);
+        copy.instructions().i32_const(0).local_set(resuming);
+        copy.instructions().call(inner).else_();
         self.repeat(self.call..self.call + 1, copy)?;
         copy.instruction(&Instruction::End);
         Ok(())

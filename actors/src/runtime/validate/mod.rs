@@ -168,13 +168,12 @@ impl Shape {
 
 fn signature<'a>(types: TypesRef<'a>, entity: &EntityType) -> Option<&'a FuncType> {
     match entity {
-        EntityType::Func(id) | EntityType::FuncExact(id) => types.get(*id).and_then(|ty| match &ty
-            .composite_type
-            .inner
-        {
-            wasmparser::CompositeInnerType::Func(ty) => Some(ty),
-            _ => None,
-        }),
+        EntityType::Func(id) | EntityType::FuncExact(id) => {
+            match &types.get(*id)?.composite_type.inner {
+                wasmparser::CompositeInnerType::Func(ty) => Some(ty),
+                _ => None,
+            }
+        }
         _ => None,
     }
 }
@@ -205,16 +204,12 @@ fn fits(ty: &FuncType, params: &[WasmType], results: &[WasmType]) -> bool {
 
 /// For example `(i32, i32) -> (i64)`.
 fn format_type(ty: &FuncType) -> String {
-    let list = |types: &[wasmparser::ValType]| {
-        let names: Vec<_> = types.iter().map(ToString::to_string).collect();
-        names.join(", ")
-    };
-    format!("({}) -> ({})", list(ty.params()), list(ty.results()))
+    format_signature(ty.params(), ty.results())
 }
 
-fn format_signature(params: &[WasmType], results: &[WasmType]) -> String {
-    let list = |types: &[WasmType]| {
-        let names: Vec<_> = types.iter().map(|ty| ty.as_str()).collect();
+fn format_signature<T: ToString>(params: &[T], results: &[T]) -> String {
+    let list = |types: &[T]| {
+        let names: Vec<_> = types.iter().map(T::to_string).collect();
         names.join(", ")
     };
     format!("({}) -> ({})", list(params), list(results))
@@ -223,12 +218,10 @@ fn format_signature(params: &[WasmType], results: &[WasmType]) -> String {
 /// Shortens and escapes a name from a module for a message.
 fn escape_name(name: &str) -> String {
     const CHARS_MAX: usize = 100;
-    let mut text: String = name
-        .chars()
-        .take(CHARS_MAX)
-        .flat_map(char::escape_debug)
-        .collect();
-    if name.chars().nth(CHARS_MAX).is_some() {
+    let mut chars = name.chars();
+    let shown = chars.by_ref().take(CHARS_MAX);
+    let mut text: String = shown.flat_map(char::escape_debug).collect();
+    if chars.next().is_some() {
         text.push('…');
     }
     text

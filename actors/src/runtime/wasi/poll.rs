@@ -79,13 +79,8 @@ async fn poll_oneoff(
             wait = 0;
         }
     }
-    to_errno(report(
-        &mut caller,
-        &subscriptions,
-        wait,
-        events,
-        event_count_ptr,
-    ))
+    let reported = report(&mut caller, &subscriptions, wait, events, event_count_ptr);
+    to_errno(reported)
 }
 
 impl Subscription {

@@ -54,10 +54,5 @@ fn fail(caller: &mut Caller<'_, Guest>, fd: u32, errno: Errno) -> Result<u32, wa
 
 fn renumber(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<u32, wasmtime::Error> {
     let stdio = &caller.data().stdio;
-    to_errno(
-        stdio
-            .get(fd)
-            .and_then(|_| stdio.get(to))
-            .and(Err(Errno::NOTSUP)),
-    )
+    to_errno(stdio.get(fd).and(stdio.get(to)).and(Err(Errno::NOTSUP)))
 }

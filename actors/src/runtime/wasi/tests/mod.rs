@@ -36,7 +36,7 @@ fn functions() -> impl Iterator<Item = &'static Signature> {
 
 fn wrappers() -> String {
     let types = |types: &[WasmType]| {
-        let names: Vec<_> = types.iter().map(|ty| ty.as_str()).collect();
+        let names: Vec<_> = types.iter().map(WasmType::to_string).collect();
         names.join(" ")
     };
     let mut imports = String::new();
@@ -161,7 +161,7 @@ async fn linked_types_match_the_declared_signatures() {
         let text = |types: &mut dyn Iterator<Item = wasmtime::ValType>| {
             types.map(|ty| ty.to_string()).collect::<Vec<_>>()
         };
-        let names = |types: &[WasmType]| types.iter().map(|ty| ty.as_str()).collect::<Vec<_>>();
+        let names = |types: &[WasmType]| types.iter().map(WasmType::to_string).collect::<Vec<_>>();
         assert_eq!(
             text(&mut ty.params()),
             names(import.params),
