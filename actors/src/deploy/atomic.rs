@@ -32,10 +32,8 @@ impl Deployer {
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_module(wasm, None).await?;
         self.prepare_everywhere(&Preparation::for_module(cid)).await;
-        Ok(StoredModule {
-            cid,
-            proof: Some(self.proof(namespace, cid)),
-        })
+        let proof = Some(self.proof(namespace, cid));
+        Ok(StoredModule { cid, proof })
     }
 
     /// Like [`Self::upload_module`], for a static asset archive.
@@ -49,10 +47,8 @@ impl Deployer {
         let namespace_semaphore = self.namespace_permits.for_key(namespace);
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_assets(archive, false).await?.cid;
-        Ok(StoredModule {
-            cid,
-            proof: Some(self.proof(namespace, cid)),
-        })
+        let proof = Some(self.proof(namespace, cid));
+        Ok(StoredModule { cid, proof })
     }
 
     /// Publishes versions with one command. Unchanged functions keep their version, and are returned separately.

@@ -26,11 +26,8 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
 impl Deployer {
     /// Like [`Self::sweep`], for an erasure: it reports failures, also deletes damaged blobs, and keeps idle scripts.
     pub(crate) async fn erase(&self, min_age: Duration) -> Result<(), String> {
-        let permits = self
-            .permits
-            .acquire_many(CONCURRENT_DEPLOYS_MAX as u32)
-            .await;
-        let _permits = permits.map_err(|_| "the node is stopping")?;
+        let permits = self.permits.acquire_many(CONCURRENT_DEPLOYS_MAX as u32);
+        let _permits = permits.await.map_err(|_| "the node is stopping")?;
         self.meta.catch_up().await.map_err(|error| error.message)?;
         let keep = self.meta.referenced_blobs();
         let compiled = self.runtime.erase(keep.clone()).await;
@@ -46,11 +43,8 @@ impl Deployer {
         if self.cluster.orphan_cleanup_paused() {
             return;
         }
-        let Ok(_permits) = self
-            .permits
-            .acquire_many(CONCURRENT_DEPLOYS_MAX as u32)
-            .await
-        else {
+        let permits = self.permits.acquire_many(CONCURRENT_DEPLOYS_MAX as u32);
+        let Ok(_permits) = permits.await else {
             return;
         };
         // Catch up first: after a partition, this node may store the blob of a version that it does not know yet.

@@ -44,16 +44,12 @@ struct Job {
 
 /// Runs until the platform is dropped.
 pub(super) async fn run(deployer: Weak<Deployer>) {
-    let Some((mut changes, is_single_node, warm)) = deployer.upgrade().map(|deployer| {
-        let is_single_node = deployer.cluster.mesh().is_none();
-        (
-            deployer.meta.changes(),
-            is_single_node,
-            deployer.warm.clone(),
-        )
-    }) else {
+    let Some(strong) = deployer.upgrade() else {
         return;
     };
+    let is_single_node = strong.cluster.mesh().is_none();
+    let (mut changes, warm) = (strong.meta.changes(), strong.warm.clone());
+    drop(strong);
     let started_at = Instant::now();
     let mut plan = Plan::default();
     let mut running = JoinSet::new();
@@ -89,7 +85,7 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
         }
         if running.is_empty()
             && snapshots.is_empty()
-            && let Some(function) = plan.next_snapshot()
+            && let Some(function) = plan.snapshots.pop_front()
         {
             snapshots.spawn(snapshot(deployer.clone(), function));
         }
@@ -168,21 +164,16 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
 /// The modules that this node should have, the most important first. A single node has no peer to fetch from, so it
 /// lists only the modules to load.
 fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
-    let warm = modules_to_warm(meta.active_functions(), WARM_MAX);
-    let warm_cids: HashSet<_> = warm.iter().map(|job| job.cid).collect();
-    let store_only = if is_single_node {
-        HashSet::new()
-    } else {
-        meta.referenced_blobs()
-    };
-    let store_only = store_only
-        .into_iter()
-        .filter(|cid| !warm_cids.contains(cid));
-    let store_only = store_only.map(|cid| Job {
-        cid,
-        warm: Vec::new(),
-    });
-    warm.into_iter().chain(store_only).collect()
+    let mut jobs = modules_to_warm(meta.active_functions(), WARM_MAX);
+    if !is_single_node {
+        let warm_cids: HashSet<_> = jobs.iter().map(|job| job.cid).collect();
+        let blobs = meta.referenced_blobs().into_iter();
+        for cid in blobs.filter(|cid| !warm_cids.contains(cid)) {
+            let warm = Vec::new();
+            jobs.push(Job { cid, warm });
+        }
+    }
+    jobs
 }
 
 /// The distinct modules of each function's latest active version, newest first.
@@ -292,10 +283,6 @@ impl Plan {
             .into_iter()
             .filter(|function| wants_snapshot(&function.spec));
         self.snapshots.extend(wanted);
-    }
-
-    fn next_snapshot(&mut self) -> Option<Arc<FunctionVersion>> {
-        self.snapshots.pop_front()
     }
 
     fn failed(&mut self, job: Job, error: &str, is_single_node: bool, now: Instant) {

@@ -230,13 +230,10 @@ impl Deployer {
     }
 
     async fn load_module(&self, module: ContentId) -> Result<(), String> {
-        match self.modules.get(module).await {
-            Ok(_) => Ok(()),
-            Err(error) => {
-                tracing::warn!(%module, %error, "a module that is to be published was not prepared");
-                Err("it could not load the module".to_owned())
-            }
-        }
+        self.modules.get(module).await.map(drop).map_err(|error| {
+            tracing::warn!(%module, %error, "a module that is to be published was not prepared");
+            "it could not load the module".to_owned()
+        })
     }
 
     /// Waits until the nodes that are ready have applied the metadata as far as this node.

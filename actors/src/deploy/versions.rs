@@ -29,11 +29,8 @@ impl Deployer {
         };
         // If there is no such version, nothing is prepared and the command returns the error.
         let target = self.meta.function(namespace, name, Some(to));
-        let Some(target) = target.filter(|_| {
-            self.meta
-                .topology()
-                .members_support(Release::ATOMIC_DEPLOYS)
-        }) else {
+        let is_atomic = self.meta.require(Release::ATOMIC_DEPLOYS).is_ok();
+        let Some(target) = target.filter(|_| is_atomic) else {
             let version = self.meta.function(namespace, name, Some(to));
             let preparation = version.as_deref().map(Preparation::for_version);
             let published = self

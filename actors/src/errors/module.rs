@@ -27,12 +27,7 @@ pub(crate) fn module_at_invoke(
     request_id: &RequestId,
     function: &FunctionVersion,
 ) -> ApiError {
-    let FunctionVersion {
-        namespace,
-        name,
-        version,
-        ..
-    } = function;
+    let (namespace, name, version) = (&function.namespace, &function.name, function.version);
     let reason = match error {
         LoadError::Blob(BlobError::Missing(_)) => "its module is on no node that can be reached",
         LoadError::Blob(BlobError::Corrupt { .. }) => "its module is damaged on this node",

@@ -64,22 +64,18 @@ async fn return_output(mut caller: Caller<'_, Guest>, bytes: Option<Vec<u8>>) ->
 }
 
 async fn digest(mut caller: Caller<'_, Guest>, name: Slice, data: Slice) -> HostResult {
-    let output = compute(
-        &mut caller,
-        "crypto_digest",
-        [name, data],
-        |[name, data]| crypto::digest(algorithm(name), data),
-    );
+    let ranges = [name, data];
+    let output = compute(&mut caller, "crypto_digest", ranges, |[name, data]| {
+        crypto::digest(algorithm(name), data)
+    });
     return_output(caller, output).await
 }
 
 async fn sign(mut caller: Caller<'_, Guest>, name: Slice, key: Slice, data: Slice) -> HostResult {
-    let output = compute(
-        &mut caller,
-        "crypto_sign",
-        [name, key, data],
-        |[name, key, data]| crypto::sign(algorithm(name), key, data),
-    );
+    let ranges = [name, key, data];
+    let output = compute(&mut caller, "crypto_sign", ranges, |[name, key, data]| {
+        crypto::sign(algorithm(name), key, data)
+    });
     return_output(caller, output).await
 }
 

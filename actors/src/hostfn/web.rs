@@ -46,11 +46,8 @@ fn call(
             first: argument(&memory, first)?,
             second: argument(&memory, second)?,
         };
-        let result = guest
-            .host_state
-            .get_or_default::<State>()
-            .session
-            .call(&operation, &request)?;
+        let state: &mut State = guest.host_state.get_or_default();
+        let result = state.session.call(&operation, &request)?;
         let reservation = guest.account.keep(result.len());
         reservation.map_err(|stop| Error::range_error(stop.to_string()))?;
         Ok::<_, Error>(result)

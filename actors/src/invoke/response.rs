@@ -8,7 +8,7 @@ use orama_proto::limits::{KIB, OUTPUT_MAX_BYTES};
 use serde::Deserialize;
 use wasmtime::Caller;
 
-use crate::hostfn::bytes::{text, warn};
+use crate::hostfn::bytes::{or_warn, text, warn};
 use crate::outbound::check_headers;
 use crate::runtime::guest::{Guest, GuestResponse};
 use crate::runtime::import::{HostResult, Import, import};
@@ -120,25 +120,15 @@ fn read_response(
 /// Appends to the body of the response. Returns 1, or logs the error and returns 0.
 async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     let http = caller.data().http_request.clone();
-    let appended = match (
-        http.filter(|http| http.streams()),
-        caller.data_mut().http.take(),
-    ) {
+    let mut response = caller.data_mut().http.take();
+    let appended = match (http.filter(|http| http.streams()), &mut response) {
         (_, None) => Err("call set_http_response first, to set the status and headers".to_owned()),
-        (http, Some(mut response)) => {
-            let appended = match http {
-                _ if caller.data().has_responded => Err("the response is finished".to_owned()),
-                Some(http) => send(&mut caller, &http, &mut response, data).await,
-                None => keep(&mut caller, &mut response, data),
-            };
-            caller.data_mut().http = Some(response);
-            appended
-        }
+        _ if caller.data().has_responded => Err("the response is finished".to_owned()),
+        (Some(http), Some(response)) => send(&mut caller, &http, response, data).await,
+        (None, Some(response)) => keep(&mut caller, response, data),
     };
-    if let Err(problem) = &appended {
-        warn(&mut caller, &format!("stream_http_response: {problem}"));
-    }
-    Ok(u32::from(appended.is_ok()))
+    caller.data_mut().http = response;
+    Ok(or_warn(&mut caller, "stream_http_response", appended).map_or(0, |()| 1))
 }
 
 /// Sends the unsent head and body, and then `data`. The guest blocks while the client does not read.
@@ -190,11 +180,8 @@ fn keep(
     data: Slice,
 ) -> Result<(), String> {
     let (memory, guest) = split(caller);
-    let warned = std::mem::replace(
-        &mut guest.host_state.get_or_default::<BufferingWarned>().0,
-        true,
-    );
-    if !warned && !guest.function.spec.options.stream {
+    let BufferingWarned(warned) = guest.host_state.get_or_default();
+    if !std::mem::replace(warned, true) && !guest.function.spec.options.stream {
         guest.log.warn("without `stream: true` in function.yaml the response is buffered until the function returns");
     }
     let total_bytes = response.body.len() + data.len as usize;

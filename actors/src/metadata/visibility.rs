@@ -34,32 +34,26 @@ enum MemberState {
 
 impl LateMembers {
     /// Calls all members concurrently, and waits until each has responded or timed out. Returns the number of timeouts.
-    async fn settle<F, Fut>(&self, members: Vec<NodeId>, call: F) -> usize
+    async fn settle<F, Fut>(&self, mut members: Vec<NodeId>, call: F) -> usize
     where
         F: Fn(NodeId) -> Fut,
         Fut: Future<Output = MemberState>,
     {
         let now = Instant::now();
-        let responsive: Vec<_> = {
+        {
             let mut late = self.late.lock();
             late.retain(|_, until| *until > now);
-            members
-                .into_iter()
-                .filter(|node| !late.contains_key(node))
-                .collect()
-        };
-        let calls = responsive.into_iter().map(|node| {
+            members.retain(|node| !late.contains_key(node));
+        }
+        let calls = members.into_iter().map(|node| {
             let response = call(node);
             async move {
                 let state = tokio::time::timeout(VISIBLE_TIMEOUT, response).await;
                 matches!(state, Err(_) | Ok(MemberState::Late)).then_some(node)
             }
         });
-        let late: Vec<_> = futures::future::join_all(calls)
-            .await
-            .into_iter()
-            .flatten()
-            .collect();
+        let results = futures::future::join_all(calls).await;
+        let late: Vec<_> = results.into_iter().flatten().collect();
         let until = Instant::now() + LATE_MEMBER_SKIP_TIME;
         self.late
             .lock()

@@ -312,16 +312,12 @@ impl Outbound {
     async fn make_client(&self, mode: Mode) -> Result<Client, Failure> {
         let (egress, lookup) = (Arc::clone(&self.egress), self.lookup);
         let members = Arc::clone(&self.members);
-        let built =
-            tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode)).await;
-        match built {
-            Ok(Ok(client)) => Ok(client),
-            Ok(Err(error)) => {
-                tracing::error!(%error, "the outbound HTTP client cannot be created");
-                Err(Failure::new(0, Problem::NotSetUp))
-            }
-            Err(_) => Err(Failure::new(0, Problem::NotSetUp)),
-        }
+        let built = tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode));
+        let not_set_up = || Failure::new(0, Problem::NotSetUp);
+        built.await.map_err(|_| not_set_up())?.map_err(|error| {
+            tracing::error!(%error, "the outbound HTTP client cannot be created");
+            not_set_up()
+        })
     }
 }
 

@@ -19,7 +19,7 @@ use wasmtime::Caller;
 
 use super::streaming::{HEAD, Pending, head};
 use super::{Mode, Outbound};
-use crate::hostfn::bytes::{bytes, warn};
+use crate::hostfn::bytes::{bytes, or_warn};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
@@ -82,11 +82,8 @@ pub(super) fn websocket_send(
         }
         Ok::<_, Failed>(())
     };
-    let queued = queue();
-    if let Err(failed) = &queued {
-        warn(caller, &format!("websocket_send: {failed}"));
-    }
-    u32::from(queued.is_ok())
+    let queued = queue().map_err(|Failed(reason)| reason);
+    or_warn(caller, "websocket_send", queued).map_or(0, |()| 1)
 }
 
 fn message(kind: u32, data: Bytes) -> Option<Message> {

@@ -206,19 +206,13 @@ impl Platform {
             retention: options.log_retention,
             ..JournalOptions::default()
         };
+        let (store, thread) = (journal_store.clone(), thread()?);
         let journal = match cluster.is_worker() {
-            true => Journal::start_on_worker(
-                cluster.clone(),
-                uses,
-                journal_options,
-                thread()?,
-                registry,
-            )?,
-            false => {
-                let store = journal_store.clone();
-                Journal::start(store, uses, journal_options, thread()?, registry)?
+            true => {
+                Journal::start_on_worker(cluster.clone(), uses, journal_options, thread, registry)
             }
-        };
+            false => Journal::start(store, uses, journal_options, thread, registry),
+        }?;
         let gather = Arc::new(Gather::new(journal.clone(), journal_store.clone()));
         gather.serve(&cluster);
         let modules = Arc::new(Modules::new(runtime.clone(), blobs.clone()));

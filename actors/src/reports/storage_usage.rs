@@ -79,12 +79,8 @@ impl StorageUsage {
         let groups = 1..=self.cluster.topology().data_groups;
         let listings = groups.map(|group| data.databases(GroupId(group), RESPONSE_TIMEOUT));
         let mut sizes = BTreeMap::new();
-        for database in futures::future::join_all(listings)
-            .await
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
+        let listings = futures::future::join_all(listings).await;
+        for database in listings.into_iter().flatten().flatten() {
             let size = sizes.entry(database.database).or_insert(0);
             *size = database.bytes.max(*size);
         }

@@ -128,6 +128,7 @@ struct Sample {
 }
 
 /// The load calculation, which reads no clocks. Times are in seconds, and rates in cores.
+#[derive(Default)]
 struct Model {
     cores: f64,
     threads: f64,
@@ -143,10 +144,7 @@ impl Model {
         Self {
             cores,
             threads: threads as f64,
-            usage: 0.0,
-            guest_cpu: 0.0,
-            guest_wall: 0.0,
-            excess: 0.0,
+            ..Self::default()
         }
     }
 

@@ -40,11 +40,8 @@ impl Quotas {
     pub(crate) async fn run(self, cluster: Cluster, metering: Metering) {
         if let Some(mesh) = cluster.mesh() {
             let callers = Callers::Members(|quotas: &Inner| {
-                quotas
-                    .meta
-                    .as_ref()
-                    .map(MetaStore::topology)
-                    .unwrap_or_default()
+                let topology = quotas.meta.as_ref().map(MetaStore::topology);
+                topology.unwrap_or_default()
             });
             mesh.serve(Service::Quotas, rpc::handler(&self.0, callers, receive));
         }
@@ -60,11 +57,8 @@ impl Quotas {
                     Err(_) => return,
                 }
             }
-            let usage = table
-                .tenants
-                .values()
-                .filter_map(|tenant| tenant.take_usage());
-            let usage = usage.collect();
+            let tenants = table.tenants.values();
+            let usage = tenants.filter_map(|tenant| tenant.take_usage()).collect();
             let peers = send(&cluster, &Report { sequence, usage });
             let pause = PAUSE_PER_PEER * peers.max(1);
             tokio::time::sleep(pause).await;

@@ -94,11 +94,8 @@ struct Series {
 
 impl Collector for Series {
     fn desc(&self) -> Vec<&Desc> {
-        self.described
-            .all()
-            .into_iter()
-            .flat_map(Collector::desc)
-            .collect()
+        let collectors = self.described.all().into_iter();
+        collectors.flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -106,11 +103,8 @@ impl Collector for Series {
             return Vec::new();
         };
         families.fill(&quotas.table());
-        families
-            .all()
-            .into_iter()
-            .flat_map(Collector::collect)
-            .collect()
+        let collectors = families.all().into_iter();
+        collectors.flat_map(Collector::collect).collect()
     }
 }
 

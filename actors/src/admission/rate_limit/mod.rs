@@ -61,10 +61,8 @@ impl RateLimiter {
     /// `RATE_LIMITED`, with the rule and the time until the next request is admitted.
     pub async fn charge(&self, request: ClientRequest<'_>) -> Result<(), ApiError> {
         let limit_of = |version| {
-            let function = self
-                .cluster
-                .meta()
-                .resolve(request.namespace, request.name, version)?;
+            let meta = self.cluster.meta();
+            let function = meta.resolve(request.namespace, request.name, version)?;
             Some(function.spec.options.rate_limit).filter(RateLimit::is_set)
         };
         // The latest version's limit takes precedence, so that a client cannot bypass it by calling an older version.

@@ -68,21 +68,16 @@ impl Table {
 
     /// Records a bucket's state as of `at`, unless the stored bucket has fewer tokens.
     pub(super) fn record(&mut self, charge: &Charge, at: Instant, full_in: Duration) {
-        let Charge {
-            namespace,
-            key,
-            rule,
-            ..
-        } = charge;
-        let full_at = at + full_in.min(interval(*rule) * rule.requests);
+        let (namespace, rule) = (&charge.namespace, charge.rule);
+        let full_at = at + full_in.min(interval(rule) * rule.requests);
         let counters = self.namespaces.get_mut(namespace);
-        if let Some(stored) = counters.and_then(|counters| counters.get_mut(key)) {
+        if let Some(stored) = counters.and_then(|counters| counters.get_mut(&charge.key)) {
             *stored = full_at.max(*stored);
             return;
         }
         self.make_room(namespace);
         let counters = self.namespaces.entry(namespace.clone()).or_default();
-        counters.insert(*key, full_at);
+        counters.insert(charge.key, full_at);
         self.set_len(self.len + 1);
     }
 

@@ -12,6 +12,7 @@ use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::UsedResource;
 use tokio::sync::{Mutex, oneshot};
 
+use super::gather::blocking;
 use super::handle::{Shared, Sink};
 
 /// How often lost records are reported in the node's log.
@@ -91,19 +92,6 @@ pub(super) struct JournalActor {
 }
 
 impl JournalActor {
-    pub(super) fn new(
-        shared: Arc<Shared>,
-        sink: Arc<dyn Sink>,
-        pending: Arc<Mutex<PendingBatch>>,
-    ) -> Self {
-        Self {
-            shared,
-            sink,
-            pending,
-            reported_drops: 0,
-        }
-    }
-
     fn prune(&mut self, ctx: &mut Context<Self>) {
         let pass = prune(Arc::clone(&self.shared), Arc::clone(&self.sink));
         ctx.spawn(wrap_future(pass));
@@ -157,7 +145,12 @@ impl Actor for JournalActor {
 pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
     let pending = Arc::new(Mutex::new(PendingBatch::default()));
     loop {
-        let actor = JournalActor::new(Arc::clone(&shared), Arc::clone(&sink), Arc::clone(&pending));
+        let actor = JournalActor {
+            shared: Arc::clone(&shared),
+            sink: Arc::clone(&sink),
+            pending: Arc::clone(&pending),
+            reported_drops: 0,
+        };
         match actix::spawn(Context::new().into_future(actor)).await {
             Err(error) if error.is_panic() => {
                 tracing::error!(%error, "the journal panicked; restarting it");
@@ -256,9 +249,7 @@ async fn write(
     }
     let start = Instant::now();
     let (sink, records) = (Arc::clone(sink), Arc::clone(batch));
-    tokio::task::spawn_blocking(move || sink.append(&records))
-        .await
-        .unwrap_or_else(|error| Err(JournalError::Storage(error.to_string())))?;
+    blocking(move || sink.append(&records)).await?;
     shared
         .metrics
         .commit_seconds

@@ -26,7 +26,7 @@ use serde_bytes::ByteBuf;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::Journal;
-use super::pages::{merge, read, trim, write, write_older};
+use super::pages::{merge, read, trim, undecodable, write, write_older};
 
 /// How long a member may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -292,7 +292,7 @@ impl Gather {
     }
 }
 
-fn encode(request: &JournalRequest) -> Result<Vec<u8>, JournalError> {
+pub(super) fn encode(request: &JournalRequest) -> Result<Vec<u8>, JournalError> {
     record::encode(JOURNAL_VERSION, request).map_err(encode_error)
 }
 
@@ -300,7 +300,7 @@ fn encode_error(error: RecordError) -> JournalError {
     JournalError::Storage(error.to_string())
 }
 
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, JournalError> + Send + 'static,
 ) -> Result<T, JournalError> {
     tokio::task::spawn_blocking(work)
@@ -315,11 +315,7 @@ async fn acquire_permit(semaphore: &Semaphore, deadline: Instant) -> Option<Sema
 }
 
 fn decode<T: DeserializeOwned>(reply: Result<Bytes, CallError>) -> Result<T, CallError> {
-    record::decode(JOURNAL_VERSION, &reply?).map_err(|error| CallError::Declined {
-        // A placeholder id is enough, because `gather` logs the node's name.
-        node: NodeId::default(),
-        why: error.to_string(),
-    })
+    record::decode(JOURNAL_VERSION, &reply?).map_err(undecodable)
 }
 
 /// Sends a request to all other members.

@@ -159,13 +159,8 @@ impl Journal {
         thread: Arbiter,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        Self::with_sink(
-            Arc::new(Sender::new(cluster)),
-            uses,
-            options,
-            thread,
-            registry,
-        )
+        let sink = Arc::new(Sender { cluster });
+        Self::with_sink(sink, uses, options, thread, registry)
     }
 
     pub(super) fn with_sink(

@@ -67,23 +67,14 @@ fn encoded(records: &[InvocationRecord]) -> Result<Vec<ByteBuf>, RecordError> {
 /// Decodes the response to a request for `limit` records, in the current or the older format.
 pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<SearchPage, CallError> {
     let bytes = reply?;
-    let page = match bytes.first() {
-        Some(&GATHER_VERSION) => record::decode::<GatherResponse>(GATHER_VERSION, &bytes)
-            .map(|legacy| {
-                (
-                    legacy.truncated || legacy.records.len() >= limit,
-                    legacy.records,
-                )
-            })
-            .map(|(is_truncated, records)| (records, is_truncated, None, None)),
-        _ => record::decode::<JournalPage>(JOURNAL_VERSION, &bytes)
-            .map(|page| (page.records, false, page.next, page.since)),
+    let (encoded, is_truncated, next, since) = if bytes.first() == Some(&GATHER_VERSION) {
+        let legacy: GatherResponse = record::decode(GATHER_VERSION, &bytes).map_err(undecodable)?;
+        let is_truncated = legacy.truncated || legacy.records.len() >= limit;
+        (legacy.records, is_truncated, None, None)
+    } else {
+        let page: JournalPage = record::decode(JOURNAL_VERSION, &bytes).map_err(undecodable)?;
+        (page.records, false, page.next, page.since)
     };
-    let (encoded, is_truncated, next, since) = page.map_err(|error| CallError::Declined {
-        // A placeholder id is enough, because `gather` logs the name of the node.
-        node: NodeId::default(),
-        why: error.to_string(),
-    })?;
     let mut unreadable = 0_usize;
     let mut records = Vec::with_capacity(encoded.len().min(LOGS_MAX));
     for bytes in encoded.iter().take(LOGS_MAX) {
@@ -101,6 +92,14 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Sear
         records,
         since,
     })
+}
+
+pub(super) fn undecodable(error: RecordError) -> CallError {
+    CallError::Declined {
+        // A placeholder id is enough, because `gather` logs the name of the node.
+        node: NodeId::default(),
+        why: error.to_string(),
+    }
 }
 
 /// The newest records of all responses, newest first: sorted by id, which begins with the time at which a record

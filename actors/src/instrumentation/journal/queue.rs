@@ -103,10 +103,8 @@ impl Queue {
                     return;
                 }
             }
-            if tokio::time::timeout_at(deadline, self.wake.notified())
-                .await
-                .is_err()
-            {
+            let woken = tokio::time::timeout_at(deadline, self.wake.notified());
+            if woken.await.is_err() {
                 return;
             }
         }

@@ -4,11 +4,12 @@ use std::time::{Duration, Instant};
 
 use orama_cluster::{Cluster, JournalError, Lane, Service};
 use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
-use orama_proto::journal::{JOURNAL_VERSION, JournalRequest, UsedResource};
+use orama_proto::journal::{JournalRequest, UsedResource};
 use orama_proto::limits::MIB;
 use orama_proto::{Namespace, NodeId, Timestamp, record};
 use serde_bytes::ByteBuf;
 
+use super::gather::encode;
 use super::handle::Sink;
 
 /// How long a member may take to write records.
@@ -17,20 +18,15 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const REQUEST_BYTES: usize = 4 * MIB;
 
 pub(super) struct Sender {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
 }
 
 impl Sender {
-    pub(super) fn new(cluster: Cluster) -> Self {
-        Self { cluster }
-    }
-
     /// Tries one member after another until the request succeeds.
     async fn send(&self, request: JournalRequest) -> Result<(), JournalError> {
         let storage_error =
             |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
-        let request = record::encode(JOURNAL_VERSION, &request);
-        let request = bytes::Bytes::from(request.map_err(|error| storage_error(&error))?);
+        let request = bytes::Bytes::from(encode(&request)?);
         let mesh = self.cluster.mesh();
         let mesh = mesh.ok_or_else(|| storage_error(&"the worker has no mesh connections"))?;
         let mut members: Vec<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
@@ -40,13 +36,8 @@ impl Sender {
         let mut result = Err(storage_error(&"no member can be reached"));
         for member in members {
             let deadline = Instant::now() + RESPONSE_TIMEOUT;
-            let call = mesh.call(
-                member,
-                Lane::Calls,
-                Service::Journal,
-                request.clone(),
-                deadline,
-            );
+            let body = request.clone();
+            let call = mesh.call(member, Lane::Calls, Service::Journal, body, deadline);
             result = call.await.map(drop).map_err(|error| storage_error(&error));
             if result.is_ok() {
                 break;

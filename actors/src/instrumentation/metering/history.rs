@@ -146,8 +146,10 @@ fn busiest<K: Ord>(
     sums
 }
 
-fn owned<K: Clone>(ranking: Vec<(&K, Counts)>) -> Vec<(K, Counts)> {
-    let entries = ranking.into_iter();
+fn ranking<'a, K: Ord + Clone + 'a>(
+    entries: impl Iterator<Item = (&'a K, &'a Counts)>,
+) -> Vec<(K, Counts)> {
+    let entries = busiest(entries.map(|(key, counts)| (key, *counts)), RANKED_MAX).into_iter();
     entries.map(|(key, counts)| (key.clone(), counts)).collect()
 }
 
@@ -215,14 +217,8 @@ impl History {
         let series = minutes().filter_map(|(at, minute)| Some((*at, counts(minute)?)));
         Excerpt {
             minutes: series.collect(),
-            namespaces: owned(busiest(
-                namespaces.map(|(key, value)| (key, *value)),
-                RANKED_MAX,
-            )),
-            functions: owned(busiest(
-                functions.map(|(key, value)| (key, *value)),
-                RANKED_MAX,
-            )),
+            namespaces: ranking(namespaces),
+            functions: ranking(functions),
         }
     }
 

@@ -214,17 +214,13 @@ impl Exporter {
 /// Reads `Retry-After`, which has seconds or a date.
 pub(super) fn parse_retry_after(header: &HeaderValue) -> Option<Duration> {
     let text = header.to_str().ok()?;
-    let until_date = || {
-        httpdate::parse_http_date(text)
-            .ok()?
-            .duration_since(SystemTime::now())
-            .ok()
+    let pause = match text.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => {
+            let date = httpdate::parse_http_date(text).ok()?;
+            date.duration_since(SystemTime::now()).ok()?
+        }
     };
-    let pause = text
-        .parse()
-        .ok()
-        .map(Duration::from_secs)
-        .or_else(until_date)?;
     Some(pause.min(RETRY_AFTER_MAX))
 }
 

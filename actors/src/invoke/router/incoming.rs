@@ -89,11 +89,8 @@ impl Handler for Invocations {
                     }
                     Ok((Err(error), request)) => {
                         shared.metrics.received(ReceivedResult::Failed);
-                        (
-                            ForwardResponse::Failed(error.into()),
-                            Bytes::new(),
-                            Some(request),
-                        )
+                        let failed = ForwardResponse::Failed(error.into());
+                        (failed, Bytes::new(), Some(request))
                     }
                     // The node shut down while the function ran. Neither "not started" nor "failed" would be true. The
                     // caller treats an empty response like a broken link.
@@ -144,12 +141,17 @@ impl Shared {
         let Some(invoker) = self.invoker() else {
             return Err(shutting_down());
         };
-        let not_started = |outcome, reason| {
-            self.metrics.received(outcome);
+        let not_started = |reason: NotStarted| {
+            self.metrics.received(match reason {
+                NotStarted::Busy => ReceivedResult::Busy,
+                NotStarted::NamespaceBusy => ReceivedResult::NamespaceBusy,
+                NotStarted::NotReady => ReceivedResult::NotReady,
+                NotStarted::Draining => ReceivedResult::Draining,
+            });
             Ok(StartResult::NotStarted(reason))
         };
         if invoker.admission.is_closed() || !self.accepts_forwarding() {
-            return not_started(ReceivedResult::Draining, NotStarted::Draining);
+            return not_started(NotStarted::Draining);
         }
         let version = Some(head.version);
         let function = invoker
@@ -158,40 +160,29 @@ impl Shared {
             .filter(|f| f.function_id == head.function_id && f.wasm_cid == head.wasm_cid);
         let Some(function) = function else {
             // One of the two nodes has stale metadata, so leave the invocation to the origin node.
-            return not_started(ReceivedResult::NotReady, NotStarted::NotReady);
+            return not_started(NotStarted::NotReady);
         };
         if invoker.runtime.loaded(&function.wasm_cid).is_none() {
             self.begin_loading(&invoker, function.wasm_cid);
-            return not_started(ReceivedResult::NotReady, NotStarted::NotReady);
+            return not_started(NotStarted::NotReady);
         }
         let bodies = invoker.bodies.for_namespace(&function.namespace);
         let share = match bodies.try_take(input.len()) {
             Ok(share) => share,
-            Err(BodyMemoryFull::Namespace) => {
-                return not_started(ReceivedResult::NamespaceBusy, NotStarted::NamespaceBusy);
-            }
-            Err(BodyMemoryFull::Node) => {
-                return not_started(ReceivedResult::Busy, NotStarted::Busy);
-            }
+            Err(BodyMemoryFull::Namespace) => return not_started(NotStarted::NamespaceBusy),
+            Err(BodyMemoryFull::Node) => return not_started(NotStarted::Busy),
         };
         // Counted before it gets a slot, so that a drain that begins now waits for it.
         let in_flight = invoker.admission.begin();
         let memory = invoker.runtime.memory_needed(&function.wasm_cid);
-        let Some(slot) = invoker
-            .admission
-            .try_acquire_slot(&function.namespace, memory)
-        else {
-            let admission = &invoker.admission;
+        let admission = &invoker.admission;
+        let Some(slot) = admission.try_acquire_slot(&function.namespace, memory) else {
             let (running, _) = admission.load();
-            return match () {
-                () if admission.is_closed() => {
-                    not_started(ReceivedResult::Draining, NotStarted::Draining)
-                }
-                () if (running as usize) < admission.limits().running => {
-                    not_started(ReceivedResult::NamespaceBusy, NotStarted::NamespaceBusy)
-                }
-                () => not_started(ReceivedResult::Busy, NotStarted::Busy),
-            };
+            return not_started(match () {
+                () if admission.is_closed() => NotStarted::Draining,
+                () if (running as usize) < admission.limits().running => NotStarted::NamespaceBusy,
+                () => NotStarted::Busy,
+            });
         };
         let request = Request {
             id: invoker.telemetry.resume(head.request_id),
@@ -211,7 +202,7 @@ impl Shared {
         let origin = token.map(|token| (from, token));
         match self.run(invoker, request, (input, share), (slot, in_flight), origin) {
             Some(result_receiver) => Ok(StartResult::Running(result_receiver, id)),
-            None => not_started(ReceivedResult::Draining, NotStarted::Draining),
+            None => not_started(NotStarted::Draining),
         }
     }
 

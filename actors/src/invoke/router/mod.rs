@@ -174,10 +174,8 @@ impl Router {
         let task =
             actix::spawn(async move { invoker.invoke_for_guest(&parent, invoke, None).await });
         let mut task = StopOnDrop(task);
-        match (&mut task.0).await {
-            Ok(result) => result,
-            Err(_) => Err(errors::unexpected("a nested function call was aborted")),
-        }
+        let aborted = |_| Err(errors::unexpected("a nested function call was aborted"));
+        (&mut task.0).await.unwrap_or_else(aborted)
     }
 
     pub(crate) fn has_peers(&self) -> bool {

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_cluster::{CallError, Lane, Service};
 use orama_proto::forward::{FORWARD_INPUT_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
-use orama_proto::http::HttpHead;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, NodeId, Timestamp};
 
@@ -77,11 +76,7 @@ pub(crate) type OnLost<'a> = &'a (dyn Fn(Timestamp, Duration, &ApiError) + Send 
 
 /// The outcome of an offer to one peer.
 enum PeerResponse {
-    Ran {
-        output: Bytes,
-        http: Option<HttpHead>,
-        duration_ms: u64,
-    },
+    Ran(InvokeOutput),
     Failed(ApiError),
     /// It did not start the function, so another peer may be tried.
     NotStarted,
@@ -139,24 +134,13 @@ impl Router {
             let response = shared.forward_to(&peer, offer, body).await;
             drop(relay);
             match &response {
-                PeerResponse::Ran { .. } => span.end(None),
+                PeerResponse::Ran(_) => span.end(None),
                 PeerResponse::Failed(error) => span.end(Some(error.code.as_str())),
                 PeerResponse::NotStarted => span.end_declined(),
                 PeerResponse::Lost(_) => span.end(Some("lost")),
             }
             match response {
-                PeerResponse::Ran {
-                    output,
-                    http,
-                    duration_ms,
-                } => {
-                    return OfferResult::Ran(InvokeOutput {
-                        output,
-                        http,
-                        duration_ms,
-                        node: Arc::clone(&peer.name),
-                    });
-                }
+                PeerResponse::Ran(output) => return OfferResult::Ran(output),
                 PeerResponse::Failed(error) => return OfferResult::Failed(error),
                 PeerResponse::NotStarted => {}
                 PeerResponse::Lost(why) => {
@@ -228,12 +212,8 @@ impl Shared {
             return PeerResponse::NotStarted;
         };
         let function = &offer.request.function;
-        let cost = self
-            .cpu
-            .costs
-            .for_function(function)
-            .mean()
-            .unwrap_or_default();
+        let cost = self.cpu.costs.for_function(function).mean();
+        let cost = cost.unwrap_or_default();
         let _load_guards = (peer.send(cost.cpu), self.cpu.node.forwarded(cost.load()));
         let start = Instant::now();
         let deadline = start + offer.time_limit;
@@ -267,15 +247,8 @@ fn encode(
     span: &Span,
     token: Option<Token>,
 ) -> Result<Bytes, ApiError> {
-    let Request {
-        id,
-        function,
-        principal,
-        trigger,
-        lineage,
-        http_request,
-        ..
-    } = offer.request;
+    let request = offer.request;
+    let (id, function, http_request) = (&request.id, &request.function, &request.http_request);
     // Omit `traceparent` until all members support it, because an older member would decline the invocation.
     let mut peers = shared.peers.iter();
     let parent = span
@@ -289,10 +262,10 @@ fn encode(
         function_id: function.function_id.clone(),
         version: function.version,
         wasm_cid: function.wasm_cid,
-        principal: (**principal).clone(),
-        trigger: *trigger,
+        principal: (*request.principal).clone(),
+        trigger: request.trigger,
         hops: NEXT_HOP,
-        lineage: *lineage,
+        lineage: request.lineage,
         http_request: http_request.as_ref().and_then(|http| http.request.clone()),
     };
     let encoded = match token {
@@ -315,13 +288,18 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
     if let Some(load) = load {
         peer.set_cpu_load(load);
     }
+    let success = |http, duration_ms| {
+        let output = InvokeOutput {
+            output: reply.slice(output_offset..),
+            http,
+            duration_ms,
+            node: Arc::clone(&peer.name),
+        };
+        (SentResult::Done, PeerResponse::Ran(output))
+    };
     match response {
-        ForwardResponse::Done { duration_ms } => {
-            success(reply.slice(output_offset..), None, duration_ms)
-        }
-        ForwardResponse::DoneHttp { duration_ms, head } => {
-            success(reply.slice(output_offset..), Some(head), duration_ms)
-        }
+        ForwardResponse::Done { duration_ms } => success(None, duration_ms),
+        ForwardResponse::DoneHttp { duration_ms, head } => success(Some(head), duration_ms),
         ForwardResponse::Failed(error) => (SentResult::Failed, PeerResponse::Failed(error.into())),
         ForwardResponse::NotStarted(why) => {
             let outcome = match why {
@@ -333,15 +311,6 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
             (outcome, PeerResponse::NotStarted)
         }
     }
-}
-
-fn success(output: Bytes, http: Option<HttpHead>, duration_ms: u64) -> (SentResult, PeerResponse) {
-    let response = PeerResponse::Ran {
-        output,
-        http,
-        duration_ms,
-    };
-    (SentResult::Done, response)
 }
 
 fn call_failed(error: &CallError) -> (SentResult, PeerResponse) {

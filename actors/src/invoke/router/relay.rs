@@ -98,11 +98,8 @@ impl Shared {
         let found = relays.get(&(from, token)).zip(part);
         let http = found.map(|(http, part)| {
             if !http.has_begun()
-                && let Some(peer) = self
-                    .peer_loads
-                    .members()
-                    .iter()
-                    .find(|peer| peer.id == from)
+                && let members = self.peer_loads.members()
+                && let Some(peer) = members.iter().find(|peer| peer.id == from)
             {
                 http.set_peer(&peer.name);
             }
@@ -146,14 +143,8 @@ impl Shared {
             result
         };
         let (is_delivered, result) = futures::future::join(relaying, running).await;
-        let lost = || {
-            Err(errors::node_lost(
-                &self.name,
-                &request.id,
-                &request.function.name,
-            ))
-        };
-        result.filter(|_| is_delivered).unwrap_or_else(lost)
+        let lost = || errors::node_lost(&self.name, &request.id, &request.function.name);
+        result.filter(|_| is_delivered).ok_or_else(lost)?
     }
 
     /// Returns whether the origin got every part.

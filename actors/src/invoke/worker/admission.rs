@@ -185,10 +185,7 @@ impl Admission {
         bytes: usize,
     ) -> Result<Slot, Rejection> {
         let result = self.wait_for_slot(namespace, bytes).await;
-        if let Err(rejection) = &result {
-            self.metrics.rejected(*rejection);
-        }
-        result
+        result.inspect_err(|rejection| self.metrics.rejected(*rejection))
     }
 
     async fn wait_for_slot(

@@ -72,17 +72,7 @@ impl Request {
         took: Duration,
         error: String,
     ) -> InvocationRecord {
-        let end = AttemptEnd {
-            status: InvocationStatus::Error,
-            error,
-            started_at,
-            took,
-            output_size: 0,
-            memory_peak: 0,
-            logs: Vec::new(),
-            dropped_log_lines: 0,
-        };
-        self.record(1, end)
+        self.record(1, AttemptEnd::without_guest(started_at, took, error))
     }
 
     fn record(&self, attempt: u32, end: AttemptEnd) -> InvocationRecord {
@@ -247,6 +237,21 @@ struct AttemptEnd {
     dropped_log_lines: u64,
 }
 
+impl AttemptEnd {
+    fn without_guest(started_at: Timestamp, took: Duration, error: String) -> Self {
+        Self {
+            status: InvocationStatus::Error,
+            error,
+            started_at,
+            took,
+            output_size: 0,
+            memory_peak: 0,
+            logs: Vec::new(),
+            dropped_log_lines: 0,
+        }
+    }
+}
+
 impl<'a, 'b> OpenAttempt<'a, 'b> {
     fn new(attempts: &'a Attempts<'b>, number: u32) -> Self {
         let request = attempts.request;
@@ -311,33 +316,18 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
     }
 
     fn record_error(&mut self, error: String) {
-        self.attempts
-            .account
-            .failed_without_guest(self.clock.elapsed());
-        self.write(AttemptEnd {
-            status: InvocationStatus::Error,
-            error,
-            started_at: self.started_at,
-            took: self.clock.elapsed(),
-            output_size: 0,
-            memory_peak: 0,
-            logs: Vec::new(),
-            dropped_log_lines: 0,
-        });
+        let took = self.clock.elapsed();
+        self.attempts.account.failed_without_guest(took);
+        self.write(AttemptEnd::without_guest(self.started_at, took, error));
     }
 
     fn write(&mut self, end: AttemptEnd) {
         self.done = true;
-        let Attempts {
-            request,
-            metrics,
-            record,
-            ..
-        } = self.attempts;
+        let (request, metrics) = (self.attempts.request, self.attempts.metrics);
         metrics.ended(end.status, request.trigger, end.took);
         let mut entry = request.record(self.number, end);
         std::mem::take(&mut self.span).end_attempt(&mut entry);
-        record(entry);
+        (self.attempts.record)(entry);
     }
 }
 

@@ -93,12 +93,8 @@ impl Invoker {
         {
             resolve::check_invocable_by(&latest, principal, None)?;
         }
-        resolve::authorize(
-            principal,
-            &function.namespace,
-            &function.name,
-            &function.spec,
-        )?;
+        let (namespace, name) = (&function.namespace, &function.name);
+        resolve::authorize(principal, namespace, name, &function.spec)?;
         Ok(function)
     }
 
@@ -136,17 +132,12 @@ impl Invoker {
     /// local slot, in a peer's free slot, or locally after queueing.
     pub async fn invoke(&self, invoke: Invoke) -> Result<InvokeOutput, ApiError> {
         let _request = self.admission.begin();
-        let Invoke {
-            principal,
-            namespace,
-            name,
-            version,
-            ..
-        } = &invoke;
+        let (principal, namespace, name) = (&invoke.principal, &invoke.namespace, &invoke.name);
+        let version = invoke.version;
         let function = match invoke.lineage.attempt {
-            0 => self.target(principal, namespace, name, *version).await?,
+            0 => self.target(principal, namespace, name, version).await?,
             // Permission was checked before it was queued.
-            _ => self.find_version(namespace, name, *version).await?,
+            _ => self.find_version(namespace, name, version).await?,
         };
         // This node counts the invocation against the concurrency quota, even if a peer runs it.
         let _running = match **principal {
@@ -213,13 +204,8 @@ impl Invoker {
         invoke: Invoke,
         slot: Option<Slot>,
     ) -> Result<InvokeOutput, ApiError> {
-        let Invoke {
-            namespace,
-            name,
-            version,
-            ..
-        } = &invoke;
-        let function = self.find_version(namespace, name, *version).await?;
+        let (namespace, name, version) = (&invoke.namespace, &invoke.name, invoke.version);
+        let function = self.find_version(namespace, name, version).await?;
         resolve::check_invocable_by(&function, &invoke.principal, Some(parent))?;
         let request = Request {
             id: invoke.request_id,

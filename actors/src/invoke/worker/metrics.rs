@@ -63,11 +63,8 @@ orama_proto::metrics! {
 
 impl Metrics {
     pub(super) fn ended(&self, status: InvocationStatus, trigger: Trigger, took: Duration) {
-        if let Some((_, _, counter)) = self
-            .ended
-            .iter()
-            .find(|(s, t, _)| *s == status && *t == trigger)
-        {
+        let mut counters = self.ended.iter();
+        if let Some((_, _, counter)) = counters.find(|(s, t, _)| *s == status && *t == trigger) {
             counter.inc();
         }
         self.seconds.observe(took.as_secs_f64());

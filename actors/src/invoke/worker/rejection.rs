@@ -60,46 +60,31 @@ impl Rejection {
 
     /// The client's error: 429 when the namespace itself causes it, else 503.
     pub(super) fn error(self, namespace: &Namespace, limits: &Limits) -> ApiError {
-        let (code, message) = match self {
-            Self::NamespaceQueueFull | Self::NamespaceBusy => (
-                ErrorCode::RateLimited,
-                format!(
-                    "namespace {namespace:?} is at its limit of {} running and {} waiting invocations on this node",
-                    limits.per_namespace, limits.queued_per_namespace
-                ),
+        let code = match self {
+            Self::NamespaceQueueFull | Self::NamespaceBusy | Self::NamespaceMemory => {
+                ErrorCode::RateLimited
+            }
+            _ => ErrorCode::ServiceUnavailable,
+        };
+        let message = match self {
+            Self::NamespaceQueueFull | Self::NamespaceBusy => format!(
+                "namespace {namespace:?} is at its limit of {} running and {} waiting invocations on this node",
+                limits.per_namespace, limits.queued_per_namespace
             ),
-            Self::NodeQueueFull | Self::NodeBusy => (
-                ErrorCode::ServiceUnavailable,
-                format!(
-                    "this node is at its limit of {} running invocations",
-                    limits.running
-                ),
+            Self::NodeQueueFull | Self::NodeBusy => format!(
+                "this node is at its limit of {} running invocations",
+                limits.running
             ),
-            Self::NamespaceMemory => (
-                ErrorCode::RateLimited,
-                format!(
-                    "the running functions of namespace {namespace:?} have reached its memory limit on this node"
-                ),
+            Self::NamespaceMemory => format!(
+                "the running functions of namespace {namespace:?} have reached its memory limit on this node"
             ),
-            Self::NodeMemory => (
-                ErrorCode::ServiceUnavailable,
-                "this node has no memory free for another invocation of this function now"
-                    .to_owned(),
-            ),
-            Self::Draining => (
-                ErrorCode::ServiceUnavailable,
-                "this node is shutting down".to_owned(),
-            ),
-            Self::CpuBusy => (
-                ErrorCode::ServiceUnavailable,
-                "the invocation did not start: it waited too long for the CPU behind earlier invocations of this function"
-                    .to_owned(),
-            ),
-            Self::Overloaded => (
-                ErrorCode::ServiceUnavailable,
-                format!(
-                    "the invocation did not start: the cluster is overloaded, and namespace {namespace:?} is among its heaviest users"
-                ),
+            Self::NodeMemory => "this node has no memory free for another invocation of this function now"
+                .to_owned(),
+            Self::Draining => "this node is shutting down".to_owned(),
+            Self::CpuBusy => "the invocation did not start: it waited too long for the CPU behind earlier invocations of this function"
+                .to_owned(),
+            Self::Overloaded => format!(
+                "the invocation did not start: the cluster is overloaded, and namespace {namespace:?} is among its heaviest users"
             ),
         };
         ApiError::new(code, message).after(RETRY_AFTER_SECS)

@@ -20,7 +20,7 @@ use crate::admission::cpu::billed;
 use crate::budget::Reservation;
 use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
-use crate::runtime::{Call, ClientEvent, Outcome, PartialOutcome, PreparedModule, Session};
+use crate::runtime::{Call, ClientEvent, Outcome, PartialOutcome, Session};
 
 /// An instance with its client.
 pub struct SocketSession {
@@ -57,7 +57,9 @@ impl SocketSession {
         let account = invoker.cpu.costs.for_function(&function).account.clone();
         let opened = Mutex::new(None);
         let open = |id, memory| async {
-            let module = module(invoker, &request).await?;
+            let unavailable = |error| errors::module_at_invoke(&error, &request.id, &function);
+            let module = invoker.modules.get(function.wasm_cid).await;
+            let module = module.map_err(unavailable)?;
             let mut call = call(invoker, id, &request, &hello);
             call.memory = memory;
             let guest = pin!(invoker.runtime.open_session(&module, call));
@@ -81,8 +83,7 @@ impl SocketSession {
     /// # Errors
     /// An error for the client. The instance may be unusable after it.
     pub async fn frame(&self, principal: &Arc<Principal>, frame: Bytes) -> Result<bool, ApiError> {
-        self.deliver(ClientEvent::Frame, principal, frame, false)
-            .await
+        self.deliver(ClientEvent::Frame, principal, frame).await
     }
 
     /// Whether the function can still be called.
@@ -96,9 +97,7 @@ impl SocketSession {
         if self.is_alive().await {
             let reason = Bytes::from_static(reason.as_bytes());
             // Errors are already written to the function's log.
-            let _ = self
-                .deliver(ClientEvent::Close, principal, reason, true)
-                .await;
+            let _ = self.deliver(ClientEvent::Close, principal, reason).await;
         }
     }
 
@@ -107,8 +106,8 @@ impl SocketSession {
         event: ClientEvent,
         principal: &Arc<Principal>,
         input: Bytes,
-        without_slot: bool,
     ) -> Result<bool, ApiError> {
+        let without_slot = event == ClientEvent::Close;
         let (invoker, function) = (&self.invoker, &self.function);
         let (client, size) = (self.client, input.len());
         let request = request(invoker, function, principal, client, size, without_slot);
@@ -117,10 +116,7 @@ impl SocketSession {
         let deliver = |id, _| async {
             let call = call(invoker, id, &request, &input);
             let mut session = self.session.lock().await;
-            let delivery = self
-                .invoker
-                .runtime
-                .send_to_session(&mut session, event, call);
+            let delivery = invoker.runtime.send_to_session(&mut session, event, call);
             let (code, outcome) = billed(&self.account, pin!(delivery)).await;
             return_code.store(code, Ordering::Relaxed);
             Ok(outcome)
@@ -154,12 +150,6 @@ fn request(
         in_callers_slot: without_slot,
         memory: 0,
     }
-}
-
-async fn module(invoker: &Invoker, request: &Request) -> Result<Arc<PreparedModule>, ApiError> {
-    let function = &request.function;
-    let module = invoker.modules.get(function.wasm_cid).await;
-    module.map_err(|error| errors::module_at_invoke(&error, &request.id, function))
 }
 
 fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Bytes) -> Call {

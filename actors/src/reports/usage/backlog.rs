@@ -51,10 +51,8 @@ impl Usage {
                 .get(&namespace)
                 .or(backlog.created_at.get(&namespace))
             {
-                *backlog
-                    .rows
-                    .entry((hour, namespace, *created_at))
-                    .or_default() += totals;
+                let key = (hour, namespace, *created_at);
+                *backlog.rows.entry(key).or_default() += totals;
             }
         }
         while backlog.rows.len() > BACKLOG_ROWS_MAX {

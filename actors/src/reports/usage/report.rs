@@ -116,10 +116,8 @@ impl Usage {
 
     /// Rejects a misspelt name, because an empty report would look as if nothing had been used.
     async fn check_known(&self, name: &Namespace) -> Result<(), ApiError> {
-        let (now, name_text) = (
-            Month::containing(Timestamp::now()),
-            SqlValue::Text(name.to_string()),
-        );
+        let now = Month::containing(Timestamp::now());
+        let name_text = SqlValue::Text(name.to_string());
         let args = vec![integer(now.0), integer(MONTHS_KEPT + 1), name_text];
         let any_row = self.db.rows::<NextName>(ANY_ROW, args).await;
         if any_row.map_err(|error| api_error(&error))?.is_empty() {

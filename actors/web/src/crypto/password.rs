@@ -100,13 +100,8 @@ impl PasswordHash {
         let mut output = vec![0; self.length];
         match self.algorithm {
             Algorithm::Pbkdf2(hash, rounds) => {
-                ring::pbkdf2::derive(
-                    hash.pbkdf2(),
-                    rounds,
-                    &self.salt,
-                    &self.password,
-                    &mut output,
-                );
+                let algorithm = hash.pbkdf2();
+                ring::pbkdf2::derive(algorithm, rounds, &self.salt, &self.password, &mut output);
             }
             Algorithm::Scrypt(params) => {
                 // The only possible error is an empty output buffer, which needs no filling.
@@ -125,11 +120,8 @@ impl PasswordHash {
 fn pbkdf2(hash: Hash, iterations: u64, length: u64) -> Result<Algorithm, Error> {
     let blocks = length.div_ceil(hash.bytes() as u64).max(1);
     let parameter = "PBKDF2's iteration count times its blocks of output";
-    check_limit(
-        parameter,
-        iterations.saturating_mul(blocks),
-        PBKDF2_MAX_ROUNDS,
-    )?;
+    let work = iterations.saturating_mul(blocks);
+    check_limit(parameter, work, PBKDF2_MAX_ROUNDS)?;
     let rounds = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
     let rounds = rounds.ok_or_else(|| failed("PBKDF2 needs at least one iteration"))?;
     Ok(Algorithm::Pbkdf2(hash, rounds))
@@ -140,11 +132,8 @@ fn scrypt(n: u64, r: u32, p: u32) -> Result<Algorithm, Error> {
     let memory = n.saturating_mul(128 * u64::from(r));
     check_limit("scrypt's memory (128 * N * r)", memory, SCRYPT_MAX_BYTES)?;
     check_limit("scrypt's r * p", blocks, SCRYPT_MAX_BLOCKS)?;
-    check_limit(
-        "scrypt's N * r * p",
-        n.saturating_mul(blocks),
-        SCRYPT_MAX_WORK,
-    )?;
+    let work = n.saturating_mul(blocks);
+    check_limit("scrypt's N * r * p", work, SCRYPT_MAX_WORK)?;
     let log_n = (n > 1 && n.is_power_of_two()).then(|| n.trailing_zeros() as u8);
     let params = log_n.and_then(|log_n| scrypt::Params::new(log_n, r, p).ok());
     let invalid = || failed("scrypt's N must be a power of two above 1, and r and p at least 1");

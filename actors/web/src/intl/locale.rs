@@ -45,10 +45,8 @@ pub(super) fn describe(tag: &str) -> Result<Vec<u8>, Error> {
     // Every language with data has its own names for weekdays. Others fall back to the root locale.
     let weekdays = load::<DatetimeNamesWeekdayV1>(&Baked, &locale, WIDE);
     let has_locale_data = weekdays.is_ok_and(|response| {
-        response
-            .metadata
-            .locale
-            .is_none_or(|resolved| !resolved.is_unknown())
+        let resolved = response.metadata.locale;
+        resolved.is_none_or(|resolved| !resolved.is_unknown())
     });
     let week = WeekInformation::try_new((&locale).into()).map_err(unsupported)?;
     let mut weekend: Vec<u8> = week.weekend().map(|day| day as u8).collect();

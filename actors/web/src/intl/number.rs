@@ -115,18 +115,9 @@ pub(super) fn pattern(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     } else if options.style == "percent" {
         let percent = load::<DecimalPercentV1>(&Dimensions, &locale, DataMarkerAttributes::empty());
         let percent = percent.map_err(unsupported)?.payload;
-        pattern.unsigned = percent
-            .get()
-            .unsigned_pattern
-            .interpolate(["#"])
-            .to_string();
-        pattern.signed = Some(
-            percent
-                .get()
-                .signed_pattern
-                .interpolate(["#", "-"])
-                .to_string(),
-        );
+        let percent = percent.get();
+        pattern.unsigned = percent.unsigned_pattern.interpolate(["#"]).to_string();
+        pattern.signed = Some(percent.signed_pattern.interpolate(["#", "-"]).to_string());
     }
     json(&pattern)
 }

@@ -52,11 +52,7 @@ pub(super) fn sort_key(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     })?;
     let mut key = Vec::<u8>::new();
     let Ok(()) = collator.write_sort_key_utf8_to(request.first, &mut key);
-    Ok(key
-        .into_iter()
-        .map(char::from)
-        .collect::<String>()
-        .into_bytes())
+    Ok(String::from_iter(key.into_iter().map(char::from)).into_bytes())
 }
 
 fn category_name(category: PluralCategory) -> &'static str {
