@@ -27,6 +27,11 @@ const DRAIN_MAX_BYTES: usize = 64 * 1024 * KIB;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The chunks of a request body, as they arrive.
+pub(crate) trait Chunks: Stream<Item = Result<Bytes, PayloadError>> + Unpin {}
+
+impl<S: Stream<Item = Result<Bytes, PayloadError>> + Unpin> Chunks for S {}
+
 /// Whether the request's head is followed by an unbounded stream instead of a body, as with a WebSocket upgrade or
 /// CONNECT. This must agree with actix-http's decoder, which frames the request.
 pub(crate) fn is_endless(request: &HttpRequest) -> bool {
@@ -66,15 +71,12 @@ pub(crate) fn expected(headers: &HeaderMap, limit: usize) -> usize {
 ///
 /// # Errors
 /// 413 naming the limit, 400 when the body does not arrive.
-pub(crate) async fn read<S>(
+pub(crate) async fn read(
     headers: &HeaderMap,
-    body: &mut S,
+    body: &mut impl Chunks,
     limit: usize,
     body_name: &str,
-) -> Result<Bytes, ApiError>
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
-{
+) -> Result<Bytes, ApiError> {
     let reader = Reader::new(headers, limit, None);
     Ok(reader.read(body, body_name).await?.0)
 }
@@ -84,16 +86,13 @@ where
 ///
 /// # Errors
 /// As [`read`], and 503 when other bodies take all the memory.
-pub(crate) async fn read_counted<S>(
+pub(crate) async fn read_counted(
     headers: &HeaderMap,
-    body: &mut S,
+    body: &mut impl Chunks,
     limit: usize,
     body_name: &str,
     bodies: Bodies<'_>,
-) -> Result<(Bytes, Option<Share>), ApiError>
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
-{
+) -> Result<(Bytes, Option<Share>), ApiError> {
     let reader = Reader::new(headers, limit, Some(bodies));
     reader.read(body, body_name).await
 }
@@ -129,14 +128,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    async fn read<S>(
+    async fn read(
         mut self,
-        body: &mut S,
+        body: &mut impl Chunks,
         body_name: &str,
-    ) -> Result<(Bytes, Option<Share>), ApiError>
-    where
-        S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
-    {
+    ) -> Result<(Bytes, Option<Share>), ApiError> {
         let (limit, time_limit) = (self.limit, self.time_limit);
         let rejection = match timeout(time_limit, self.collect(body)).await {
             Ok(Ok(bytes)) => return Ok((bytes, self.share)),
@@ -156,10 +152,7 @@ impl<'a> Reader<'a> {
         Err(rejection)
     }
 
-    async fn collect<S>(&mut self, body: &mut S) -> Result<Bytes, ReadError>
-    where
-        S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
-    {
+    async fn collect(&mut self, body: &mut impl Chunks) -> Result<Bytes, ReadError> {
         if let Some(content_length) = self.content_length {
             if content_length > self.limit {
                 return Err(ReadError::TooLarge);
@@ -202,21 +195,16 @@ impl<'a> Reader<'a> {
 
     /// Grows the reservation to `bytes`, if this reader has a memory budget.
     async fn reserve_memory(&mut self, bytes: usize) -> Result<(), ReadError> {
-        match &self.memory {
-            Some(memory) => {
-                let extended = memory.extend(&mut self.share, bytes).await;
-                extended.map_err(ReadError::NoMemory)
-            }
-            None => Ok(()),
-        }
+        let Some(memory) = &self.memory else {
+            return Ok(());
+        };
+        let extended = memory.extend(&mut self.share, bytes).await;
+        extended.map_err(ReadError::NoMemory)
     }
 }
 
 /// Reads and discards the rest of a rejected body, up to a limit.
-pub(crate) async fn drain<S>(body: &mut S)
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
-{
+pub(crate) async fn drain(body: &mut impl Chunks) {
     let discard = async {
         let mut drained_bytes = 0;
         while let Ok(Some(Ok(chunk))) = timeout(DRAIN_IDLE_TIMEOUT, body.next()).await {

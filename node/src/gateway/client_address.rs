@@ -74,11 +74,8 @@ impl ClientAddress {
             }
         }
         let schemes = scheme.map_or(&[][..], HeaderValue::as_bytes);
-        let first = schemes
-            .split(|byte| *byte == b',')
-            .next()
-            .unwrap_or_default()
-            .trim_ascii();
+        let first = schemes.split(|byte| *byte == b',').next();
+        let first = first.unwrap_or_default().trim_ascii();
         Self {
             ip: Some(client),
             https: first.eq_ignore_ascii_case(b"https") || first.eq_ignore_ascii_case(b"wss"),

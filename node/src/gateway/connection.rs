@@ -132,14 +132,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
         }
         let before = buffer.filled().len();
         let read = Pin::new(&mut this.socket).poll_read(cx, buffer);
-        if let Some(handshake) = handshake
+        if let Some(mut handshake) = handshake
             && ends_with_close_frame(&buffer.filled()[before..], true)
         {
-            let received = true;
-            this.requests.handshake.set(Some(CloseHandshake {
-                received,
-                ..handshake
-            }));
+            handshake.received = true;
+            this.requests.handshake.set(Some(handshake));
         }
         if read.is_ready() {
             let received = buffer.filled().len() - before;
@@ -167,13 +164,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
                 let written = ready!(written)?;
                 this.bytes_written += written as u64;
                 this.requests.traffic.sent(written);
-                if let Some(handshake) = this.requests.handshake.get()
+                if let Some(mut handshake) = this.requests.handshake.get()
                     && ends_with_close_frame(&bytes[..written], false)
                 {
-                    let sent = true;
-                    this.requests
-                        .handshake
-                        .set(Some(CloseHandshake { sent, ..handshake }));
+                    handshake.sent = true;
+                    this.requests.handshake.set(Some(handshake));
                 }
                 Poll::Ready(Ok(written))
             }
@@ -211,13 +206,10 @@ impl StallTimer {
     /// schedules a wake-up for the next check.
     fn is_stalled(&mut self, cx: &mut Context<'_>, value: u64) -> bool {
         let limit = self.limit;
-        let timer = match &mut self.timer {
-            Some(timer) => timer,
-            none => {
-                self.last_value = value;
-                none.insert(Box::pin(sleep(limit)))
-            }
-        };
+        let timer = self.timer.get_or_insert_with(|| {
+            self.last_value = value;
+            Box::pin(sleep(limit))
+        });
         while timer.as_mut().poll(cx).is_ready() {
             if self.last_value == value {
                 return true;

@@ -38,10 +38,8 @@ impl<'a> Credentials<'a> {
     /// 401 when a header has no valid credential in it.
     pub(crate) fn find(headers: &'a HeaderMap) -> Result<Self, ApiError> {
         let key = single(headers, X_API_KEY)?;
-        let authorization = match single(headers, AUTHORIZATION)? {
-            None => None,
-            Some(value) => Some(strip_scheme(value)?),
-        };
+        let authorization = single(headers, AUTHORIZATION)?;
+        let authorization = authorization.map(strip_scheme).transpose()?;
         let (first, second) = match (authorization, key) {
             (Some(token), key) if is_token(token) => (Some(token), key),
             (authorization, Some(key)) => (Some(key), authorization),
@@ -92,13 +90,12 @@ pub(crate) fn identify(
         return Ok(None);
     };
     let principal = authenticate(first)?;
-    if let Some(second) = credentials.second {
-        let other = authenticate(second)?;
-        if other.namespace() != principal.namespace() {
-            return Err(forbidden(
-                "the two credentials of this request belong to different namespaces",
-            ));
-        }
+    if let Some(second) = credentials.second
+        && authenticate(second)?.namespace() != principal.namespace()
+    {
+        return Err(forbidden(
+            "the two credentials of this request belong to different namespaces",
+        ));
     }
     Ok(Some(principal))
 }
@@ -123,10 +120,7 @@ pub(crate) fn host_namespace(
         .strip_suffix(domain)
         .and_then(|rest| rest.strip_suffix('.'))
         .and_then(|label| label.strip_prefix("ns-"));
-    match label {
-        None => Ok(None),
-        Some(name) => Ok(Some(Namespace::parse(name)?)),
-    }
+    Ok(label.map(Namespace::parse).transpose()?)
 }
 
 /// A 403.
@@ -167,11 +161,8 @@ fn strip_scheme(value: &str) -> Result<&str, ApiError> {
         Some((scheme, rest)) => (Some(scheme), rest.trim()),
         None => (None, value),
     };
-    let is_known_scheme = |word: &str| {
-        ["bearer", "apikey"]
-            .iter()
-            .any(|k| word.eq_ignore_ascii_case(k))
-    };
+    let is_known_scheme =
+        |word: &str| word.eq_ignore_ascii_case("bearer") || word.eq_ignore_ascii_case("apikey");
     match scheme {
         Some(word) if !is_known_scheme(word) => Err(unauthorized(
             "the Authorization header must be `Bearer <key or token>` or `ApiKey <key>`",

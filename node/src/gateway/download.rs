@@ -63,11 +63,8 @@ impl Download<'_> {
         set(&mut response, CONTENT_TYPE, self.content_type);
         set(&mut response, ACCEPT_RANGES, "bytes");
         if part.is_some() {
-            set(
-                &mut response,
-                CONTENT_RANGE,
-                &format!("bytes {from}-{}/{bytes}", until - 1),
-            );
+            let range = format!("bytes {from}-{}/{bytes}", until - 1);
+            set(&mut response, CONTENT_RANGE, &range);
         }
         self.tagged(response)
     }
@@ -89,11 +86,8 @@ pub(super) fn set(response: &mut HttpResponse, name: HeaderName, value: &str) {
 /// The part that a `Range` header requests. `None` means the whole file, also when several parts are requested.
 /// `Err` means that the file has no such part.
 fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
-    let Some((first, last)) = range
-        .trim()
-        .strip_prefix("bytes=")
-        .and_then(|range| range.split_once('-'))
-    else {
+    let range = range.trim().strip_prefix("bytes=");
+    let Some((first, last)) = range.and_then(|range| range.split_once('-')) else {
         return Ok(None);
     };
     let (first, last) = (first.trim(), last.trim());
@@ -136,9 +130,7 @@ fn range_not_satisfiable(call: &Call, bytes: u64) -> HttpResponse {
     ));
     let mut response = respond::error(error, &call.request_id);
     *response.status_mut() = StatusCode::RANGE_NOT_SATISFIABLE;
-    if let Ok(value) = HeaderValue::from_str(&format!("bytes */{bytes}")) {
-        response.headers_mut().insert(CONTENT_RANGE, value);
-    }
+    set(&mut response, CONTENT_RANGE, &format!("bytes */{bytes}"));
     response
 }
 

@@ -141,15 +141,7 @@ pub fn start(
         options.drain_timeout,
         registry,
     )?);
-    let api = api::Api::new(
-        platform,
-        options.facts.clone(),
-        health.clone(),
-        uploads,
-        options.body_max_bytes,
-        Arc::clone(&sockets),
-        Arc::clone(&options.sign_in),
-    );
+    let api = api::Api::new(&options, platform, health.clone(), uploads, &sockets);
     let pipeline_options = PipelineOptions {
         base_domain: options.base_domain.clone(),
         isolate_cookies: options.isolate_cookies,

@@ -21,20 +21,15 @@ const BOUNDARY_MAX: usize = 70;
 
 /// Whether the body is declared as a multipart form, with a boundary of valid length.
 pub(super) fn is_form(request: &HttpRequest) -> Result<bool, ApiError> {
-    let invalid = |problem: &str| ApiError::validation(format!("Failed to parse form: {problem}"));
-    let Some(mime_type) = request
-        .mime_type()
-        .map_err(|_| invalid("the Content-Type cannot be read"))?
-    else {
-        return Ok(false);
+    let mime_type = match request.mime_type() {
+        Ok(Some(mime_type)) if mime_type.essence_str() == "multipart/form-data" => mime_type,
+        Ok(_) => return Ok(false),
+        Err(_) => return Err(invalid_form("the Content-Type cannot be read")),
     };
-    if mime_type.essence_str() != "multipart/form-data" {
-        return Ok(false);
-    }
     let boundary = mime_type.get_param("boundary");
     match boundary.map(|text| text.as_str().len()) {
         Some(1..=BOUNDARY_MAX) => Ok(true),
-        _ => Err(invalid("the Content-Type has no valid boundary")),
+        _ => Err(invalid_form("the Content-Type has no valid boundary")),
     }
 }
 
@@ -44,8 +39,8 @@ pub(super) async fn with_stall_timeout<T>(
 ) -> Result<Option<T>, ApiError> {
     match timeout(STALL_TIMEOUT, next).await {
         Ok(result) => result.map_err(|error| malformed(&error)),
-        Err(_) => Err(ApiError::validation(format!(
-            "Failed to parse form: nothing arrived for {} seconds",
+        Err(_) => Err(invalid_form(&format!(
+            "nothing arrived for {} seconds",
             STALL_TIMEOUT.as_secs()
         ))),
     }
@@ -68,6 +63,10 @@ fn malformed(error: &MultipartError) -> ApiError {
         MultipartError::Payload(error) => error.to_string(),
         other => other.to_string(),
     };
+    invalid_form(&problem)
+}
+
+pub(super) fn invalid_form(problem: &str) -> ApiError {
     ApiError::validation(format!("Failed to parse form: {problem}"))
 }
 
@@ -86,10 +85,7 @@ impl<S> Source<S> {
     }
 }
 
-impl<S> Stream for Source<S>
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
-{
+impl<S: super::body::Chunks> Stream for Source<S> {
     type Item = Result<Bytes, PayloadError>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use actix_web::dev::Payload;
-use actix_web::http::header::{HOST, HeaderValue};
+use actix_web::http::header::HOST;
 use actix_web::http::{ConnectionType, Method, StatusCode};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
+use bytes::Bytes;
 use futures::FutureExt;
 use orama_actors::instrumentation::metering::Metering;
 use orama_actors::instrumentation::telemetry::Span;
@@ -28,8 +29,9 @@ use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
 use super::path::FunctionRef;
+use super::respond::HttpResult;
 use super::routes::{ROUTES, Route, RouteMatch, Table, UNMATCHED};
-use super::{body, cookies, respond, sockets, traffic};
+use super::{body, cookies, download, respond, sockets, traffic};
 
 /// How much of a client's own request id is logged.
 const CLIENT_ID_MAX_CHARS: usize = 64;
@@ -65,18 +67,12 @@ impl Call {
     /// # Errors
     /// 403 for a principal without a namespace, which the route's policy normally rejects first.
     pub(crate) fn namespace(&self) -> Result<Namespace, ApiError> {
-        self.principal
-            .namespace()
-            .cloned()
-            .ok_or_else(|| forbidden("this credential belongs to no namespace"))
+        let namespace = self.principal.namespace().cloned();
+        namespace.ok_or_else(|| forbidden("this credential belongs to no namespace"))
     }
 
     /// Reads the whole body.
-    pub(crate) async fn read(
-        &mut self,
-        limit: usize,
-        body_name: &str,
-    ) -> Result<bytes::Bytes, ApiError> {
+    pub(crate) async fn read(&mut self, limit: usize, body_name: &str) -> Result<Bytes, ApiError> {
         body::read(self.request.headers(), &mut self.body, limit, body_name).await
     }
 
@@ -85,7 +81,7 @@ impl Call {
         &mut self,
         limit: usize,
         bodies: Bodies<'_>,
-    ) -> Result<(bytes::Bytes, Option<Share>), ApiError> {
+    ) -> Result<(Bytes, Option<Share>), ApiError> {
         let headers = self.request.headers();
         body::read_counted(headers, &mut self.body, limit, "the request body", bodies).await
     }
@@ -130,7 +126,7 @@ pub(crate) trait Backend: 'static {
     fn trace(&self, _request_id: &mut RequestId, _method: &Method) -> Span {
         Span::default()
     }
-    async fn call(&self, call: Call) -> Result<HttpResponse, ApiError>;
+    async fn call(&self, call: Call) -> HttpResult;
 }
 
 pub(crate) struct PipelineOptions {
@@ -220,18 +216,14 @@ impl<B: Backend> Pipeline<B> {
         }
         let elapsed = start.elapsed();
         let status = response.status();
-        self.metrics.completed(
-            matched.route,
-            matched.pattern,
-            head.method(),
-            status,
-            elapsed,
-        );
+        let MatchedRoute { route, pattern } = matched;
+        self.metrics
+            .completed(route, pattern, head.method(), status, elapsed);
         if tracing::enabled!(tracing::Level::DEBUG) {
             let status = status.as_u16();
-            log(&head, client, &request_id, matched.pattern, status, elapsed);
+            log(&head, client, &request_id, pattern, status, elapsed);
         }
-        span.end_request(matched.pattern, status.as_u16());
+        span.end_request(pattern, status.as_u16());
         in_flight.completed();
         response
     }
@@ -243,7 +235,7 @@ impl<B: Backend> Pipeline<B> {
         client: ClientAddress,
         request_id: &RequestId,
         matched: &mut MatchedRoute,
-    ) -> Result<HttpResponse, ApiError> {
+    ) -> HttpResult {
         let is_endless = body::is_endless(&request);
         let mut frames = Payload::None;
         if is_endless {
@@ -259,9 +251,7 @@ impl<B: Backend> Pipeline<B> {
                 );
                 body::drain(&mut body).await;
                 let mut response = respond::error(error, request_id);
-                if let Ok(value) = HeaderValue::from_str(&allow) {
-                    response.headers_mut().insert(ALLOW, value);
-                }
+                download::set(&mut response, ALLOW, &allow);
                 return Ok(response);
             }
             RouteMatch::Nothing => {
@@ -281,10 +271,8 @@ impl<B: Backend> Pipeline<B> {
             route: Some(index),
             pattern: route.pattern,
         };
-        let admitted = self
-            .admit(&request, route)
-            .await
-            .and_then(|admitted| captures.map(|captures| (admitted, captures)));
+        let admitted = self.admit(&request, route).await;
+        let admitted = admitted.and_then(|admitted| captures.map(|captures| (admitted, captures)));
         if admitted.is_err()
             && let Some(metering) = self.backend.metering()
             && let Some(namespace) = self.named_namespace(&request, route)
@@ -442,14 +430,9 @@ fn log(
     status: u16,
     elapsed: std::time::Duration,
 ) {
-    let client_id: String = head
-        .headers()
-        .get(X_REQUEST_ID)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default()
-        .chars()
-        .take(CLIENT_ID_MAX_CHARS)
-        .collect();
+    let header = head.headers().get(X_REQUEST_ID);
+    let text = header.and_then(|value| value.to_str().ok()).unwrap_or("");
+    let client_id: String = text.chars().take(CLIENT_ID_MAX_CHARS).collect();
     tracing::debug!(
         method = %head.method(),
         route = pattern,

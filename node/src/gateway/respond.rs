@@ -22,25 +22,28 @@ const JOINED_MAX_BYTES: usize = 64 * KIB;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
+/// What a request handler returns.
+pub(crate) type HttpResult = Result<HttpResponse, ApiError>;
+
 /// # Errors
 /// 500 when the value cannot be serialized, which is a bug.
-pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Result<HttpResponse, ApiError> {
-    match serde_json::to_vec(value) {
-        Ok(body) => Ok(json_bytes(status, body.into())),
-        Err(error) => {
-            tracing::error!(%error, "a response cannot be serialized as JSON");
-            Err(ApiError::new(
-                ErrorCode::Internal,
-                "the response cannot be serialized",
-            ))
-        }
-    }
+pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> HttpResult {
+    let body = serde_json::to_vec(value).map_err(|error| {
+        tracing::error!(%error, "a response cannot be serialized as JSON");
+        ApiError::new(ErrorCode::Internal, "the response cannot be serialized")
+    })?;
+    Ok(json_bytes(status, body.into()))
 }
 
 /// # Errors
 /// As [`json`].
-pub(crate) fn ok(value: &impl Serialize) -> Result<HttpResponse, ApiError> {
+pub(crate) fn ok(value: &impl Serialize) -> HttpResult {
     json(StatusCode::OK, value)
+}
+
+/// Returns `value` as JSON with status 201.
+pub(crate) fn created(value: &impl Serialize) -> HttpResult {
+    json(StatusCode::CREATED, value)
 }
 
 /// Marks a JSON response from the platform itself. On the console's port, only these responses keep their content type.
@@ -59,9 +62,7 @@ pub(crate) fn json_bytes(status: StatusCode, body: Bytes) -> HttpResponse {
 
 /// A response of bytes of this type.
 pub(crate) fn bytes(content_type: &'static str, body: Bytes) -> HttpResponse {
-    let mut response = HttpResponse::new(StatusCode::OK)
-        .set_body(body)
-        .map_into_boxed_body();
+    let mut response = HttpResponse::with_body(StatusCode::OK, body).map_into_boxed_body();
     let content_type = HeaderValue::from_static(content_type);
     response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
@@ -108,21 +109,14 @@ pub(crate) fn error(mut error: ApiError, request_id: &RequestId) -> HttpResponse
 pub(crate) fn preflight(request: &HeaderMap) -> HttpResponse {
     let mut response = HttpResponse::new(StatusCode::NO_CONTENT);
     let headers = response.headers_mut();
-    headers.insert(
-        header::ACCESS_CONTROL_ALLOW_METHODS,
-        HeaderValue::from_static("GET, PUT, POST, PATCH, DELETE, OPTIONS"),
-    );
+    let text = HeaderValue::from_static;
+    let methods = text("GET, PUT, POST, PATCH, DELETE, OPTIONS");
+    headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, methods);
     for names in request.get_all(header::ACCESS_CONTROL_REQUEST_HEADERS) {
         headers.append(header::ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
     }
-    headers.insert(
-        header::VARY,
-        HeaderValue::from_static("Access-Control-Request-Headers"),
-    );
-    headers.insert(
-        header::ACCESS_CONTROL_MAX_AGE,
-        HeaderValue::from_static("600"),
-    );
+    headers.insert(header::VARY, text("Access-Control-Request-Headers"));
+    headers.insert(header::ACCESS_CONTROL_MAX_AGE, text("600"));
     response
 }
 
@@ -141,9 +135,7 @@ pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: 
     let own_cors = response.extensions().contains::<OwnCors>();
     let is_worker_site = response.extensions().contains::<WorkerSite>();
     let site_headers = response.extensions_mut().remove::<OwnHeaders>();
-    let site_headers = site_headers
-        .map(|site_headers| site_headers.0)
-        .unwrap_or_default();
+    let site_headers = site_headers.map_or_else(Vec::new, |OwnHeaders(names)| names);
     let headers = response.headers_mut();
     if let Ok(value) = HeaderValue::from_str(request_id.as_str()) {
         headers.insert(X_REQUEST_ID, value);

@@ -12,21 +12,20 @@ pub(super) mod openapi;
 #[cfg(test)]
 mod page;
 
-use actix_web::HttpResponse;
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
-use orama_proto::ApiError;
 
 use super::api::Api;
 pub(crate) use super::api::ROUTES;
 use super::audit::Audit;
 use super::pipeline::Call;
 pub(crate) use super::policy::Policy;
+use super::respond::HttpResult;
 use contents::Content;
 pub(crate) use find::{RouteMatch, Table};
 
 /// Responds to an authorized request.
-pub(crate) type Handler = fn(&Api, Call) -> LocalBoxFuture<'_, Result<HttpResponse, ApiError>>;
+pub(crate) type Handler = fn(&Api, Call) -> LocalBoxFuture<'_, HttpResult>;
 
 /// A row of the route table.
 #[derive(Debug, Clone)]

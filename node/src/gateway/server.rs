@@ -36,14 +36,11 @@ const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(15);
 const KEEPALIVE_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the pipeline on an address, and the console on another. They share the threads, the limits and the drain.
-pub(super) fn listen<B>(
+pub(super) fn listen<B: Backend + Send + Sync>(
     options: &GatewayOptions,
     pipeline: Pipeline<B>,
     sockets: Arc<Sockets>,
-) -> Result<Gateway, GatewayError>
-where
-    B: Backend + Send + Sync,
-{
+) -> Result<Gateway, GatewayError> {
     let listen_error = |source| GatewayError::Listen {
         addr: options.addr,
         source,

@@ -1,7 +1,5 @@
 //! `/v1/admin`: namespaces, keys, tokens, master keys, actors.
 
-use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
 use orama_proto::api::node::ConsoleLink;
 use orama_proto::api::{
     ActorList, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
@@ -11,7 +9,7 @@ use orama_proto::api::{
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -20,7 +18,7 @@ use crate::gateway::respond;
 const KEY_TTL_MAX_SECS: u64 = 3650 * 24 * 60 * 60;
 
 impl Api {
-    pub(super) async fn list_namespaces(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_namespaces(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let namespaces = self.platform.meta().namespaces();
         respond::ok(&NamespaceList {
@@ -29,72 +27,59 @@ impl Api {
         })
     }
 
-    pub(super) fn console_link(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn console_link(&self) -> HttpResult {
         let url = self.sign_in.new_link()?;
         respond::ok(&ConsoleLink { url })
     }
 
-    pub(super) async fn usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn usage(&self, call: &Call) -> HttpResult {
         respond::ok(&self.platform.admin().usage(&call.request_id).await?)
     }
 
-    pub(super) async fn create_namespace(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn create_namespace(&self, mut call: Call) -> HttpResult {
         let request: CreateNamespaceRequest = call.json("namespace").await?;
         let namespace = Namespace::parse(&request.name)?;
-        let key = self
-            .platform
-            .admin()
-            .create_namespace(&call.request_id, &namespace)
-            .await?;
-        respond::json(
-            StatusCode::CREATED,
-            &CreateNamespaceResponse {
-                namespace: namespace.into(),
-                api_key: key.as_str().to_owned(),
-            },
-        )
+        let admin = self.platform.admin();
+        let key = admin.create_namespace(&call.request_id, &namespace).await?;
+        respond::created(&CreateNamespaceResponse {
+            namespace: namespace.into(),
+            api_key: key.as_str().to_owned(),
+        })
     }
 
-    pub(super) async fn delete_namespace(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_namespace(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
-        self.platform
-            .admin()
-            .delete_namespace(&call.request_id, &namespace)
-            .await?;
+        let admin = self.platform.admin();
+        admin.delete_namespace(&call.request_id, &namespace).await?;
         self.revoked("Namespace deleted").await
     }
 
-    pub(super) async fn list_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_keys(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         self.key_list(&self.existing_namespace(call).await?)
     }
 
-    pub(super) async fn own_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn own_keys(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         self.key_list(&call.namespace()?)
     }
 
-    fn key_list(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
-        let keys: Vec<KeyInfo> = self
-            .platform
-            .meta()
-            .api_keys(namespace)
-            .iter()
-            .map(|key| KeyInfo {
-                id: key.id.clone(),
-                label: key.label.clone(),
-                created_at: key.created_at,
-                scopes: key.limits().scopes(),
-                expires_at: key.limits().expires_at(),
-            })
-            .collect();
+    fn key_list(&self, namespace: &Namespace) -> HttpResult {
+        let records = self.platform.meta().api_keys(namespace);
+        let keys = records.iter().map(|key| KeyInfo {
+            id: key.id.clone(),
+            label: key.label.clone(),
+            created_at: key.created_at,
+            scopes: key.limits().scopes(),
+            expires_at: key.limits().expires_at(),
+        });
         respond::ok(&KeyList {
             count: keys.len(),
-            keys,
+            keys: keys.collect(),
         })
     }
 
-    pub(super) async fn create_key(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn create_key(&self, mut call: Call) -> HttpResult {
         let namespace = self.existing_namespace(&call).await?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         // Every field has a default, so the body may be empty.
@@ -104,34 +89,29 @@ impl Api {
             parse_json("key", &body)?
         };
         let limits = key_limits(&request)?;
-        let (record, key) = self
-            .platform
-            .auth()
+        let auth = self.platform.auth();
+        let (record, key) = auth
             .create_key(&call.request_id, &namespace, &request.label, limits)
             .await?;
-        respond::json(
-            StatusCode::CREATED,
-            &CreateKeyResponse {
-                id: record.id,
-                scopes: limits.scopes(),
-                expires_at: limits.expires_at(),
-                namespace: namespace.into(),
-                api_key: key.as_str().to_owned(),
-            },
-        )
+        respond::created(&CreateKeyResponse {
+            id: record.id,
+            scopes: limits.scopes(),
+            expires_at: limits.expires_at(),
+            namespace: namespace.into(),
+            api_key: key.as_str().to_owned(),
+        })
     }
 
-    pub(super) async fn revoke_key(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn revoke_key(&self, call: &Call) -> HttpResult {
         let namespace = self.existing_namespace(call).await?;
-        self.platform
-            .auth()
-            .revoke_key(&call.request_id, &namespace, call.capture(1))
+        let auth = self.platform.auth();
+        auth.revoke_key(&call.request_id, &namespace, call.capture(1))
             .await?;
         self.revoked("API key revoked").await
     }
 
     /// The response to a change that revokes access. It lists the nodes that have not confirmed the change.
-    pub(super) async fn revoked(&self, text: &str) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn revoked(&self, text: &str) -> HttpResult {
         let unconfirmed_nodes = self.platform.meta().unconfirmed_nodes().await;
         let message = match unconfirmed_nodes.is_empty() {
             true => text.to_owned(),
@@ -146,30 +126,25 @@ impl Api {
         })
     }
 
-    pub(super) async fn create_token(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn create_token(&self, mut call: Call) -> HttpResult {
         let namespace = self.existing_namespace(&call).await?;
         let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
         let token = self.platform.auth().issue_token(&namespace, request)?;
-        respond::json(StatusCode::CREATED, &token)
+        respond::created(&token)
     }
 
-    pub(super) async fn master_key_status(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn master_key_status(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         respond::ok(&self.platform.admin().master_key_status())
     }
 
-    pub(super) async fn rotate_master_key(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        respond::ok(
-            &self
-                .platform
-                .admin()
-                .rotate_master_key(&call.request_id)
-                .await?,
-        )
+    pub(super) async fn rotate_master_key(&self, call: &Call) -> HttpResult {
+        let admin = self.platform.admin();
+        respond::ok(&admin.rotate_master_key(&call.request_id).await?)
     }
 
-    pub(super) async fn actors(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn actors(&self) -> HttpResult {
         let actors = self.platform.actors();
         respond::ok(&ActorList {
             count: actors.len(),
@@ -213,7 +188,7 @@ fn key_limits(request: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
     Ok(KeyLimits::new(scopes, expires_at))
 }
 
-pub(super) fn message(text: &str) -> Result<HttpResponse, ApiError> {
+pub(super) fn message(text: &str) -> HttpResult {
     respond::ok(&Message {
         message: text.to_owned(),
     })

@@ -2,13 +2,12 @@
 
 use std::borrow::Cow;
 
-use actix_web::HttpResponse;
 use orama_actors::reports::audit::AuditQuery;
 use orama_proto::audit::{AuditPage, PAGE_DEFAULT, PAGE_MAX};
 use orama_proto::{ApiError, Namespace};
 
-use super::Api;
 use super::logs::{number, reject_unknown_parameters, time};
+use super::{Api, HttpResult};
 use crate::gateway::audit::actions;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
@@ -29,13 +28,11 @@ const PARAMETERS: &[&str] = &[
 ];
 
 impl Api {
-    pub(super) async fn audit_log(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn audit_log(&self, call: &Call) -> HttpResult {
         let mut query = parse(call.request.query_string())?;
         if let Some(key_namespace) = call.principal.namespace() {
-            if query
-                .namespace
-                .as_ref()
-                .is_some_and(|requested| requested != key_namespace)
+            if let Some(requested) = &query.namespace
+                && requested != key_namespace
             {
                 return Err(forbidden(
                     "an API key can only read its own namespace's audit log",

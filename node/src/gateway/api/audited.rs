@@ -1,13 +1,13 @@
 //! Writes the audit records of requests: names the actor, runs the handler in an audit scope, and records the outcome.
 
+use actix_web::HttpRequest;
 use actix_web::http::header::USER_AGENT;
-use actix_web::{HttpRequest, HttpResponse};
 use orama_actors::reports::audit::AuditScope;
 use orama_proto::audit::{AuditRecord, OPERATOR};
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
+use orama_proto::{ErrorCode, Namespace, RequestId};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::audit::{Audit, REJECTED};
 use crate::gateway::client_address::ClientAddress;
 use crate::gateway::credential::Credentials;
@@ -23,7 +23,7 @@ pub(super) fn name_resource(resource: &str) {
 }
 
 impl Api {
-    pub(super) async fn handle_audited(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn handle_audited(&self, call: Call) -> HttpResult {
         let audit = call.route.audit;
         let is_recorded = audit.action().is_some() || audit == Audit::Schema;
         let draft = is_recorded.then(|| self.draft(&call, audit));

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
 use bytes::Bytes;
 use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
@@ -18,9 +17,9 @@ use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, ContentId, Namespace, record};
 use serde::de::DeserializeOwned;
 
-use super::Api;
 use super::admin::message;
 use super::database::database_file;
+use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::ORAMA_BACKUP_KEY;
 use crate::gateway::pipeline::Call;
@@ -31,46 +30,40 @@ use crate::gateway::{body, path, respond};
 const OPERATOR: &str = "operator";
 
 impl Api {
-    pub(super) async fn backup_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let keys = self
-            .platform
-            .admin()
-            .backup_keys(&backup_key(call)?)
-            .await?;
+    pub(super) async fn backup_keys(&self, call: &Call) -> HttpResult {
+        let admin = self.platform.admin();
+        let keys = admin.backup_keys(&backup_key(call)?).await?;
         Ok(octets(keys.into()))
     }
 
-    pub(super) async fn backup_module(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn backup_module(&self, call: &Call) -> HttpResult {
         let module = ContentId::parse(call.capture(0));
         let module = module.map_err(|error| ApiError::validation(error.to_string()))?;
         Ok(octets(self.platform.admin().backup_module(module).await?))
     }
 
-    pub(super) async fn backup_namespace(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn backup_namespace(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let key = backup_key(call)?;
-        let record = self
-            .platform
-            .admin()
-            .backup_namespace(&namespace, &key)
-            .await?;
+        let admin = self.platform.admin();
+        let record = admin.backup_namespace(&namespace, &key).await?;
         Ok(octets(record.into()))
     }
 
-    pub(super) async fn backup_database(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn backup_database(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         let export = self.platform.admin().backup_database(caller).await?;
         Ok(database_file(export, &namespace))
     }
 
-    pub(super) async fn backup_platform(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn backup_platform(&self) -> HttpResult {
         self.platform.usage().flush_cluster().await;
         let export = self.platform.admin().backup_platform_database().await?;
         Ok(database_file(export, &DatabaseId::platform().namespace))
     }
 
-    pub(super) async fn restore_platform(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn restore_platform(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self
             .large_body(&mut call, SQL_BODY_MAX_BYTES, OPERATOR)
             .await?;
@@ -79,34 +72,27 @@ impl Api {
         message("Rows restored")
     }
 
-    pub(super) async fn restore_keys(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn restore_keys(&self, mut call: Call) -> HttpResult {
         let key = backup_key(&call)?;
         let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
         let wrapped: WrappedKey = decode(&body)?;
         let request_id = &call.request_id;
-        let valid = self
-            .platform
-            .admin()
-            .restore_keys(request_id, &key, &wrapped)
-            .await?;
+        let admin = self.platform.admin();
+        let valid = admin.restore_keys(request_id, &key, &wrapped).await?;
         respond::ok(&RestoredKeys { valid })
     }
 
-    pub(super) async fn restore_module(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn restore_module(&self, mut call: Call) -> HttpResult {
         // Asset archives are restored as modules, and may be larger.
         let (module, _share) = self
             .large_body(&mut call, ASSETS_MAX_BYTES, OPERATOR)
             .await?;
-        let cid = self
-            .platform
-            .admin()
-            .restore_module(module)
-            .await?
-            .to_string();
+        let module_id = self.platform.admin().restore_module(module).await?;
+        let cid = module_id.to_string();
         respond::ok(&RestoredModule { cid })
     }
 
-    pub(super) async fn restore_namespace(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn restore_namespace(&self, mut call: Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let key = backup_key(&call)?;
         let limit = BACKUP_RECORD_MAX_BYTES;
@@ -114,22 +100,16 @@ impl Api {
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
         let record: NamespaceRecord = decode(&body)?;
-        let platform = &self.platform;
-        let restored =
-            platform
-                .admin()
-                .restore_namespace(&call.request_id, &namespace, &key, record);
+        let admin = self.platform.admin();
+        let restored = admin.restore_namespace(&call.request_id, &namespace, &key, record);
         let api_key = restored.await?;
-        respond::json(
-            StatusCode::CREATED,
-            &RestoredNamespace {
-                namespace: namespace.into(),
-                api_key: api_key.map(|key| key.as_str().to_owned()),
-            },
-        )
+        respond::created(&RestoredNamespace {
+            namespace: namespace.into(),
+            api_key: api_key.map(|key| key.as_str().to_owned()),
+        })
     }
 
-    pub(super) async fn restore_rows(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn restore_rows(&self, mut call: Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let limit = SQL_BODY_MAX_BYTES;
         let (body, _share) = self
@@ -141,27 +121,23 @@ impl Api {
         message("Rows restored")
     }
 
-    pub(super) async fn end_restore(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn end_restore(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
-        self.platform
-            .admin()
-            .end_restore(&call.request_id, &namespace)
-            .await?;
+        let admin = self.platform.admin();
+        admin.end_restore(&call.request_id, &namespace).await?;
         message("Namespace restored; it is paused")
     }
 
-    pub(super) async fn pause(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn pause(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         self.platform.admin().pause(&namespace).await?;
         message("Namespace paused")
     }
 
-    pub(super) async fn resume(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn resume(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
-        self.platform
-            .admin()
-            .resume(&call.request_id, &namespace)
-            .await?;
+        let admin = self.platform.admin();
+        admin.resume(&call.request_id, &namespace).await?;
         message(match self.platform.meta().is_suspended(&namespace) {
             true => "Namespace resumed, but it stays suspended until `orama namespace unsuspend`",
             false => "Namespace resumed",
@@ -178,12 +154,9 @@ impl Api {
         let caller_namespace = principal.namespace().map(Namespace::as_str);
         let key_namespace = caller_namespace.filter(|_| principal.end_user().is_none());
         let host = call.host_namespace.as_ref().map(Namespace::as_str);
-        let mut names = [requested.as_deref(), caller_namespace, host]
-            .into_iter()
-            .flatten();
-        match names
-            .find(|name| Some(*name) != key_namespace && self.platform.meta().is_offline(name))
-        {
+        let names = [requested.as_deref(), caller_namespace, host].into_iter();
+        let mut others = names.flatten().filter(|name| Some(*name) != key_namespace);
+        match others.find(|name| self.platform.meta().is_offline(name)) {
             None => Ok(()),
             Some(name) => Err(forbidden(&format!(
                 "namespace {name} is offline after a restore, and accepts only its own API keys until it is resumed"
@@ -205,10 +178,8 @@ impl Api {
     /// Like [`Self::as_owner`], but only while the namespace is being restored, because these calls change its data.
     pub(super) async fn as_restorer(&self, call: Call) -> Result<Call, ApiError> {
         let call = self.as_owner(call).await?;
-        self.platform
-            .admin()
-            .must_be_restoring(&call.namespace()?)
-            .await?;
+        let admin = self.platform.admin();
+        admin.must_be_restoring(&call.namespace()?).await?;
         Ok(call)
     }
 

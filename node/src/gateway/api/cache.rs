@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use actix_web::HttpResponse;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_actors::cache;
@@ -16,7 +15,7 @@ use orama_proto::limits::{CACHE_VALUE_MAX_BYTES, JSON_BODY_MAX_BYTES};
 use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -25,14 +24,14 @@ use crate::gateway::respond;
 const PUT_BODY_MAX_BYTES: usize = 6 * CACHE_VALUE_MAX_BYTES + JSON_BODY_MAX_BYTES;
 
 impl Api {
-    pub(super) fn cache_health() -> Result<HttpResponse, ApiError> {
+    pub(super) fn cache_health() -> HttpResult {
         respond::ok(&CacheHealth {
             status: "ok".into(),
             service: "olric".into(),
         })
     }
 
-    pub(super) async fn cache_get(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_get(&self, mut call: Call) -> HttpResult {
         let request: CacheKeyRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let (namespace, keys) = (call.namespace()?, [request.key]);
         let found = self.platform.cache().get(&namespace, &request.dmap, &keys);
@@ -44,7 +43,7 @@ impl Api {
         }
     }
 
-    pub(super) async fn cache_get_many(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_get_many(&self, mut call: Call) -> HttpResult {
         let request: CacheKeysRequest = self.read_cache(&mut call, 4 * JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let cache = self.platform.cache();
@@ -58,7 +57,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn cache_put(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_put(&self, mut call: Call) -> HttpResult {
         let request: CachePutRequest = self.read_cache(&mut call, PUT_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let value = parse_value(&request.value)?;
@@ -69,7 +68,7 @@ impl Api {
         done(request.key, request.dmap)
     }
 
-    pub(super) async fn cache_delete(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_delete(&self, mut call: Call) -> HttpResult {
         let request: CacheKeyRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let cache = self.platform.cache();
@@ -80,7 +79,7 @@ impl Api {
         }
     }
 
-    pub(super) async fn cache_incr(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_incr(&self, mut call: Call) -> HttpResult {
         let request: CacheIncrRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let ttl = parse_ttl(request.ttl.as_deref())?;
@@ -91,7 +90,7 @@ impl Api {
         respond::ok(&to_entry(request.key, sum, Some(request.dmap))?)
     }
 
-    pub(super) async fn cache_scan(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_scan(&self, mut call: Call) -> HttpResult {
         let request: CacheScanRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let expression = request.expression.as_deref();
@@ -106,7 +105,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn cache_clear(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cache_clear(&self, mut call: Call) -> HttpResult {
         let request: CacheScanRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let expression = request.expression.as_deref();
@@ -132,7 +131,7 @@ impl Api {
     }
 }
 
-fn done(key: String, dmap: String) -> Result<HttpResponse, ApiError> {
+fn done(key: String, dmap: String) -> HttpResult {
     respond::ok(&CacheDone {
         status: "ok".into(),
         key,

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::reports::audit::AuditScope;
 use orama_cluster::membership::Departure;
@@ -12,19 +11,19 @@ use orama_proto::api::{
 use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
 
-use super::Api;
 use super::admin::message;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::path;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
 impl Api {
-    pub(super) async fn cluster_status(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cluster_status(&self) -> HttpResult {
         respond::ok(&self.platform.admin().cluster_status().await)
     }
 
-    pub(super) async fn drain_node(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn drain_node(&self, mut call: Call) -> HttpResult {
         let undo_in_query = parse_undo(path::query(call.request.query_string(), "undo")?)?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         let request = if body.is_empty() {
@@ -34,10 +33,8 @@ impl Api {
         };
         let undo = undo_in_query.unwrap_or(request.undo);
         let node = call.capture(0);
-        self.platform
-            .admin()
-            .drain_member(&call.request_id, node, undo)
-            .await?;
+        let admin = self.platform.admin();
+        admin.drain_member(&call.request_id, node, undo).await?;
         message(&if undo {
             format!("Node \"{node}\" is active again")
         } else {
@@ -45,29 +42,24 @@ impl Api {
         })
     }
 
-    pub(super) async fn remove_node(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn remove_node(&self, call: &Call) -> HttpResult {
         let node = call.capture(0);
-        let departure = self
-            .platform
-            .admin()
-            .remove_member(&call.request_id, node)
-            .await?;
+        let admin = self.platform.admin();
+        let departure = admin.remove_member(&call.request_id, node).await?;
         let answered_by = self.platform.cluster().node_id();
         let (status, body) = leave_response(node, departure, answered_by);
         respond::json(status, &body)
     }
 
-    pub(super) async fn set_data_groups(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_data_groups(&self, mut call: Call) -> HttpResult {
         let DataGroupsRequest { count } = call.json("data groups").await?;
         if !(1..=DATA_GROUPS_MAX).contains(&(count as usize)) {
             return Err(ApiError::validation(format!(
                 "count: must be from 1 to {DATA_GROUPS_MAX}"
             )));
         }
-        let is_replicated = self
-            .platform
-            .admin()
-            .grow_data_groups(&call.request_id, count);
+        let admin = self.platform.admin();
+        let is_replicated = admin.grow_data_groups(&call.request_id, count);
         message(&match is_replicated.await? {
             true => format!("The cluster has {count} data groups"),
             false => format!(
@@ -76,7 +68,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn transfer_group(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn transfer_group(&self, mut call: Call) -> HttpResult {
         let group = parse_group(call.capture(0))?;
         let request: TransferRequest = call.json("transfer").await?;
         AuditScope::describe(|record| record.detail("to", &request.node));
@@ -90,24 +82,17 @@ impl Api {
         message(&format!("Node \"{}\" leads {group}", request.node))
     }
 
-    pub(super) async fn get_register(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn get_register(&self, call: &Call) -> HttpResult {
         let group = parse_group(call.capture(0))?;
-        respond::ok(
-            &self
-                .platform
-                .admin()
-                .register(group, call.capture(1))
-                .await?,
-        )
+        let admin = self.platform.admin();
+        respond::ok(&admin.register(group, call.capture(1)).await?)
     }
 
-    pub(super) async fn set_register(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_register(&self, mut call: Call) -> HttpResult {
         let group = parse_group(call.capture(0))?;
         let request = validate_register(call.json("register").await?)?;
-        self.platform
-            .admin()
-            .set_register(group, call.capture(1), request)
-            .await?;
+        let admin = self.platform.admin();
+        admin.set_register(group, call.capture(1), request).await?;
         message("Register set")
     }
 }

@@ -1,7 +1,5 @@
 //! Atomic deploys of several functions: modules are uploaded first, then published together.
 
-use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
 use orama_actors::deploy::{FunctionSettings, Publication, StoredModule};
 use orama_proto::api::sites::PagesStored;
 use orama_proto::api::{ModuleStored, NewVersion, PublishTogetherRequest, PublishTogetherResponse};
@@ -9,44 +7,36 @@ use orama_proto::function::FunctionInfo;
 use orama_proto::limits::{ASSETS_MAX_BYTES, FUNCTIONS_PER_DEPLOYMENT, WASM_MAX_BYTES};
 use orama_proto::{ApiError, ContentId};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{deploy, respond};
 
 impl Api {
-    pub(super) async fn store_module(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn store_module(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let read = self.large_body(&mut call, WASM_MAX_BYTES, namespace.as_str());
         let (wasm, _share) = read.await?;
-        let stored = self
-            .platform
-            .deployer()
-            .upload_module(&namespace, wasm)
-            .await?;
-        let response = ModuleStored {
+        let deployer = self.platform.deployer();
+        let stored = deployer.upload_module(&namespace, wasm).await?;
+        respond::created(&ModuleStored {
             wasm_cid: stored.cid.to_string(),
             proof: stored.proof.unwrap_or_default(),
-        };
-        respond::json(StatusCode::CREATED, &response)
+        })
     }
 
-    pub(super) async fn upload_assets(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn upload_assets(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let read = self.large_body(&mut call, ASSETS_MAX_BYTES, namespace.as_str());
         let (archive, _share) = read.await?;
-        let stored = self
-            .platform
-            .deployer()
-            .upload_assets(&namespace, archive)
-            .await?;
-        let response = PagesStored {
+        let deployer = self.platform.deployer();
+        let stored = deployer.upload_assets(&namespace, archive).await?;
+        respond::created(&PagesStored {
             cid: stored.cid.to_string(),
             proof: stored.proof,
-        };
-        respond::json(StatusCode::CREATED, &response)
+        })
     }
 
-    pub(super) async fn deploy_atomically(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn deploy_atomically(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let request: PublishTogetherRequest = call.json("deployment").await?;
         let count = request.functions.len();
@@ -70,9 +60,8 @@ impl Api {
         };
         let publications = request.functions.into_iter().map(publication);
         let publications = publications.collect::<Result<Vec<_>, ApiError>>()?;
-        let (deployment, unchanged) = self
-            .platform
-            .deployer()
+        let deployer = self.platform.deployer();
+        let (deployment, unchanged) = deployer
             .publish_atomically(
                 &call.request_id,
                 &namespace,

@@ -1,19 +1,18 @@
 //! `/v1/admin/domains`: custom domains that point at the sites of namespaces.
 
-use actix_web::HttpResponse;
+use orama_proto::Namespace;
 use orama_proto::api::sites::{DomainInfo, DomainList};
 use orama_proto::domain::Domain;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
-use orama_proto::{ApiError, Namespace};
 
-use super::Api;
 use super::admin::message;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
 impl Api {
-    pub(super) async fn list_domains(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_domains(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let domains = self.platform.meta().domains().into_iter();
         let domains = domains.map(|(domain, namespace)| DomainInfo {
@@ -26,7 +25,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn add_domain(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn add_domain(&self, mut call: Call) -> HttpResult {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: DomainInfo = parse_json("domain", &body)?;
         let domain = Domain::parse(&request.domain)?;
@@ -40,12 +39,10 @@ impl Api {
         ))
     }
 
-    pub(super) async fn remove_domain(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn remove_domain(&self, call: &Call) -> HttpResult {
         let domain = Domain::parse(call.capture(0))?;
-        self.platform
-            .admin()
-            .remove_domain(&call.request_id, &domain)
-            .await?;
+        let admin = self.platform.admin();
+        admin.remove_domain(&call.request_id, &domain).await?;
         message(&format!("Domain {domain} removed"))
     }
 }

@@ -1,6 +1,5 @@
 //! `/v1/auth/…` for end users: wallet sign-in, and the OIDC providers whose tokens a namespace accepts.
 
-use actix_web::HttpResponse;
 use actix_web::http::header::ORIGIN;
 use orama_actors::auth::SignInSite;
 use orama_proto::api::auth::{Issuer, IssuerList, LogoutRequest, RefreshRequest, WalletSettings};
@@ -9,7 +8,7 @@ use orama_proto::{ApiError, Namespace};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::{Call, host};
 use crate::gateway::respond;
@@ -18,83 +17,73 @@ use crate::gateway::respond;
 const BODY_MAX_BYTES: usize = 16 * KIB;
 
 impl Api {
-    pub(super) async fn challenge(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn challenge(&self, mut call: Call) -> HttpResult {
         let request = read(&mut call, "challenge").await?;
         respond::ok(&self.platform.auth().challenge(&site(&call), request)?)
     }
 
-    pub(super) async fn sign_in(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn sign_in(&self, mut call: Call) -> HttpResult {
         let request = read(&mut call, "verify").await?;
-        let session = self
-            .platform
-            .auth()
+        let auth = self.platform.auth();
+        let session = auth
             .sign_in(&call.request_id, &site(&call), &request)
             .await?;
         respond::ok(&session)
     }
 
-    pub(super) async fn refresh_session(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn refresh_session(&self, mut call: Call) -> HttpResult {
         let RefreshRequest { refresh_token } = read(&mut call, "refresh").await?;
-        let session = self
-            .platform
-            .auth()
-            .refresh_session(&call.request_id, &refresh_token);
+        let auth = self.platform.auth();
+        let session = auth.refresh_session(&call.request_id, &refresh_token);
         respond::ok(&session.await?)
     }
 
-    pub(super) async fn log_out(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn log_out(&self, mut call: Call) -> HttpResult {
         let request: LogoutRequest = read(&mut call, "logout").await?;
-        self.platform
-            .auth()
-            .log_out(&call.request_id, &call.principal, &request)
+        let auth = self.platform.auth();
+        auth.log_out(&call.request_id, &call.principal, &request)
             .await?;
         respond::ok(&json!({"status": "ok"}))
     }
 
-    pub(super) async fn wallet_settings(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn wallet_settings(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         respond::ok(&self.platform.auth().wallet_settings(&call.namespace()?))
     }
 
-    pub(super) async fn set_wallet_settings(
-        &self,
-        mut call: Call,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_wallet_settings(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let settings: WalletSettings = read(&mut call, "wallets").await?;
-        self.platform
-            .auth()
-            .set_wallet_settings(&call.request_id, &namespace, &settings)
+        let auth = self.platform.auth();
+        auth.set_wallet_settings(&call.request_id, &namespace, &settings)
             .await?;
         respond::ok(&settings)
     }
 
-    pub(super) async fn list_issuers(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_issuers(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         self.issuers(&call.namespace()?)
     }
 
-    pub(super) async fn put_issuer(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn put_issuer(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let issuer: Issuer = read(&mut call, "issuer").await?;
         super::audited::name_resource(&issuer.name);
-        self.platform
-            .auth()
-            .put_issuer(&call.request_id, &namespace, issuer)
+        let auth = self.platform.auth();
+        auth.put_issuer(&call.request_id, &namespace, issuer)
             .await?;
         self.issuers(&namespace)
     }
 
-    pub(super) async fn delete_issuer(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_issuer(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
-        self.platform
-            .auth()
-            .delete_issuer(&call.request_id, &namespace, call.capture(0))
+        let auth = self.platform.auth();
+        auth.delete_issuer(&call.request_id, &namespace, call.capture(0))
             .await?;
         self.issuers(&namespace)
     }
 
-    fn issuers(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
+    fn issuers(&self, namespace: &Namespace) -> HttpResult {
         let issuers = self.platform.auth().issuers(namespace);
         respond::ok(&IssuerList { issuers })
     }

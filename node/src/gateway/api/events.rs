@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,9 +16,9 @@ use orama_proto::limits::{MESSAGES_PER_BATCH, MIB};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName, Scope, Timestamp, Topic};
 
-use super::Api;
 use super::functions::not_found;
 use super::logs::number;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
@@ -34,20 +33,18 @@ const PAGE_SIZE_DEFAULT: u64 = 100;
 const PAGE_SIZE_MAX: u64 = 1_000;
 
 impl Api {
-    pub(super) async fn publish(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn publish(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let (body, _share) = self.counted_body(&mut call, PUBLISH_BODY_MAX_BYTES).await?;
         let request: PublishRequest = parse_json("publish", &body)?;
         let (topic, data) = decode_message(&request)?;
-        self.platform
-            .auth()
-            .check_topic(&call.principal, &topic, TopicUse::Publish)?;
+        let auth = self.platform.auth();
+        auth.check_topic(&call.principal, &topic, TopicUse::Publish)?;
         let quotas = self.platform.quotas();
         quotas.admit_messages(namespace.as_str(), 1)?;
         let message = vec![(topic, data)];
-        self.platform
-            .events()
-            .topics()
+        let topics = self.platform.events().topics();
+        topics
             .publish_request(&call.request_id, &call.principal, &namespace, message)
             .await?;
         respond::ok(&Published {
@@ -55,7 +52,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn publish_batch(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn publish_batch(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let (body, _share) = self.counted_body(&mut call, BATCH_BODY_MAX_BYTES).await?;
         let request: PublishBatchRequest = parse_json("publish", &body)?;
@@ -100,7 +97,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn add_trigger(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn add_trigger(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let function = FunctionRef::without_version(call.capture(0))?;
         let request: AddTriggerRequest = call.json("trigger").await?;
@@ -116,11 +113,8 @@ impl Api {
                 ));
             }
         };
-        let added =
-            self.platform
-                .events()
-                .triggers()
-                .add(&call.request_id, &namespace, &function, source);
+        let triggers = self.platform.events().triggers();
+        let added = triggers.add(&call.request_id, &namespace, &function, source);
         let (trigger_id, is_new) = added.await?;
         let status = match is_new {
             true => StatusCode::CREATED,
@@ -137,74 +131,53 @@ impl Api {
         respond::json(status, &response)
     }
 
-    pub(super) async fn list_triggers(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_triggers(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let function = self.existing_function(call).await?;
-        let triggers = self
-            .platform
-            .events()
-            .triggers()
-            .list(&namespace, &function)
-            .await?;
+        let events = self.platform.events();
+        let triggers = events.triggers().list(&namespace, &function).await?;
         respond::ok(&TriggerList {
             count: triggers.len(),
             triggers,
         })
     }
 
-    pub(super) async fn delete_trigger(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_trigger(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let function = FunctionRef::without_version(call.capture(0))?;
         let id = call.capture(1);
-        self.platform
-            .events()
-            .triggers()
+        let triggers = self.platform.events().triggers();
+        triggers
             .delete(&call.request_id, &namespace, &function, id)
             .await?;
         super::admin::message("Trigger removed")
     }
 
-    pub(super) async fn queues(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn queues(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
-        respond::ok(
-            &self
-                .platform
-                .events()
-                .queue()
-                .list(&call.namespace()?)
-                .await?,
-        )
+        let queue = self.platform.events().queue();
+        respond::ok(&queue.list(&call.namespace()?).await?)
     }
 
-    pub(super) async fn dead_letters(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn dead_letters(&self, call: &Call) -> HttpResult {
         let function = FunctionRef::without_version(call.capture(0))?;
         let namespace = call.namespace()?;
         let (filter, page) = dead_letters_query(call.request.query_string())?;
-        let found = self
-            .platform
-            .events()
-            .queue()
-            .dead_letters(&namespace, &function, &filter, &page);
+        let queue = self.platform.events().queue();
+        let found = queue.dead_letters(&namespace, &function, &filter, &page);
         respond::ok(&found.await?)
     }
 
-    pub(super) async fn dead_letter(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn dead_letter(&self, call: &Call) -> HttpResult {
         let function = FunctionRef::without_version(call.capture(0))?;
         let namespace = call.namespace()?;
-        let found =
-            self.platform
-                .events()
-                .queue()
-                .dead_letter(&namespace, &function, call.capture(1));
+        let queue = self.platform.events().queue();
+        let found = queue.dead_letter(&namespace, &function, call.capture(1));
         respond::ok(&found.await?)
     }
 
     /// Retries or discards one dead letter if the path names it, else all.
-    pub(super) async fn move_dead_letters(
-        &self,
-        call: &Call,
-        retry: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn move_dead_letters(&self, call: &Call, retry: bool) -> HttpResult {
         // Filters are rejected, because ignoring one would retry or discard all dead letters.
         if dead_letters_query(call.request.query_string())?.0 != DeadLetterChoice::default() {
             return Err(ApiError::validation(
@@ -221,7 +194,7 @@ impl Api {
         &self,
         mut call: Call,
         retry: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    ) -> HttpResult {
         let filter: DeadLetterChoice = call.json("dead letters").await?;
         if filter == DeadLetterChoice::default() {
             return Err(ApiError::validation(
@@ -236,7 +209,7 @@ impl Api {
         call: &Call,
         filter: &DeadLetterChoice,
         retry: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    ) -> HttpResult {
         let function = FunctionRef::without_version(call.capture(0))?;
         let (queue, namespace) = (self.platform.events().queue(), call.namespace()?);
         let (action, count) = if retry {
@@ -252,14 +225,10 @@ impl Api {
         })
     }
 
-    pub(super) async fn invocation(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn invocation(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
-        let mut state = self
-            .platform
-            .events()
-            .invocations()
-            .state(&namespace, call.capture(0))
-            .await?;
+        let invocations = self.platform.events().invocations();
+        let mut state = invocations.state(&namespace, call.capture(0)).await?;
         // The function's error text is only for callers who may read its logs.
         if state.error.is_some() && !call.principal.has_scope(Scope::Read) {
             state.error =
@@ -268,32 +237,23 @@ impl Api {
         respond::ok(&state)
     }
 
-    pub(super) async fn cancel_invocation(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        respond::ok(
-            &events
-                .invocations()
-                .cancel(&namespace, call.capture(0))
-                .await?,
-        )
+    pub(super) async fn cancel_invocation(&self, call: &Call) -> HttpResult {
+        let (invocations, namespace) = (self.platform.events().invocations(), call.namespace()?);
+        respond::ok(&invocations.cancel(&namespace, call.capture(0)).await?)
     }
 
-    pub(super) async fn delete_result(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        let count = events
-            .invocations()
+    pub(super) async fn delete_result(&self, call: &Call) -> HttpResult {
+        let (invocations, namespace) = (self.platform.events().invocations(), call.namespace()?);
+        let count = invocations
             .delete_result(&namespace, call.capture(0))
             .await?;
         respond::ok(&ResultsDeleted { count })
     }
 
-    pub(super) async fn delete_results(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_results(&self, call: &Call) -> HttpResult {
         let function = FunctionRef::without_version(call.capture(0))?;
-        let (events, namespace) = (self.platform.events(), call.namespace()?);
-        let count = events
-            .invocations()
-            .delete_results(&namespace, &function)
-            .await?;
+        let (invocations, namespace) = (self.platform.events().invocations(), call.namespace()?);
+        let count = invocations.delete_results(&namespace, &function).await?;
         respond::ok(&ResultsDeleted { count })
     }
 

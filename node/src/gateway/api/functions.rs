@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
 use orama_actors::deploy::{Deploy, FunctionSettings, Published};
 use orama_proto::api::{
     DeployResponse, EnabledResponse, FunctionList, RollbackRequest, RollbackResponse,
@@ -15,7 +13,7 @@ use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
@@ -48,7 +46,7 @@ fn published(message: String, published: Published) -> DeployResponse {
 }
 
 impl Api {
-    pub(super) async fn list_functions(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_functions(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let namespace = call.namespace()?;
         let meta = self.platform.meta();
@@ -80,7 +78,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn deploy(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn deploy(&self, call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let replaces = path::number(call.request.query_string(), "if_version")?;
         let form = deploy::read(&call.request, call.body, &namespace, &self.uploads).await?;
@@ -94,18 +92,13 @@ impl Api {
             assets: form.assets,
             principal: call.principal,
         };
-        let deployed = self
-            .platform
-            .deployer()
-            .deploy(&call.request_id, deploy)
-            .await?;
-        respond::json(
-            StatusCode::CREATED,
-            &published("Function deployed successfully".into(), deployed),
-        )
+        let deployer = self.platform.deployer();
+        let deployed = deployer.deploy(&call.request_id, deploy).await?;
+        let message = "Function deployed successfully".into();
+        respond::created(&published(message, deployed))
     }
 
-    pub(super) async fn get_function(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn get_function(&self, call: &Call) -> HttpResult {
         let found = self.named_version(call).await?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         respond::ok(&FunctionInfo {
@@ -123,13 +116,13 @@ impl Api {
         found.ok_or_else(|| not_found(&requested.name, requested.version))
     }
 
-    pub(super) async fn get_module(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn get_module(&self, call: &Call) -> HttpResult {
         let found = self.named_version(call).await?;
         let module = self.platform.admin().backup_module(found.wasm_cid).await?;
         Ok(respond::bytes("application/wasm", module))
     }
 
-    pub(super) async fn download_assets(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn download_assets(&self, call: &Call) -> HttpResult {
         let pages = self.named_version(call).await?.spec.options.pages;
         let pages =
             pages.ok_or_else(|| ApiError::not_found("this version has no static assets"))?;
@@ -137,28 +130,20 @@ impl Api {
         Ok(respond::bytes("application/x-tar", archive))
     }
 
-    pub(super) async fn delete_function(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let requested = FunctionRef::parse(call.capture(0))?;
+    pub(super) async fn delete_function(&self, call: &Call) -> HttpResult {
+        let FunctionRef { name, version } = FunctionRef::parse(call.capture(0))?;
         self.platform
             .deployer()
-            .delete_function(
-                &call.request_id,
-                &call.namespace()?,
-                &requested.name,
-                requested.version,
-            )
+            .delete_function(&call.request_id, &call.namespace()?, &name, version)
             .await?;
         super::admin::message("Function deleted successfully")
     }
 
-    pub(super) async fn versions(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn versions(&self, call: &Call) -> HttpResult {
         let name = FunctionRef::without_version(call.capture(0))?;
         self.await_consistency(call).await?;
-        let versions = self
-            .platform
-            .meta()
-            .versions(&call.namespace()?, &name)
-            .ok_or_else(|| not_found(&name, None))?;
+        let versions = self.platform.meta().versions(&call.namespace()?, &name);
+        let versions = versions.ok_or_else(|| not_found(&name, None))?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         respond::ok(&VersionList {
             count: versions.len(),
@@ -166,22 +151,14 @@ impl Api {
         })
     }
 
-    pub(super) async fn set_enabled(
-        &self,
-        call: &Call,
-        enabled: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_enabled(&self, call: &Call, enabled: bool) -> HttpResult {
         let name = FunctionRef::without_version(call.capture(0))?;
-        let (platform, namespace) = (&self.platform, call.namespace()?);
+        let (deployer, namespace) = (self.platform.deployer(), call.namespace()?);
         let waiting = if enabled {
-            platform
-                .deployer()
-                .enable(&call.request_id, &namespace, &name)
-                .await?
+            deployer.enable(&call.request_id, &namespace, &name).await?
         } else {
             let discard = path::flag(call.request.query_string(), "discard")?;
-            platform
-                .deployer()
+            deployer
                 .disable(&call.request_id, &namespace, &name, discard)
                 .await?
         };
@@ -193,7 +170,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn rollback(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn rollback(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let FunctionRef { name, version, .. } = FunctionRef::parse(call.capture(0))?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
@@ -211,9 +188,8 @@ impl Api {
         if requested.version == 0 {
             return Err(ApiError::validation("version must be 1 or more (got 0)"));
         }
-        let (copy, triggers) = self
-            .platform
-            .deployer()
+        let deployer = self.platform.deployer();
+        let (copy, triggers) = deployer
             .rollback(
                 &call.request_id,
                 &namespace,

@@ -1,10 +1,8 @@
 //! `/v1/host-calls`: host functions for the tests of a function, which run on its developer's machine.
 
-use actix_web::HttpResponse;
-use orama_proto::ApiError;
 use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -13,7 +11,7 @@ use crate::gateway::respond;
 const BODY_MAX_BYTES: usize = FILE_CALL_MAX_BYTES / 3 * 4 + MIB;
 
 impl Api {
-    pub(super) async fn host_call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn host_call(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let (body, _share) = self.counted_body(&mut call, BODY_MAX_BYTES).await?;
         let request = parse_json("host call", &body)?;

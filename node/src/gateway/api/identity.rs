@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
 use orama_actors::auth::mask_key;
 use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, KeyLimits, Timestamp};
+use orama_proto::{KeyLimits, Timestamp};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::credential::{Credentials, forbidden};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -18,7 +16,7 @@ use crate::gateway::respond;
 const TOKEN_TTL_SECS: u64 = 900;
 
 impl Api {
-    pub(super) fn who_am_i(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) fn who_am_i(&self, call: &Call) -> HttpResult {
         let credential = Credentials::find(call.request.headers())?
             .first
             .unwrap_or_default();
@@ -53,7 +51,7 @@ impl Api {
     }
 
     /// Issues a token for the API key itself. Its subject is the namespace, and it has the limits of the key.
-    pub(super) fn issue_token(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) fn issue_token(&self, call: &Call) -> HttpResult {
         let Principal::ApiKey { key_id, .. } = &*call.principal else {
             return Err(forbidden(
                 "a token is issued for an API key, not for a token",
@@ -75,15 +73,15 @@ impl Api {
     }
 
     /// Issues a token for an end user whom the namespace's own backend has authenticated.
-    pub(super) async fn issue_users_token(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn issue_users_token(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
         let token = self.platform.auth().issue_token(&namespace, request)?;
-        respond::json(StatusCode::CREATED, &token)
+        respond::created(&token)
     }
 
-    pub(super) fn jwks(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn jwks(&self) -> HttpResult {
         respond::ok(&self.platform.auth().jwks())
     }
 }

@@ -23,7 +23,7 @@ use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
-use super::{Api, static_assets};
+use super::{Api, HttpResult, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::{
@@ -69,12 +69,9 @@ fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
         };
     }
     let text = |name: HeaderName| {
-        let value = headers
-            .get(&name)
-            .map(|value| String::from_utf8(value.as_bytes().to_vec()));
-        value
-            .transpose()
-            .map_err(|_| ApiError::validation(format!("the header {name} is not UTF-8")))
+        let value = headers.get(&name).map(|value| value.as_bytes().to_vec());
+        let text = value.map(String::from_utf8).transpose();
+        text.map_err(|_| ApiError::validation(format!("the header {name} is not UTF-8")))
     };
     let not_a_time =
         || ApiError::validation("Orama-At must be a time such as 2026-01-31T09:00:00Z");
@@ -88,24 +85,21 @@ fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
 }
 
 impl Api {
-    pub(super) async fn invoke(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let target = match self.resolve_target(&call) {
+    pub(super) async fn invoke(&self, mut call: Call) -> HttpResult {
+        let (namespace, function) = match self.resolve_target(&call) {
             Ok(target) => target,
             Err(error) => {
                 body::drain(&mut call.body).await;
                 return Err(error);
             }
         };
-        let (namespace, function) = target;
         let (name, version) = (&function.name, function.version);
         let mut resolved = self.platform.meta().resolve(&namespace, name, version);
         let mut site = None;
         if static_assets::come_first(&call, resolved.as_deref()) {
+            let invoker = self.platform.invoker();
             // Static assets have the same access rules as their function.
-            let found = self
-                .platform
-                .invoker()
-                .target(&call.principal, &namespace, name, version);
+            let found = invoker.target(&call.principal, &namespace, name, version);
             let found = Box::pin(found).await?;
             // This may be a newer version, whose function guards the path.
             if static_assets::come_first(&call, Some(&found)) {
@@ -122,9 +116,8 @@ impl Api {
         let mut response = self
             .run(&mut call, namespace, function, resolved.as_deref())
             .await?;
-        if resolved
-            .as_deref()
-            .is_some_and(|resolved| static_assets::is_worker_site(&call, resolved))
+        if let Some(resolved) = &resolved
+            && static_assets::is_worker_site(&call, resolved)
         {
             response.extensions_mut().insert(respond::WorkerSite);
         }
@@ -144,7 +137,7 @@ impl Api {
         namespace: Namespace,
         function: FunctionRef,
         resolved: Option<&FunctionVersion>,
-    ) -> Result<HttpResponse, ApiError> {
+    ) -> HttpResult {
         let mut admitted = None;
         let may_be_limited = function.version.is_some()
             || resolved.is_none_or(|resolved| resolved.spec.options.rate_limit.is_set());
@@ -256,13 +249,8 @@ impl Api {
             .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
         let is_shown = |value: &str| own_auth && !self.platform.auth().is_in_header(value);
         let sets_ip = function.is_some_and(|function| function.spec.options.client_ip_header);
-        request_head::to_json(
-            &call.request,
-            call.route.kind,
-            call.client,
-            sets_ip,
-            &is_shown,
-        )
+        let (request, kind) = (&call.request, call.route.kind);
+        request_head::to_json(request, kind, call.client, sets_ip, &is_shown)
     }
 
     fn resolve_target(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
@@ -288,10 +276,8 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
     if call.route.kind == RouteKind::InvokeIn {
         let namespace = Namespace::parse(call.capture(0))?;
         let function = FunctionRef::parse(call.capture(1))?;
-        if call
-            .host_namespace
-            .as_ref()
-            .is_some_and(|host| *host != namespace)
+        if let Some(host) = &call.host_namespace
+            && *host != namespace
         {
             return Err(forbidden(
                 "the host name and the path select different namespaces",
@@ -322,7 +308,7 @@ pub(super) fn completed(
     completed: InvokeOutput,
     request_id: &RequestId,
     is_head: bool,
-) -> Result<HttpResponse, ApiError> {
+) -> HttpResult {
     let mut response = match completed.http {
         Some(head) => custom_response(head, completed.output, is_head),
         None => output_response(completed.output, completed.duration_ms, request_id)?,
@@ -361,10 +347,9 @@ pub(super) fn custom_response(head: HttpHead, body: Bytes, is_head: bool) -> Htt
             continue;
         }
         // Names and values were validated when the function set them.
-        if let (Ok(name), Ok(value)) = (
-            HeaderName::try_from(name),
-            HeaderValue::from_bytes(value.as_bytes()),
-        ) {
+        if let Ok(name) = HeaderName::try_from(name)
+            && let Ok(value) = HeaderValue::from_bytes(value.as_bytes())
+        {
             response.headers_mut().append(name, value);
         }
     }
@@ -390,11 +375,7 @@ fn omitted_body(head: &HttpHead) -> BoxBody {
 }
 
 /// Returns JSON unchanged, and anything else in an envelope.
-fn output_response(
-    output: Bytes,
-    duration_ms: u64,
-    request_id: &RequestId,
-) -> Result<HttpResponse, ApiError> {
+fn output_response(output: Bytes, duration_ms: u64, request_id: &RequestId) -> HttpResult {
     let text = std::str::from_utf8(&output);
     if let Ok(text) = text
         && serde_json::from_str::<IgnoredAny>(text).is_ok()

@@ -1,6 +1,5 @@
 //! Searches and deletes invocation logs.
 
-use actix_web::HttpResponse;
 use orama_proto::api::{LogsDeleted, LogsPage, LogsResponse};
 use orama_proto::id::trace_named;
 use orama_proto::invocation::{InvocationStatus, first_id_at};
@@ -9,8 +8,8 @@ use orama_proto::limits::{LOGS_DEFAULT, LOGS_MAX, LOGS_TEXT_MAX_BYTES};
 use orama_proto::quantities::parse_duration;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 
-use super::Api;
 use super::functions::not_found;
+use super::{Api, HttpResult};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -34,7 +33,7 @@ const SEARCH_PARAMETERS: &[&str] = &[
 const DELETION_PARAMETERS: &[&str] = &["function", "since", "before", "all"];
 
 impl Api {
-    pub(super) async fn search_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn search_logs(&self, call: &Call) -> HttpResult {
         let query_string = call.request.query_string();
         reject_unknown_parameters(query_string, SEARCH_PARAMETERS)?;
         let mut query = search(query_string, call.namespace()?)?;
@@ -49,7 +48,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn delete_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_logs(&self, call: &Call) -> HttpResult {
         let query_string = call.request.query_string();
         reject_unknown_parameters(query_string, DELETION_PARAMETERS)?;
         let range = JournalRange {
@@ -70,7 +69,7 @@ impl Api {
         respond::ok(&LogsDeleted { deleted, silent })
     }
 
-    pub(super) async fn function_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn function_logs(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let name = FunctionRef::without_version(call.capture(0))?;
         let query_string = call.request.query_string();
@@ -131,12 +130,8 @@ fn function(query: &str) -> Result<Option<FunctionName>, ApiError> {
 
 /// Parses all search parameters except `function`.
 fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
-    let limit = match number(query, "limit")? {
-        None => LOGS_DEFAULT,
-        Some(limit) => usize::try_from(limit)
-            .unwrap_or(LOGS_MAX)
-            .clamp(1, LOGS_MAX),
-    };
+    let limit = number(query, "limit")?.map_or(Ok(LOGS_DEFAULT), usize::try_from);
+    let limit = limit.unwrap_or(LOGS_MAX).clamp(1, LOGS_MAX);
     let statuses = match path::query(query, "status")?.as_deref() {
         None => Vec::new(),
         Some("success") => vec![InvocationStatus::Success],
@@ -150,9 +145,8 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
         }
     };
     let text = path::query(query, "text")?.map(std::borrow::Cow::into_owned);
-    if text
-        .as_ref()
-        .is_some_and(|t| t.is_empty() || t.len() > LOGS_TEXT_MAX_BYTES)
+    if let Some(text) = &text
+        && !(1..=LOGS_TEXT_MAX_BYTES).contains(&text.len())
     {
         return Err(ApiError::validation(format!(
             "text must have 1 to {LOGS_TEXT_MAX_BYTES} bytes"

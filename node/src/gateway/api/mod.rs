@@ -36,8 +36,8 @@ mod workflows;
 
 use std::sync::Arc;
 
+use actix_web::HttpRequest;
 use actix_web::http::Method;
-use actix_web::{HttpRequest, HttpResponse};
 use orama_actors::Platform;
 use orama_actors::instrumentation::metering::Metering;
 use orama_actors::instrumentation::telemetry::Span;
@@ -47,11 +47,13 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
+use super::GatewayOptions;
 use super::client_address::ClientAddress;
 use super::console::SignIn;
 use super::health::Health;
 use super::path::FunctionRef;
 use super::pipeline::{Backend, Call};
+use super::respond::HttpResult;
 use super::routes::{Route, RouteKind};
 use super::sockets::Sockets;
 pub(crate) use table::ROUTES;
@@ -71,22 +73,20 @@ pub(crate) struct Api {
 
 impl Api {
     pub(crate) fn new(
+        options: &GatewayOptions,
         platform: Platform,
-        facts: NodeFacts,
         health: Health,
         uploads: BodyMemory,
-        body_max_bytes: usize,
-        sockets: Arc<Sockets>,
-        sign_in: Arc<SignIn>,
+        sockets: &Arc<Sockets>,
     ) -> Self {
         Self {
             platform,
-            facts,
+            facts: options.facts.clone(),
             health,
             uploads,
-            body_max_bytes,
-            sockets,
-            sign_in,
+            body_max_bytes: options.body_max_bytes,
+            sockets: Arc::clone(sockets),
+            sign_in: Arc::clone(&options.sign_in),
         }
     }
 
@@ -95,10 +95,7 @@ impl Api {
         if principal.namespace().is_some() && self.platform.cluster().is_stale() {
             let text =
                 "this node is cut off from its cluster and cannot verify credentials; try again";
-            return Err(ApiError::new(
-                orama_proto::ErrorCode::ServiceUnavailable,
-                text,
-            ));
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
         }
         Ok(principal)
     }
@@ -159,7 +156,7 @@ impl Backend for Api {
         self.platform.invoker().sheds_connection()
     }
 
-    async fn call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    async fn call(&self, mut call: Call) -> HttpResult {
         if let Err(error) = self.check_online(&call) {
             if !call.route.kind.is_socket() {
                 super::body::drain(&mut call.body).await;

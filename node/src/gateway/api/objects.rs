@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use actix_web::HttpResponse;
 use actix_web::dev::Payload;
 use futures::{StreamExt, TryStreamExt, stream};
 use orama_actors::storage::{ListObjects, PutObject, api_error};
@@ -10,8 +9,8 @@ use orama_proto::ApiError;
 use orama_proto::api::objects::{ObjectDeleted, StoreList};
 use tokio::time::timeout;
 
-use super::Api;
 use super::storage::caller;
+use super::{Api, HttpResult};
 use crate::gateway::download::Download;
 use crate::gateway::multipart::STALL_TIMEOUT;
 use crate::gateway::pipeline::Call;
@@ -28,14 +27,14 @@ fn required(call: &Call, name: &str) -> Result<String, ApiError> {
 }
 
 impl Api {
-    pub(super) async fn list_stores(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_stores(&self, call: &Call) -> HttpResult {
         let (storage, namespace) = (self.platform.storage(), call.namespace()?);
         let stores = storage.list_stores(caller(call, &namespace)).await;
         let stores = stores.map_err(api_error)?;
         respond::ok(&StoreList { stores })
     }
 
-    pub(super) async fn list_objects(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_objects(&self, call: &Call) -> HttpResult {
         let (storage, namespace) = (self.platform.storage(), call.namespace()?);
         let list = ListObjects {
             store: required(call, "store")?,
@@ -49,7 +48,7 @@ impl Api {
         respond::ok(&page.map_err(api_error)?)
     }
 
-    pub(super) async fn get_object(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn get_object(&self, call: &Call) -> HttpResult {
         let (storage, namespace) = (self.platform.storage(), call.namespace()?);
         let (store, key) = (required(call, "store")?, required(call, "key")?);
         let caller = caller(call, &namespace);
@@ -72,18 +71,14 @@ impl Api {
         }))
     }
 
-    pub(super) async fn put_object(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn put_object(&self, mut call: Call) -> HttpResult {
         let mut content = std::mem::replace(&mut call.body, Payload::None);
         let response = self.write_object(&call, &mut content).await;
         body::drain(&mut content).await;
         response
     }
 
-    async fn write_object(
-        &self,
-        call: &Call,
-        content: &mut Payload,
-    ) -> Result<HttpResponse, ApiError> {
+    async fn write_object(&self, call: &Call, content: &mut Payload) -> HttpResult {
         body::reject_encoding(call.request.headers())?;
         let (storage, namespace) = (self.platform.storage(), call.namespace()?);
         let put = PutObject {
@@ -109,7 +104,7 @@ impl Api {
         }
     }
 
-    pub(super) async fn delete_object(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_object(&self, call: &Call) -> HttpResult {
         let (storage, namespace) = (self.platform.storage(), call.namespace()?);
         let (store, keys) = (required(call, "store")?, [required(call, "key")?]);
         let deleted = storage.delete_objects(caller(call, &namespace), &store, &keys);

@@ -1,33 +1,30 @@
 //! Signed URLs, which give access to a stored file without a credential.
 
-use actix_web::HttpResponse;
 use actix_web::http::header::{CONTENT_SECURITY_POLICY, X_FRAME_OPTIONS};
 use orama_actors::media_type;
 use orama_actors::storage::{self, PublicUrl};
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
-use orama_proto::{ApiError, Namespace, Timestamp};
+use orama_proto::{Namespace, Timestamp};
 
-use super::Api;
 use super::storage::{caller, file_response};
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{download, path, respond};
 
 impl Api {
-    pub(super) async fn file_url(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn file_url(&self, mut call: Call) -> HttpResult {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: FileUrlRequest = parse_json("url", &body)?;
         super::audited::name_resource(&request.cid);
         let namespace = call.namespace()?;
-        let url = self
-            .platform
-            .storage()
-            .public_url(caller(&call, &namespace), request);
+        let storage = self.platform.storage();
+        let url = storage.public_url(caller(&call, &namespace), request);
         respond::ok(&url.await.map_err(storage::api_error)?)
     }
 
-    pub(super) async fn public_file(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn public_file(&self, call: &Call) -> HttpResult {
         let (namespace, cid) = (Namespace::parse(call.capture(0))?, call.capture(1));
         let query = call.request.query_string();
         let content_type = path::query(query, "type")?.unwrap_or_default();

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use actix_web::HttpResponse;
-use orama_actors::database::SqlCaller;
 use orama_proto::api::push::{
     DeviceList, PushReport, PushStatus, RegisterDeviceRequest, RegisterDeviceResponse,
     SendPushRequest, SetPushConfigRequest,
@@ -13,56 +11,48 @@ use orama_proto::limits::{PUSH_CONFIG_MAX_BYTES, PUSH_DEVICE_MAX_BYTES, PUSH_SEN
 use orama_proto::{ApiError, ErrorCode, Namespace};
 use serde::de::DeserializeOwned;
 
-use super::Api;
+use super::storage::caller;
+use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::credential::unauthorized;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
 impl Api {
-    pub(super) async fn push_config(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn push_config(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         respond::ok(&self.platform.push().config(&call.namespace()?).await?)
     }
 
-    pub(super) async fn set_push_config(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_push_config(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let request: SetPushConfigRequest = read(&mut call, PUSH_CONFIG_MAX_BYTES).await?;
         let updated_by = call.principal.wallet();
-        let update =
-            self.platform
-                .push()
-                .set_config(&call.request_id, &namespace, request, updated_by);
+        let push = self.platform.push();
+        let update = push.set_config(&call.request_id, &namespace, request, updated_by);
         respond::ok(&update.await?)
     }
 
-    pub(super) async fn clear_push_config(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn clear_push_config(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
-        self.platform
-            .push()
-            .clear_config(&call.request_id, &namespace)
-            .await?;
+        let push = self.platform.push();
+        push.clear_config(&call.request_id, &namespace).await?;
         done("cleared")
     }
 
-    pub(super) async fn push_devices(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn push_devices(&self, call: &Call) -> HttpResult {
         let (namespace, user) = user(call)?;
-        let devices = self
-            .platform
-            .push()
-            .devices(sql_caller(call, namespace), user)
-            .await?;
+        let push = self.platform.push();
+        let devices = push.devices(caller(call, namespace), user).await?;
         respond::ok(&DeviceList { devices })
     }
 
-    pub(super) async fn register_device(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn register_device(&self, mut call: Call) -> HttpResult {
         let request: RegisterDeviceRequest = read(&mut call, PUSH_DEVICE_MAX_BYTES).await?;
         let device_id = request.device_id.clone();
         let (namespace, user) = user(&call)?;
-        let registered =
-            self.platform
-                .push()
-                .register_device(sql_caller(&call, namespace), user, request);
+        let push = self.platform.push();
+        let registered = push.register_device(caller(&call, namespace), user, request);
         respond::ok(&RegisterDeviceResponse {
             status: "ok".into(),
             id: registered.await?,
@@ -70,26 +60,22 @@ impl Api {
         })
     }
 
-    pub(super) async fn delete_device(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_device(&self, call: &Call) -> HttpResult {
         let (namespace, user) = user(call)?;
-        self.platform
-            .push()
-            .delete_device(sql_caller(call, namespace), user, call.capture(0))
+        let push = self.platform.push();
+        push.delete_device(caller(call, namespace), user, call.capture(0))
             .await?;
         done("ok")
     }
 
-    pub(super) async fn send_push(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn send_push(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let request: SendPushRequest = read(&mut call, PUSH_SEND_MAX_BYTES).await?;
         if request.user_id.is_empty() && request.notification.push_token.is_none() {
             return Err(ApiError::validation("user_id required"));
         }
-        let sent = self.platform.push().send(
-            sql_caller(&call, &namespace),
-            &request.user_id,
-            &request.notification,
-        );
+        let (push, caller) = (self.platform.push(), caller(&call, &namespace));
+        let sent = push.send(caller, &request.user_id, &request.notification);
         let report = sent.await?;
         match failure(&report) {
             Some(error) => Err(error),
@@ -106,7 +92,7 @@ async fn read<T: DeserializeOwned>(call: &mut Call, limit: usize) -> Result<T, A
     parse_json("request", &body)
 }
 
-fn done(status: &str) -> Result<HttpResponse, ApiError> {
+fn done(status: &str) -> HttpResult {
     respond::ok(&PushStatus {
         status: status.into(),
         notes: Vec::new(),
@@ -131,10 +117,6 @@ fn user(call: &Call) -> Result<(&Namespace, &str), ApiError> {
             "devices belong to users: send an end user's token",
         )),
     }
-}
-
-fn sql_caller<'a>(call: &'a Call, namespace: &'a Namespace) -> SqlCaller<'a> {
-    SqlCaller::new(namespace, &call.request_id)
 }
 
 /// The error for the client when not all devices got the notification.

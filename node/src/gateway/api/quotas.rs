@@ -1,14 +1,13 @@
 //! Applies the limits of namespaces to requests, and serves the routes that show and change them.
 
-use actix_web::HttpResponse;
 use orama_proto::api::quotas::{RequestRateLimit, SetLimitsRequest};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::KIB;
 use orama_proto::quotas::Limit;
 use orama_proto::{ApiError, Namespace};
 
-use super::Api;
 use super::admin::message;
+use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::LimitClass;
 use crate::gateway::{body, respond};
@@ -59,14 +58,14 @@ impl Api {
         }
     }
 
-    pub(super) async fn limits(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn limits(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let namespace = self.namespace_in_path(call).await?;
         let admin = self.platform.admin();
         respond::ok(&admin.limits(&call.request_id, namespace.as_ref()).await)
     }
 
-    pub(super) async fn set_limits(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_limits(&self, mut call: Call) -> HttpResult {
         let namespace = self.namespace_in_path(&call).await?;
         let request: SetLimitsRequest = call.json("limits").await?;
         let (admin, namespace) = (self.platform.admin(), namespace.as_ref());
@@ -76,11 +75,7 @@ impl Api {
         respond::ok(&admin.limits(&call.request_id, namespace).await)
     }
 
-    pub(super) async fn set_suspended(
-        &self,
-        call: &Call,
-        suspended: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_suspended(&self, call: &Call, suspended: bool) -> HttpResult {
         let namespace = self.existing_namespace(call).await?;
         let admin = self.platform.admin();
         admin
@@ -95,12 +90,12 @@ impl Api {
         }
     }
 
-    pub(super) async fn own_limits(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn own_limits(&self, call: &Call) -> HttpResult {
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
         respond::ok(&admin.limits(&call.request_id, Some(&namespace)).await)
     }
 
-    pub(super) fn request_rate_limit(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) fn request_rate_limit(&self, call: &Call) -> HttpResult {
         let (meta, namespace) = (self.platform.meta(), call.namespace()?);
         let overrides = meta.own_limits(&namespace);
         let quota = overrides.or(meta.default_limits()).quota(Limit::Requests);

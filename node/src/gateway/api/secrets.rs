@@ -1,17 +1,16 @@
 //! Secrets of a namespace. Their values are never returned.
 
-use actix_web::HttpResponse;
 use orama_proto::api::{SecretList, SecretResponse, SetSecretRequest};
 use orama_proto::journal::UsedResource;
 use orama_proto::{ApiError, SecretName};
 use zeroize::Zeroizing;
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
 impl Api {
-    pub(super) async fn list_secrets(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_secrets(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let namespace = call.namespace()?;
         let names = self.platform.meta().secrets(&namespace);
@@ -31,7 +30,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn set_secret(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn set_secret(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let request: SetSecretRequest = call.json("secret").await?;
         let value = Zeroizing::new(request.value.into_bytes());
@@ -50,7 +49,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn delete_secret(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_secret(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let name = SecretName::parse(call.capture(0))?;
         self.platform

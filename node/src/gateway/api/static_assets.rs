@@ -48,15 +48,13 @@ pub(super) fn come_first(call: &Call, function: Option<&FunctionVersion>) -> boo
     let Some(options) = function.map(|function| &function.spec.options) else {
         return is_get_or_head;
     };
+    let routing = options.asset_routing.as_ref();
     options.pages.is_some()
-        && options
-            .asset_routing
-            .as_ref()
-            .map_or(is_get_or_head, |routing| {
-                // A POST under `/v1/` is an invocation, even if its path has a file.
-                (is_get_or_head || call.route.kind == RouteKind::Site)
-                    && !runs_worker_first(routing, own_path(call))
-            })
+        && routing.map_or(is_get_or_head, |routing| {
+            // A POST under `/v1/` is an invocation, even if its path has a file.
+            (is_get_or_head || call.route.kind == RouteKind::Site)
+                && !runs_worker_first(routing, own_path(call))
+        })
 }
 
 /// Whether a request is for a public Wrangler project on its own host. On the API's host, tenants share an origin.
@@ -94,10 +92,8 @@ impl Site {
         let site_path = path::decode(own_path(call), false).ok()?;
         let (asset, folder) = (self.file(&site_path), self.file(&format!("{site_path}/")));
         let has_file = asset.or(folder).is_some();
-        match self
-            .rules()
-            .and_then(|rules| rules.action(&site_path, query, has_file))
-        {
+        let rules = self.rules();
+        match rules.and_then(|rules| rules.action(&site_path, query, has_file)) {
             Some(Action::Redirect { status, location }) => {
                 return redirect(call, status, &location);
             }
@@ -223,16 +219,10 @@ impl Site {
         let body = SizedStream::new(asset.content.len() as u64, chunks(asset.content.clone()));
         let mut response =
             HttpResponse::with_body(StatusCode::NOT_FOUND, body).map_into_boxed_body();
-        set(
-            &mut response,
-            CONTENT_TYPE,
-            &media_type::header(asset.media_type),
-        );
-        set(
-            &mut response,
-            CACHE_CONTROL,
-            cache_control(&self.function.spec),
-        );
+        let content_type = media_type::header(asset.media_type);
+        set(&mut response, CONTENT_TYPE, &content_type);
+        let cache_control = cache_control(&self.function.spec);
+        set(&mut response, CACHE_CONTROL, cache_control);
         self.add_headers(call, &mut response);
         response
     }

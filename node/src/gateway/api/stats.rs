@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use actix_web::HttpResponse;
 use orama_actors::reports::stats::StatsQuery;
 use orama_proto::backup::LAST_BACKUP;
 use orama_proto::cluster_health::{LastBackup, cluster_warnings};
-use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
+use orama_proto::{FunctionName, Namespace, Timestamp};
 
-use super::Api;
 use super::logs::reject_unknown_parameters;
+use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
@@ -18,7 +17,7 @@ use crate::gateway::{path, respond};
 const LAST_BACKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Api {
-    pub(super) async fn own_stats(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn own_stats(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
         reject_unknown_parameters(query, &["function", "minutes"])?;
         let function = path::query(query, "function")?;
@@ -30,7 +29,7 @@ impl Api {
         respond::ok(&gathered.await?.stats)
     }
 
-    pub(super) async fn cluster_stats(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cluster_stats(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
         reject_unknown_parameters(query, &["namespace", "minutes"])?;
         let namespace = path::query(query, "namespace")?;
@@ -42,7 +41,7 @@ impl Api {
         respond::ok(&gathered.await?)
     }
 
-    pub(super) async fn warnings(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn warnings(&self) -> HttpResult {
         let (admin, (group, key)) = (self.platform.admin(), LAST_BACKUP);
         let register = tokio::time::timeout(LAST_BACKUP_TIMEOUT, admin.register(group, key));
         let (status, register) = tokio::join!(admin.cluster_status(), register);

@@ -1,6 +1,5 @@
 //! `/health`, `/v1/version`, `/v1/status`: public, and cheap enough for probes.
 
-use actix_web::HttpResponse;
 use orama_actors::events::Schedule;
 use orama_cluster::Cluster;
 use orama_proto::api::node::{
@@ -8,7 +7,7 @@ use orama_proto::api::node::{
 };
 use orama_proto::{ApiError, ErrorCode, NodeId, Timestamp};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::respond;
 
 /// The commit that the binary was built from, as `build.rs` found it.
@@ -22,13 +21,11 @@ fn contact(cluster: &Cluster) -> Option<Contact> {
     // A worker is not a member.
     let self_count = usize::from(!cluster.is_worker());
     let is_reachable = |id: &NodeId| *id == own_id || linked.contains(id);
+    let reachable = voters.iter().filter(|id| is_reachable(id)).count();
     Some(Contact {
         members: cluster.others().len() + self_count,
         linked: linked.len() + self_count,
-        majority: is_quorum(
-            voters.iter().filter(|id| is_reachable(id)).count(),
-            voters.len(),
-        ),
+        majority: is_quorum(reachable, voters.len()),
     })
 }
 
@@ -45,7 +42,7 @@ impl Api {
         }
     }
 
-    pub(super) fn health(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn health(&self) -> HttpResult {
         if !self.health.is_ready() {
             let message = self.health.description();
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, message).after(5.0));
@@ -65,14 +62,14 @@ impl Api {
         })
     }
 
-    pub(super) fn status(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn status(&self) -> HttpResult {
         respond::ok(&Status {
             server: self.server(),
             network: self.facts.clone(),
         })
     }
 
-    pub(super) fn network_status(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn network_status(&self) -> HttpResult {
         let cluster = self.platform.cluster();
         let contact = contact(cluster);
         let uptime_micros = Timestamp::now()
@@ -87,7 +84,7 @@ impl Api {
         })
     }
 
-    pub(super) fn peers(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn peers(&self) -> HttpResult {
         let peer = |id: NodeId| Peer {
             id: id.to_string(),
             addresses: Vec::new(),
@@ -97,7 +94,7 @@ impl Api {
         respond::ok(&PeerList { peers })
     }
 
-    pub(super) fn version(&self) -> Result<HttpResponse, ApiError> {
+    pub(super) fn version(&self) -> HttpResult {
         respond::ok(&Version {
             version: env!("CARGO_PKG_VERSION").into(),
             commit: COMMIT.into(),

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use actix_multipart::{Field, Multipart};
 use actix_web::HttpResponse;
+use actix_web::dev::Payload;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use orama_proto::api::storage::{
 use orama_proto::journal::UsedResource;
 use orama_proto::limits::{FILES_LISTED, JSON_BODY_MAX_BYTES, KIB, MIB};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::body::{self, parse_json};
 use crate::gateway::download::{self, Download};
 use crate::gateway::headers::CONTENT_DISPOSITION;
@@ -40,13 +41,10 @@ fn page_length(query: &str) -> Result<usize, ApiError> {
 }
 
 impl Api {
-    pub(super) async fn upload(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn upload(&self, mut call: Call) -> HttpResult {
         body::reject_encoding(call.request.headers())?;
         let record = if is_form(&call.request)? {
-            let mut source = Source::new(std::mem::replace(
-                &mut call.body,
-                actix_web::dev::Payload::None,
-            ));
+            let mut source = Source::new(std::mem::replace(&mut call.body, Payload::None));
             let record = self.upload_form(&call, &source).await;
             // Drains the bytes after the form, or the rest of a rejected form.
             body::drain(&mut source).await;
@@ -64,7 +62,7 @@ impl Api {
     async fn upload_form(
         &self,
         call: &Call,
-        source: &Source<actix_web::dev::Payload>,
+        source: &Source<Payload>,
     ) -> Result<FileRecord, ApiError> {
         let namespace = call.namespace()?;
         let caller = caller(call, &namespace);
@@ -119,11 +117,7 @@ impl Api {
     }
 
     /// Returns a file. `updates_last_used` is false for backups.
-    pub(super) async fn download(
-        &self,
-        call: &Call,
-        updates_last_used: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn download(&self, call: &Call, updates_last_used: bool) -> HttpResult {
         let namespace = call.namespace()?;
         let caller = caller(call, &namespace);
         let storage = self.platform.storage();
@@ -134,10 +128,8 @@ impl Api {
         }
         // A content id always has the same contents. Only authorized callers may read them, so shared caches must not
         // store them.
-        let (content_type, cache_control) = (
-            "application/octet-stream",
-            "private, max-age=31536000, immutable",
-        );
+        let content_type = "application/octet-stream";
+        let cache_control = "private, max-age=31536000, immutable";
         Ok(file_response(
             call,
             &record,
@@ -148,18 +140,14 @@ impl Api {
         ))
     }
 
-    pub(super) async fn file_status(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn file_status(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let caller = caller(call, &namespace);
         let found = self.platform.storage().status(caller, call.capture(0));
         respond::ok(&self.to_status(found.await.map_err(storage::api_error)?))
     }
 
-    pub(super) async fn list_files(
-        &self,
-        call: &Call,
-        is_backup: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn list_files(&self, call: &Call, is_backup: bool) -> HttpResult {
         let namespace = call.namespace()?;
         let query = call.request.query_string();
         let after = path::query(query, "after")?.unwrap_or_default();
@@ -205,7 +193,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn pin(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn pin(&self, mut call: Call) -> HttpResult {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: PinRequest = parse_json("pin", &body)?;
         let namespace = call.namespace()?;
@@ -219,7 +207,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn unpin(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn unpin(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let cid = call.capture(0);
         let storage = self.platform.storage();
@@ -268,18 +256,10 @@ fn file_name(field: &Field) -> String {
     // Some clients send the real name in `filename*`, and an ASCII fallback in `filename`.
     let extended = header.and_then(|header| header.get_filename_ext());
     let extended = extended.and_then(|name| String::from_utf8(name.value.clone()).ok());
-    let plain = || {
-        header
-            .and_then(|header| header.get_filename())
-            .map(str::to_owned)
-    };
-    extended
-        .or_else(plain)
-        .unwrap_or_default()
-        .rsplit(['/', '\\'])
-        .next()
-        .unwrap_or_default()
-        .to_owned()
+    let plain = || header?.get_filename();
+    let path = extended.as_deref().or_else(plain).unwrap_or_default();
+    let name = path.rsplit(['/', '\\']).next();
+    name.unwrap_or_default().to_owned()
 }
 
 async fn write_field(mut field: Field, mut upload: Upload) -> Result<Upload, ApiError> {
@@ -329,11 +309,8 @@ pub(super) fn file_response(
     };
     let mut response = download.to_response(call, move |from, until| chunks(file, from, until));
     if response.status().is_success() {
-        download::set(
-            &mut response,
-            CONTENT_DISPOSITION,
-            &disposition(disposition_type, &record.name),
-        );
+        let disposition = disposition(disposition_type, &record.name);
+        download::set(&mut response, CONTENT_DISPOSITION, &disposition);
     }
     response
 }

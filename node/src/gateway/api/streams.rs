@@ -6,7 +6,6 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use actix_web::HttpResponse;
 use actix_web::body::{BodyStream, BoxBody, SizedStream};
 use actix_web::http::header::HeaderName;
 use bytes::Bytes;
@@ -18,8 +17,8 @@ use orama_actors::runtime::{HttpExchange, ResponsePart};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 
-use super::Api;
 use super::invoke::{completed, custom_response, declared_length, set_node_header};
+use super::{Api, HttpResult};
 use crate::gateway::background;
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::download::set;
@@ -143,7 +142,7 @@ impl Api {
         share: Option<Share>,
         is_head: bool,
         keeps_length: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    ) -> HttpResult {
         let http = HttpExchange::streaming(request);
         invoke.http_request = Some(Arc::clone(&http));
         let (platform, request_id) = (self.platform.clone(), invoke.request_id.clone());

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use actix_web::HttpResponse;
 use actix_ws::AggregatedMessage;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,7 +17,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Topic};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential};
@@ -40,12 +39,11 @@ struct Member {
 
 impl Api {
     /// Opens a socket by which a client subscribes to a topic and publishes on it.
-    pub(super) async fn subscribe(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn subscribe(&self, call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let SubscribeQuery { topic, member } = parse_query(call.request.query_string())?;
-        self.platform
-            .auth()
-            .check_topic(&call.principal, &topic, TopicUse::Listen)?;
+        let auth = self.platform.auth();
+        auth.check_topic(&call.principal, &topic, TopicUse::Listen)?;
         if let (Some(subject), Some(member)) = (call.principal.end_user(), &member)
             && member.id != subject
         {
@@ -88,14 +86,9 @@ impl Api {
                 replies: publisher.publish(messages).await,
                 close: None,
             };
-            let bodies = publisher
-                .platform
-                .bodies()
-                .for_namespace(&publisher.namespace);
+            let (platform, topic) = (&publisher.platform, &publisher.topic);
+            let bodies = platform.bodies().for_namespace(&publisher.namespace);
             let access_revoked = credential.until_invalid_or_denied(|principal| {
-                let Publisher {
-                    platform, topic, ..
-                } = &publisher;
                 let allowed = platform
                     .auth()
                     .check_topic(principal, topic, TopicUse::Listen);
@@ -114,17 +107,16 @@ impl Api {
         Ok(response)
     }
 
-    pub(super) async fn topics(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn topics(&self, call: &Call) -> HttpResult {
         let pubsub = self.platform.cluster().pubsub();
         let topics = pubsub.topics(&call.namespace()?).await;
         respond::ok(&TopicList { topics })
     }
 
-    pub(super) async fn presence(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn presence(&self, call: &Call) -> HttpResult {
         let topic = topic(call.request.query_string())?;
-        self.platform
-            .auth()
-            .check_topic(&call.principal, &topic, TopicUse::Listen)?;
+        let auth = self.platform.auth();
+        auth.check_topic(&call.principal, &topic, TopicUse::Listen)?;
         let clients = self.platform.clients();
         let members = clients.members(&call.namespace()?, &topic).await?;
         respond::ok(&PresenceList {
@@ -134,35 +126,32 @@ impl Api {
         })
     }
 
-    pub(super) async fn open_topics(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn open_topics(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         self.allowed(&call.namespace()?)
     }
 
-    pub(super) async fn open_topic(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn open_topic(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let open: OpenTopic = call.json("topic").await?;
         super::audited::name_resource(&open.pattern);
-        self.platform
-            .auth()
-            .open_topic(&call.request_id, &namespace, &open)
-            .await?;
+        let auth = self.platform.auth();
+        auth.open_topic(&call.request_id, &namespace, &open).await?;
         self.allowed(&namespace)
     }
 
-    pub(super) async fn close_topic(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn close_topic(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let pattern = path::query(call.request.query_string(), "pattern")?;
         let pattern = pattern.ok_or_else(|| ApiError::validation("missing 'pattern'"))?;
         super::audited::name_resource(&pattern);
-        self.platform
-            .auth()
-            .close_topic(&call.request_id, &namespace, &pattern)
+        let auth = self.platform.auth();
+        auth.close_topic(&call.request_id, &namespace, &pattern)
             .await?;
         self.allowed(&namespace)
     }
 
-    fn allowed(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
+    fn allowed(&self, namespace: &Namespace) -> HttpResult {
         let allowed = self.platform.auth().open_topics(namespace);
         respond::ok(&OpenTopicList { allowed })
     }

@@ -1,22 +1,22 @@
 //! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: usage reports of namespaces.
 
-use actix_web::HttpResponse;
 use orama_actors::reports::usage::{UsageQuery, UsageScope};
+use orama_proto::api::usage::UsagePeriod;
 use orama_proto::{ApiError, Namespace};
 
-use super::Api;
 use super::logs::reject_unknown_parameters;
+use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
 impl Api {
-    pub(super) async fn own_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn own_usage(&self, call: &Call) -> HttpResult {
         reject_unknown_parameters(call.request.query_string(), &["by"])?;
         let scope = UsageScope::Tenant(call.namespace()?);
         self.usage_report(call, scope).await
     }
 
-    pub(super) async fn monthly_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn monthly_usage(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
         reject_unknown_parameters(query, &["by", "namespace", "after"])?;
         let name = |parameter: &str| -> Result<_, ApiError> {
@@ -28,17 +28,15 @@ impl Api {
         self.usage_report(call, scope).await
     }
 
-    async fn usage_report(&self, call: &Call, scope: UsageScope) -> Result<HttpResponse, ApiError> {
+    async fn usage_report(&self, call: &Call, scope: UsageScope) -> HttpResult {
         let invalid =
             |field: &str, reason: &str| ApiError::validation(format!("{field}: {reason}"));
         let month = call.capture(0).parse();
-        let by = path::query(call.request.query_string(), "by")?.map(|by| by.parse());
+        let by = path::query(call.request.query_string(), "by")?;
+        let by = by.map_or(Ok(UsagePeriod::default()), |by| by.parse());
         let query = UsageQuery {
             month: month.map_err(|reason| invalid("month", reason))?,
-            by: by
-                .transpose()
-                .map_err(|reason| invalid("by", reason))?
-                .unwrap_or_default(),
+            by: by.map_err(|reason| invalid("by", reason))?,
             scope,
         };
         respond::ok(&self.platform.usage().report(query).await?)

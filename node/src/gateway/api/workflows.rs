@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::events::RunFilter;
 use orama_actors::invoke::Invoke;
@@ -12,7 +11,7 @@ use orama_proto::api::workflows::RetryRunRequest;
 use orama_proto::invocation::{Lineage, Trigger};
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
 
-use super::Api;
+use super::{Api, HttpResult};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{body, respond};
@@ -21,7 +20,7 @@ use crate::gateway::{body, respond};
 const PAGE_SIZE_DEFAULT: u64 = 100;
 
 impl Api {
-    pub(super) async fn start_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn start_run(&self, mut call: Call) -> HttpResult {
         let input = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let (namespace, function) = (call.namespace()?, FunctionRef::parse(call.capture(0))?);
         let id = path::query(call.request.query_string(), "id")?;
@@ -46,7 +45,7 @@ impl Api {
         }
     }
 
-    pub(super) async fn runs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn runs(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
         let function = path::query(query, "function")?;
         let function = function.map(|name| FunctionRef::without_version(&name));
@@ -66,24 +65,24 @@ impl Api {
         respond::ok(&workflows.runs(&namespace, &filter).await?)
     }
 
-    pub(super) async fn run_details(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn run_details(&self, call: &Call) -> HttpResult {
         let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         respond::ok(&workflows.run_details(&namespace, call.capture(0)).await?)
     }
 
-    pub(super) async fn signal_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn signal_run(&self, mut call: Call) -> HttpResult {
         let payload = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         let (id, name) = (call.capture(0), call.capture(1));
         respond::ok(&workflows.signal_run(&namespace, id, name, &payload).await?)
     }
 
-    pub(super) async fn cancel_run(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn cancel_run(&self, call: &Call) -> HttpResult {
         let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         respond::ok(&workflows.cancel_run(&namespace, call.capture(0)).await?)
     }
 
-    pub(super) async fn retry_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn retry_run(&self, mut call: Call) -> HttpResult {
         let body = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let RetryRunRequest { version } = match body.trim_ascii() {
             [] => RetryRunRequest::default(),
@@ -93,14 +92,11 @@ impl Api {
             AuditScope::describe(|record| record.detail("version", version));
         }
         let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
-        respond::ok(
-            &workflows
-                .retry_run(&namespace, call.capture(0), version)
-                .await?,
-        )
+        let retried = workflows.retry_run(&namespace, call.capture(0), version);
+        respond::ok(&retried.await?)
     }
 
-    pub(super) async fn delete_run(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn delete_run(&self, call: &Call) -> HttpResult {
         let (workflows, namespace) = (self.platform.events().workflows(), call.namespace()?);
         respond::ok(&workflows.delete_run(&namespace, call.capture(0)).await?)
     }

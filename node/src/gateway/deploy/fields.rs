@@ -10,6 +10,7 @@ use orama_proto::{ApiError, FunctionName, Namespace};
 
 use crate::gateway::body::parse_json;
 use crate::gateway::credential::forbidden;
+use crate::gateway::multipart::invalid_form;
 
 /// All text fields.
 const FIELDS: &[&str] = &[
@@ -55,14 +56,10 @@ impl Fields {
             let hint = nearest(name, FIELDS)
                 .map(|field| format!(", did you mean '{field}'?"))
                 .unwrap_or_default();
-            return Err(ApiError::validation(format!(
-                "Failed to parse form: unknown part {excerpt:?}{hint}"
-            )));
+            return Err(invalid_form(&format!("unknown part {excerpt:?}{hint}")));
         };
         if self.seen.contains(known) {
-            return Err(ApiError::validation(format!(
-                "Failed to parse form: the part '{known}' is given twice"
-            )));
+            return Err(invalid_form(&format!("the part '{known}' is given twice")));
         }
         self.seen.push(known);
         Ok(known)
@@ -108,11 +105,8 @@ impl Fields {
                 ));
             }
         }
-        let name = form
-            .name
-            .or(meta.name)
-            .filter(|name| !name.is_empty())
-            .ok_or_else(|| ApiError::validation("Function name required"))?;
+        let name = form.name.or(meta.name).filter(|name| !name.is_empty());
+        let name = name.ok_or_else(|| ApiError::validation("Function name required"))?;
         let name = FunctionName::parse(&name)?;
         let memory_limit_mb = form.memory_limit_mb.or(meta.memory_limit_mb);
         let or_default = |value: Option<u32>, default| value.filter(|n| *n > 0).unwrap_or(default);

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use actix_multipart::{Field, Multipart};
 use actix_web::HttpRequest;
-use actix_web::error::PayloadError;
 use actix_web::http::header::CONTENT_TYPE;
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt};
 use orama_actors::deploy::FunctionSettings;
 use orama_actors::invoke::{BodyMemory, Share};
 use orama_proto::limits::{ASSETS_MAX_BYTES, DEPLOY_FIELD_MAX_BYTES, KIB, MIB, WASM_MAX_BYTES};
@@ -15,8 +14,8 @@ use orama_proto::{ApiError, Namespace};
 use tokio::time::timeout;
 
 use super::fields::Fields;
-use crate::gateway::body;
-use crate::gateway::multipart::{STALL_TIMEOUT, Source, is_form, with_stall_timeout};
+use crate::gateway::body::{self, Chunks};
+use crate::gateway::multipart::{STALL_TIMEOUT, Source, invalid_form, is_form, with_stall_timeout};
 
 /// The maximum size of all parts other than the module and the static assets.
 const OTHER_PARTS_MAX_BYTES: usize = 2 * MIB;
@@ -38,20 +37,17 @@ pub(crate) struct Form {
 ///
 /// # Errors
 /// 400, 403 or 413 naming the part, 503 when too many uploads are in progress.
-pub(crate) async fn read<S>(
+pub(crate) async fn read(
     request: &HttpRequest,
-    stream: S,
+    stream: impl Chunks + 'static,
     namespace: &Namespace,
     memory: &BodyMemory,
-) -> Result<Form, ApiError>
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin + 'static,
-{
+) -> Result<Form, ApiError> {
     let mut source = Source::new(stream);
     let read = read_all(request, &source, namespace, memory);
     let result = timeout(UPLOAD_TIMEOUT, read).await.unwrap_or_else(|_| {
-        Err(ApiError::validation(format!(
-            "Failed to parse form: it did not arrive within {} seconds",
+        Err(invalid_form(&format!(
+            "it did not arrive within {} seconds",
             UPLOAD_TIMEOUT.as_secs()
         )))
     });
@@ -60,15 +56,12 @@ where
     result
 }
 
-async fn read_all<S>(
+async fn read_all(
     request: &HttpRequest,
-    source: &Source<S>,
+    source: &Source<impl Chunks + 'static>,
     namespace: &Namespace,
     memory: &BodyMemory,
-) -> Result<Form, ApiError>
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin + 'static,
-{
+) -> Result<Form, ApiError> {
     if !is_form(request)? {
         return Err(not_multipart(request, source.clone()).await);
     }
@@ -85,33 +78,27 @@ where
     while let Some(field) = with_stall_timeout(parts.try_next()).await? {
         let name = field.name().unwrap_or_default().to_owned();
         let received: usize = wasm.iter().chain(&assets).map(Bytes::len).sum();
-        let file = match name.as_str() {
-            "wasm" => Some((
-                &mut wasm,
-                "the WebAssembly module (part 'wasm')",
-                WASM_MAX_BYTES,
-            )),
-            "pages" => Some((
+        let (file, content, limit) = match name.as_str() {
+            "wasm" => (&mut wasm, "the WebAssembly module", WASM_MAX_BYTES),
+            "pages" => (
                 &mut assets,
-                "the archive of static assets (part 'pages')",
+                "the archive of static assets",
                 ASSETS_MAX_BYTES,
-            )),
-            _ => None,
-        };
-        if let Some((file, part_name, limit)) = file {
-            if file.is_some() {
-                return Err(ApiError::validation(format!(
-                    "Failed to parse form: the part '{name}' is given twice"
-                )));
+            ),
+            _ => {
+                let field_name = fields.admit(&name)?;
+                let part_name = format!("the part '{field_name}'");
+                let text = part(field, &part_name, DEPLOY_FIELD_MAX_BYTES, None).await?;
+                fields.set(field_name, &text)?;
+                continue;
             }
-            let remaining = content_length.map(|bytes| bytes.saturating_sub(received));
-            *file = Some(part(field, part_name, limit, remaining).await?);
-        } else {
-            let field_name = fields.admit(&name)?;
-            let part_name = format!("the part '{field_name}'");
-            let text = part(field, &part_name, DEPLOY_FIELD_MAX_BYTES, None).await?;
-            fields.set(field_name, &text)?;
+        };
+        if file.is_some() {
+            return Err(invalid_form(&format!("the part '{name}' is given twice")));
         }
+        let part_name = format!("{content} (part '{name}')");
+        let remaining = content_length.map(|bytes| bytes.saturating_sub(received));
+        *file = Some(part(field, &part_name, limit, remaining).await?);
     }
     let function = fields.finish(namespace)?;
     let wasm = wasm.ok_or_else(|| ApiError::validation("WASM file required"))?;
@@ -129,10 +116,7 @@ where
 }
 
 /// The error for a body that is not a form, worded as in other Orama servers.
-async fn not_multipart<S>(request: &HttpRequest, mut source: Source<S>) -> ApiError
-where
-    S: Stream<Item = Result<Bytes, PayloadError>> + Unpin + 'static,
-{
+async fn not_multipart(request: &HttpRequest, mut source: impl Chunks) -> ApiError {
     let is_json = request
         .headers()
         .get(CONTENT_TYPE)
@@ -141,11 +125,10 @@ where
     // Looks for `wasm_base64` only in the first MiB, because upstream clients write at most a few short fields before
     // it.
     let mut start = Vec::new();
-    while start.len() < MIB {
-        match timeout(STALL_TIMEOUT, source.next()).await {
-            Ok(Some(Ok(chunk))) => start.extend_from_slice(&chunk),
-            _ => break,
-        }
+    while start.len() < MIB
+        && let Ok(Some(Ok(chunk))) = timeout(STALL_TIMEOUT, source.next()).await
+    {
+        start.extend_from_slice(&chunk);
     }
     let base64_key = b"\"wasm_base64\"";
     ApiError::validation(

@@ -63,20 +63,15 @@ impl<B: Backend> Pipeline<B> {
         credentials: Result<Credentials<'_>, ApiError>,
     ) -> Result<Option<Principal>, ApiError> {
         let namespace = self.named_namespace(request, route);
+        let namespace = namespace.as_ref();
         let function = self.public_function(request);
         if !function.is_some_and(|function| function.spec.options.own_auth) {
-            return self
-                .identify_confirmed(credentials?, namespace.as_ref())
-                .await;
+            return self.identify_confirmed(credentials?, namespace).await;
         }
         // With `own_auth`, either header may carry the application's own credential, so invalid credentials are
         // skipped.
         for text in Credentials::each(request.headers()) {
-            if let Ok(principal) = self
-                .backend
-                .authenticate_confirmed(text, namespace.as_ref())
-                .await
-            {
+            if let Ok(principal) = self.backend.authenticate_confirmed(text, namespace).await {
                 return Ok(Some(principal));
             }
         }
@@ -136,10 +131,7 @@ impl<B: Backend> Pipeline<B> {
         namespace: Option<&Namespace>,
     ) -> Result<Option<Principal>, ApiError> {
         let mut checked = Vec::with_capacity(2);
-        for text in [credentials.first, credentials.second]
-            .into_iter()
-            .flatten()
-        {
+        for text in credentials.first.into_iter().chain(credentials.second) {
             let confirmed = self.backend.authenticate_confirmed(text, namespace).await?;
             checked.push((text, confirmed));
         }

@@ -123,25 +123,17 @@ impl EndedSocket {
     /// Closes the connection, and runs `cleanup`, which does not need the client. A stopping node waits only for its
     /// connections, so during shutdown `cleanup` runs first, with a timeout.
     pub(crate) async fn close(self, cleanup: impl Future<Output = ()>) {
-        let Self {
-            session,
-            reason,
-            client_closed,
-            stopping,
-            _permit,
-            active_request,
-        } = self;
-        active_request.closing(client_closed);
+        self.active_request.closing(self.client_closed);
         // Errors are ignored: they mean that the connection is already closed.
-        let send_close = timeout(CLOSE_TIMEOUT, session.close(reason));
-        if stopping {
+        let send_close = timeout(CLOSE_TIMEOUT, self.session.close(self.reason));
+        if self.stopping {
             let _ = timeout(CLOSE_TIMEOUT, cleanup).await;
             let _ = send_close.await;
             return;
         }
         let send_close = async {
             let _ = send_close.await;
-            drop((_permit, active_request));
+            drop((self._permit, self.active_request));
         };
         tokio::join!(send_close, cleanup);
     }
@@ -294,12 +286,8 @@ pub(crate) async fn reject_expired(
     let empty = web::Payload::from_request(request, &mut Payload::None).await;
     // Accepts any offered subprotocol. Otherwise a browser would disconnect before reading the close frame.
     let offered = request.headers().get(SEC_WEBSOCKET_PROTOCOL);
-    let offered = offered.and_then(|names| names.to_str().ok());
-    let protocols: Vec<&str> = offered
-        .unwrap_or_default()
-        .split(',')
-        .map(str::trim)
-        .collect();
+    let offered = offered.and_then(|names| names.to_str().ok()).unwrap_or("");
+    let protocols: Vec<&str> = offered.split(',').map(str::trim).collect();
     let opened = actix_ws::handle_with_protocols(request, empty.ok()?, &protocols);
     let (response, session, _) = opened.ok()?;
     let active_request = ActiveRequest::begin(request);

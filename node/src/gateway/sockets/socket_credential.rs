@@ -112,15 +112,12 @@ impl SocketCredential {
                 found.first.map(str::to_owned)
             }
         };
+        let principal = Arc::clone(&call.principal);
         Arc::new(Self {
             platform: platform.clone(),
             namespace: namespace.clone(),
             namespace_created_at: namespace_created_at(platform, namespace),
-            current: RwLock::new(Current::new(
-                platform,
-                Arc::clone(&call.principal),
-                credential,
-            )),
+            current: RwLock::new(Current::new(platform, principal, credential)),
             renewed: Notify::new(),
         })
     }
@@ -154,10 +151,8 @@ impl SocketCredential {
 
     /// Accepts another token of the same user, and returns the subject.
     async fn renew(&self, token: &str) -> Result<String, &'static str> {
-        let new_principal = self
-            .platform
-            .auth()
-            .authenticate_in(Some(&self.namespace), token);
+        let auth = self.platform.auth();
+        let new_principal = auth.authenticate_in(Some(&self.namespace), token);
         let new_principal = new_principal.await.map_err(|error| match error.code {
             ErrorCode::ServiceUnavailable => "the token cannot be verified now; try again",
             _ => "the token is not valid",
@@ -174,11 +169,8 @@ impl SocketCredential {
                 Err("the token is another user's, or of a key with other limits")
             }
             (Some(before), Some(after)) if before == after => {
-                *current = Current::new(
-                    &self.platform,
-                    Arc::new(new_principal),
-                    Some(token.to_owned()),
-                );
+                let principal = Arc::new(new_principal);
+                *current = Current::new(&self.platform, principal, Some(token.to_owned()));
                 self.renewed.notify_one();
                 Ok(after.1)
             }
@@ -219,10 +211,8 @@ impl SocketCredential {
         else {
             return std::future::pending().await;
         };
-        let rejection = self
-            .platform
-            .auth()
-            .oidc_token_rejected(&self.namespace, token, subject);
+        let auth = self.platform.auth();
+        let rejection = auth.oidc_token_rejected(&self.namespace, token, subject);
         match rejection.await.code {
             ErrorCode::Unauthorized => close_reason(
                 REVOKED,
@@ -262,20 +252,16 @@ impl SocketCredential {
             }
             // Tokens are not authenticated again, because verifying a signature after each metadata change is too
             // expensive.
-            let key = current
-                .credential
-                .as_ref()
-                .filter(|_| current.expires_at.is_none());
-            let checked = key.map(|key| self.platform.auth().authenticate(key));
-            let rejection = checked.and_then(Result::err);
-            if rejection
-                .as_ref()
-                .is_some_and(|error| error.credential_expired)
+            if current.expires_at.is_none()
+                && let Some(key) = &current.credential
+                && let Err(error) = self.platform.auth().authenticate(key)
             {
-                return expired();
-            }
-            if rejection.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
-                return close_reason(REVOKED, "the credential was revoked");
+                if error.credential_expired {
+                    return expired();
+                }
+                if error.code == ErrorCode::Unauthorized {
+                    return close_reason(REVOKED, "the credential was revoked");
+                }
             }
             sleep(CHECK_INTERVAL).await;
             if changes.changed().await.is_err() {

@@ -66,12 +66,7 @@ impl SocketLimit {
     }
 
     pub(super) fn take(&self, namespace: &Namespace) -> Result<SocketPermit, ApiError> {
-        let Shared {
-            resource,
-            limit,
-            namespace_limit,
-            ..
-        } = *self.0;
+        let (resource, limit) = (self.0.resource, self.0.limit);
         let [namespace_rejections, node_rejections] = &self.0.rejected;
         let mut counts = self.0.counts.lock();
         if counts.values().sum::<usize>() >= limit {
@@ -80,7 +75,7 @@ impl SocketLimit {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text).after(RETRY_AFTER_SECS));
         }
         let count = counts.entry(namespace.clone()).or_default();
-        if *count >= namespace_limit {
+        if *count >= self.0.namespace_limit {
             namespace_rejections.inc();
             let text = format!("the namespace has {count} {resource} on this node, the limit");
             return Err(ApiError::new(ErrorCode::RateLimited, text).after(RETRY_AFTER_SECS));

@@ -31,11 +31,7 @@ const OPTIONS: &[&str] = &[
 /// 400 that names the invalid field, as for all bodies in this file.
 pub(super) fn query(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness), ApiError> {
     let fields = request(body, &[&["sql", "args"], freshness::FIELDS])?;
-    let query = SqlQuery {
-        sql: required(&fields, "sql")?,
-        args: fields.args("args").map_err(to_api_error)?,
-    };
-    Ok((query, RequestedFreshness::read(&fields)?))
+    Ok((statement(&fields)?, RequestedFreshness::read(&fields)?))
 }
 
 /// Parses the body of `exec`.
@@ -76,10 +72,8 @@ pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshne
             one,
         })
     };
-    Ok((
-        read().map_err(to_api_error)?.build()?,
-        RequestedFreshness::read(&fields)?,
-    ))
+    let query = read().map_err(to_api_error)?.build()?;
+    Ok((query, RequestedFreshness::read(&fields)?))
 }
 
 /// Parses the body of `select`. The flag is true if only one row is requested.
@@ -96,11 +90,8 @@ pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool)
         })
     };
     let select = read().map_err(to_api_error)?;
-    Ok((
-        select.build()?,
-        RequestedFreshness::read(&fields)?,
-        select.one,
-    ))
+    let query = select.build()?;
+    Ok((query, RequestedFreshness::read(&fields)?, select.one))
 }
 
 /// Parses the body of `transaction`. The flag is true if the response should include each op's result.
@@ -161,11 +152,7 @@ pub(super) fn drop_table(body: &[u8]) -> Result<SqlOp, ApiError> {
 pub(super) fn past_query(body: &[u8]) -> Result<(Timestamp, SqlQuery), ApiError> {
     let fields = request(body, &[&["at", "sql", "args"]])?;
     let at = time(&required(&fields, "at")?)?;
-    let query = SqlQuery {
-        sql: required(&fields, "sql")?,
-        args: fields.args("args").map_err(to_api_error)?,
-    };
-    Ok((at, query))
+    Ok((at, statement(&fields)?))
 }
 
 /// Parses the body of `history/restore`. Returns the time and the tables; no tables means the whole database.
@@ -205,6 +192,12 @@ fn required(fields: &Fields<'_>, name: &str) -> Result<String, ApiError> {
     let text = fields.text(name).map_err(to_api_error)?.unwrap_or_default();
     non_empty(&text, name)?;
     Ok(text.into_owned())
+}
+
+fn statement(fields: &Fields<'_>) -> Result<SqlQuery, ApiError> {
+    let sql = required(fields, "sql")?;
+    let args = fields.args("args").map_err(to_api_error)?;
+    Ok(SqlQuery { sql, args })
 }
 
 fn exec_op(sql: String) -> SqlOp {

@@ -1,29 +1,21 @@
 //! `/v1/rqlite/history`: point-in-time recovery of the caller's database.
 
-use actix_web::HttpResponse;
 use orama_actors::reports::audit::AuditScope;
-use orama_proto::ApiError;
 use orama_proto::api::database::DatabaseRestored;
 use orama_proto::limits::SQL_BODY_MAX_BYTES;
 
-use super::{Api, bodies, database_file, responses, to_api_error};
+use super::{Api, HttpResult, bodies, database_file, responses, to_api_error};
 use crate::gateway::api::logs::reject_unknown_parameters;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
 impl Api {
-    pub(in crate::gateway::api) async fn db_history(
-        &self,
-        call: &Call,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(in crate::gateway::api) async fn db_history(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         respond::ok(&self.platform.admin().database_history(&namespace).await?)
     }
 
-    pub(in crate::gateway::api) async fn db_query_past(
-        &self,
-        mut call: Call,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(in crate::gateway::api) async fn db_query_past(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (at, query) = bodies::past_query(&body)?;
         AuditScope::describe(|record| record.detail("at", at));
@@ -32,10 +24,7 @@ impl Api {
         responses::items(rows.map_err(to_api_error)?, "items")
     }
 
-    pub(in crate::gateway::api) async fn db_export_past(
-        &self,
-        call: &Call,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(in crate::gateway::api) async fn db_export_past(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
         reject_unknown_parameters(query, &["at"])?;
         let at = bodies::time(&path::query(query, "at")?.unwrap_or_default())?;
@@ -45,10 +34,7 @@ impl Api {
         Ok(database_file(export, &namespace))
     }
 
-    pub(in crate::gateway::api) async fn db_restore_preview(
-        &self,
-        mut call: Call,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(in crate::gateway::api) async fn db_restore_preview(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (at, tables) = bodies::restore(&body)?;
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
@@ -56,10 +42,7 @@ impl Api {
         respond::ok(&preview.await?)
     }
 
-    pub(in crate::gateway::api) async fn db_restore(
-        &self,
-        mut call: Call,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(in crate::gateway::api) async fn db_restore(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (at, tables) = bodies::restore(&body)?;
         AuditScope::describe(|record| {

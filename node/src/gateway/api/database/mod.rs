@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use actix_web::HttpResponse;
 use actix_web::body::SizedStream;
 use actix_web::http::StatusCode;
-use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
+use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use futures::stream;
 use orama_actors::database::{self, SqlCaller};
 use orama_cluster::{Export, SqlQuery};
@@ -23,10 +23,10 @@ use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_INDEX_MAX_SECS, SQL_READ_MAX_S
 use orama_proto::sql::{OpDone, ReadOptions, Rows, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome};
 use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 
-use super::Api;
 use super::cluster::parse_group;
+use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
-use crate::gateway::respond;
+use crate::gateway::{download, respond};
 use freshness::RequestedFreshness;
 
 /// Lists the schema for users and tools, without the platform's own tables.
@@ -57,19 +57,12 @@ pub(super) fn database_file(export: Export, namespace: &Namespace) -> HttpRespon
         let chunk = export.next().await.transpose()?;
         Some((chunk, export))
     });
-    let mut response = HttpResponse::new(StatusCode::OK)
-        .set_body(SizedStream::new(bytes, chunks))
-        .map_into_boxed_body();
-    let headers = response.headers_mut();
-    headers.insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("application/vnd.sqlite3"),
-    );
+    let body = SizedStream::new(bytes, chunks);
+    let mut response = HttpResponse::with_body(StatusCode::OK, body).map_into_boxed_body();
+    download::set(&mut response, CONTENT_TYPE, "application/vnd.sqlite3");
     // No escaping is needed: a namespace's name has only letters, digits and hyphens.
     let file = format!("attachment; filename=\"{namespace}.db\"");
-    if let Ok(value) = HeaderValue::from_str(&file) {
-        headers.insert(CONTENT_DISPOSITION, value);
-    }
+    download::set(&mut response, CONTENT_DISPOSITION, &file);
     response
 }
 
@@ -78,17 +71,13 @@ fn deadline_in(seconds: u64) -> Instant {
 }
 
 impl Api {
-    pub(super) async fn db_query(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_query(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (query, requested) = bodies::query(&body)?;
         responses::items(self.rows(&call, query, requested).await?, "items")
     }
 
-    pub(super) async fn db_find(
-        &self,
-        mut call: Call,
-        is_single_row: bool,
-    ) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_find(&self, mut call: Call, is_single_row: bool) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (query, requested) = bodies::find(&body, is_single_row)?;
         let rows = self.rows(&call, query, requested).await?;
@@ -99,7 +88,7 @@ impl Api {
         }
     }
 
-    pub(super) async fn db_select(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_select(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (query, requested, is_single_row) = bodies::select(&body)?;
         let rows = self.rows(&call, query, requested).await?;
@@ -110,7 +99,7 @@ impl Api {
         }
     }
 
-    pub(super) async fn db_schema(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_schema(&self, call: &Call) -> HttpResult {
         let query = SqlQuery {
             sql: SCHEMA.to_owned(),
             args: Vec::new(),
@@ -121,7 +110,7 @@ impl Api {
         responses::items(rows, "tables")
     }
 
-    pub(super) async fn db_statements(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_statements(&self, call: &Call) -> HttpResult {
         let statements = self.platform.admin().statements(&call.namespace()?).await?;
         let statements: Vec<StatementInfo> = statements.into_iter().map(Into::into).collect();
         respond::ok(&StatementList {
@@ -130,27 +119,27 @@ impl Api {
         })
     }
 
-    pub(super) async fn db_exec(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_exec(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let op = bodies::exec(&body)?;
         responses::executed(self.execute_one(&call, op).await?)
     }
 
-    pub(super) async fn db_create_table(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_create_table(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let op = bodies::create_table(&body)?;
         self.execute_one(&call, op).await?;
-        respond::json(StatusCode::CREATED, &serde_json::json!({"status": "ok"}))
+        respond::created(&serde_json::json!({"status": "ok"}))
     }
 
-    pub(super) async fn db_drop_table(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_drop_table(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let op = bodies::drop_table(&body)?;
         self.execute_one(&call, op).await?;
         respond::ok(&serde_json::json!({"status": "ok"}))
     }
 
-    pub(super) async fn db_transaction(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_transaction(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let (ops, return_results) = bodies::transaction(&body)?;
         match self.execute(&call, ops).await? {
@@ -165,19 +154,15 @@ impl Api {
         }
     }
 
-    pub(super) async fn db_export(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_export(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
-        let export = self
-            .platform
-            .sql()
-            .export(caller)
-            .await
-            .map_err(to_api_error)?;
+        let sql = self.platform.sql();
+        let export = sql.export(caller).await.map_err(to_api_error)?;
         Ok(database_file(export, &namespace))
     }
 
-    pub(super) async fn db_scrub(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn db_scrub(&self, call: &Call) -> HttpResult {
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
         let erasure_delay = admin.scrub_database(&call.request_id, &namespace).await?;
         let micros = u64::try_from(erasure_delay.as_micros()).unwrap_or(u64::MAX);
@@ -186,24 +171,21 @@ impl Api {
         })
     }
 
-    pub(super) async fn group_databases(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn group_databases(&self, call: &Call) -> HttpResult {
         let group = parse_group(call.capture(0))?;
         let replicas = self.platform.admin().databases(group).await?;
-        let databases: Vec<DatabaseInfo> = replicas
-            .into_iter()
-            .map(|replica| DatabaseInfo {
-                namespace: replica.database.namespace.into(),
-                born: replica.database.created_at,
-                node: replica.node.to_string(),
-                applied: replica.applied,
-                hash: replica.hash,
-                bytes: replica.bytes,
-                fenced: replica.fenced,
-            })
-            .collect();
+        let databases = replicas.into_iter().map(|replica| DatabaseInfo {
+            namespace: replica.database.namespace.into(),
+            born: replica.database.created_at,
+            node: replica.node.to_string(),
+            applied: replica.applied,
+            hash: replica.hash,
+            bytes: replica.bytes,
+            fenced: replica.fenced,
+        });
         respond::ok(&DatabaseList {
             count: databases.len(),
-            databases,
+            databases: databases.collect(),
         })
     }
 
@@ -217,10 +199,8 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         let deadline = deadline_in(SQL_READ_MAX_SECS);
-        let response = self
-            .platform
-            .sql()
-            .query(caller, vec![query], read, deadline);
+        let sql = self.platform.sql();
+        let response = sql.query(caller, vec![query], read, deadline);
         let mut results = response.await.map_err(to_api_error)?.results;
         match results.pop() {
             Some(result) => result.map_err(to_api_error),

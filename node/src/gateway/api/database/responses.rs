@@ -1,7 +1,6 @@
 //! Responses of `/v1/rqlite/*`. Rows are JSON already and are copied unchanged, so that integers stay exact and
 //! nothing is parsed twice.
 
-use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use bytes::Bytes;
 use orama_proto::limits::{SQL_RESULT_MAX_BYTES, SQL_ROWS_ALONE_MAX};
@@ -9,7 +8,7 @@ use orama_proto::sql::{OpDone, OpKind, Rows, SqlError};
 use orama_proto::{ApiError, ErrorCode, RequestId};
 use serde::Serialize;
 
-use crate::gateway::respond;
+use crate::gateway::respond::{self, HttpResult};
 
 /// Rejects a truncated result, because clients would assume that it is complete.
 fn require_complete(rows: Rows) -> Result<Rows, ApiError> {
@@ -28,7 +27,7 @@ fn require_complete(rows: Rows) -> Result<Rows, ApiError> {
 ///
 /// # Errors
 /// 413 for a truncated result.
-pub(super) fn items(rows: Rows, name: &str) -> Result<HttpResponse, ApiError> {
+pub(super) fn items(rows: Rows, name: &str) -> HttpResult {
     let rows = require_complete(rows)?;
     let tail = format!(
         ",\"count\":{},\"columns\":{}}}",
@@ -44,14 +43,14 @@ pub(super) fn items(rows: Rows, name: &str) -> Result<HttpResponse, ApiError> {
 }
 
 /// The only row as an object; 404 without one.
-pub(super) fn object(rows: Rows) -> Result<HttpResponse, ApiError> {
+pub(super) fn object(rows: Rows) -> HttpResult {
     let (row, _) = single_row(rows)?;
     Ok(respond::json_bytes(StatusCode::OK, row))
 }
 
 /// Returns the only row as an object, with a copy in `items`: other Orama servers return the object, but their SDK
 /// reads `items`. The copy is omitted if the row has a column named `items`.
-pub(super) fn object_and_items(rows: Rows) -> Result<HttpResponse, ApiError> {
+pub(super) fn object_and_items(rows: Rows) -> HttpResult {
     let (row, columns) = single_row(rows)?;
     if columns.iter().any(|column| column == "items") {
         return Ok(respond::json_bytes(StatusCode::OK, row));
@@ -82,7 +81,7 @@ fn single_row(rows: Rows) -> Result<(Bytes, Vec<String>), ApiError> {
 
 /// `{"rows_affected":1,"last_insert_id":7,"execution_state":"ok"}`, with `rows` when the statement returns
 /// some. These are always complete, since the transaction is rolled back otherwise.
-pub(super) fn executed(done: OpDone) -> Result<HttpResponse, ApiError> {
+pub(super) fn executed(done: OpDone) -> HttpResult {
     let mut body = effect(&done).into_bytes();
     body.extend_from_slice(b",\"execution_state\":\"ok\"");
     push_rows(&mut body, done.rows);
@@ -106,10 +105,7 @@ fn push_rows(body: &mut Vec<u8>, rows: Option<Rows>) {
 }
 
 /// `{"status":"ok","results":[…]}`. An `exec` has the fields of [`executed`], a `query` its rows.
-pub(super) fn committed(
-    op_results: Vec<OpDone>,
-    return_results: bool,
-) -> Result<HttpResponse, ApiError> {
+pub(super) fn committed(op_results: Vec<OpDone>, return_results: bool) -> HttpResult {
     if !return_results {
         return respond::ok(&serde_json::json!({"status": "ok"}));
     }
@@ -136,11 +132,7 @@ pub(super) fn committed(
 
 /// Returns 409 in the format that Orama clients expect: `error` is a string and `code` is the SQL error code. `message`
 /// and `request_id` are the same as in other errors.
-pub(super) fn rolled_back(
-    failed: u32,
-    error: &SqlError,
-    request_id: &RequestId,
-) -> Result<HttpResponse, ApiError> {
+pub(super) fn rolled_back(failed: u32, error: &SqlError, request_id: &RequestId) -> HttpResult {
     #[derive(Serialize)]
     struct Body<'a> {
         ok: bool,
@@ -186,7 +178,7 @@ mod tests {
         }
     }
 
-    async fn text(response: Result<HttpResponse, ApiError>) -> String {
+    async fn text(response: HttpResult) -> String {
         let response = response.unwrap();
         assert_eq!(
             response.headers().get("content-type").unwrap(),

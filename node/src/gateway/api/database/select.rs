@@ -87,10 +87,8 @@ impl Select<'_> {
         let options = &self.options;
         let table = Table::parse(&self.table, self.alias.as_deref(), "table")?;
         let mut sql = String::from("SELECT ");
-        match list(options.columns.as_deref(), "select")? {
-            None => sql.push('*'),
-            Some(columns) => sql.push_str(&columns),
-        }
+        let columns = list(options.columns.as_deref(), "select")?;
+        sql.push_str(columns.as_deref().unwrap_or("*"));
         push(&mut sql, format_args!("\nFROM {}", table.sql()?));
         for (index, join) in options.joins.iter().flatten().enumerate() {
             push_join(&mut sql, join, &format!("joins[{index}]"))?;
@@ -222,15 +220,8 @@ impl<'a> Table<'a> {
         let text = non_empty(text, field)?;
         let words: Vec<&str> = text.split_whitespace().collect();
         let (name, alias) = match (words.as_slice(), alias) {
-            ([name, inline_alias], None)
+            ([name, inline_alias] | [name, "AS" | "As" | "aS" | "as", inline_alias], None)
                 if is_bare_identifier(name) && is_bare_identifier(inline_alias) =>
-            {
-                (*name, Some(*inline_alias))
-            }
-            ([name, word, inline_alias], None)
-                if is_bare_identifier(name)
-                    && word.eq_ignore_ascii_case("AS")
-                    && is_bare_identifier(inline_alias) =>
             {
                 (*name, Some(*inline_alias))
             }
@@ -265,10 +256,8 @@ impl<'a> Table<'a> {
             )));
         }
         let table = checked_identifier(table, "criteria")?;
-        Ok(format!(
-            "{table}.{}",
-            checked_identifier(column, "criteria")?
-        ))
+        let column = checked_identifier(column, "criteria")?;
+        Ok(format!("{table}.{column}"))
     }
 }
 

@@ -70,11 +70,7 @@ pub(super) fn response_frame(
             return response.to_string().into();
         }
     };
-    let InvokeOutput {
-        output,
-        duration_ms,
-        ..
-    } = completed;
+    let (output, duration_ms) = (completed.output, completed.duration_ms);
     let mut frame =
         format!(r#"{{"request_id":"{request_id}","status":"success","duration_ms":{duration_ms}"#);
     match std::str::from_utf8(&output) {
@@ -88,13 +84,9 @@ pub(super) fn response_frame(
             }
         }
         Err(_) => {
-            let text = String::from_utf8_lossy(&output);
-            let parts = format!(
-                r#","output":{},"output_base64":"{}""#,
-                json!(text),
-                STANDARD.encode(&output)
-            );
-            frame.push_str(&parts);
+            let text = json!(String::from_utf8_lossy(&output));
+            let encoded = STANDARD.encode(&output);
+            frame.push_str(&format!(r#","output":{text},"output_base64":"{encoded}""#));
         }
     }
     frame.push('}');

@@ -7,7 +7,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::HttpResponse;
 use actix_web::http::header::SEC_WEBSOCKET_PROTOCOL;
 use actix_ws::{AggregatedMessage, CloseCode, CloseReason};
 use bytes::Bytes;
@@ -23,8 +22,8 @@ use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::Api;
 use super::invoke::target;
+use super::{Api, HttpResult};
 use crate::gateway::client_address::ClientAddress;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
@@ -85,7 +84,7 @@ impl CloseCause {
 }
 
 impl Api {
-    pub(super) async fn function_socket(&self, call: Call) -> Result<HttpResponse, ApiError> {
+    pub(super) async fn function_socket(&self, call: Call) -> HttpResult {
         let (namespace, requested) = target(&call)?;
         let platform = self.platform.clone();
         let function = self.admit(&call, &namespace, &requested).await?;
@@ -235,12 +234,9 @@ impl Session {
         let idle = self.function.spec.options.ws_idle_timeout_sec;
         let next = match idle {
             0 => frames.recv().await,
-            seconds => {
-                let idle = Duration::from_secs(seconds.into());
-                timeout(idle, frames.recv())
-                    .await
-                    .map_err(|_| CloseCause::Idle)?
-            }
+            seconds => timeout(Duration::from_secs(seconds.into()), frames.recv())
+                .await
+                .map_err(|_| CloseCause::Idle)?,
         };
         next.ok_or_else(|| match is_stopping() {
             true => CloseCause::Shutdown,
@@ -324,12 +320,10 @@ impl Session {
             };
             let frame = match next {
                 Ok(frame) => frame,
-                Err(cause) => {
-                    let cause = if replaced.is_terminated() {
-                        CloseCause::Replaced
-                    } else {
-                        cause
-                    };
+                Err(mut cause) => {
+                    if replaced.is_terminated() {
+                        cause = CloseCause::Replaced;
+                    }
                     let principal = self.credential.principal();
                     instance.close(&principal, cause.as_str()).await;
                     return self.close_normally(cause);
@@ -411,11 +405,9 @@ impl Session {
     async fn frame(&self, instance: &SocketSession, frame: Bytes) -> Result<bool, ApiError> {
         let principal = self.credential.principal();
         let FunctionRef { name, version } = &self.requested;
+        let invoker = self.platform.invoker();
         // Checks access for each frame, because the function may have been disabled or its permissions changed.
-        let invocable = self
-            .platform
-            .invoker()
-            .target(&principal, &self.namespace, name, *version);
+        let invocable = invoker.target(&principal, &self.namespace, name, *version);
         invocable.await?;
         instance.frame(&principal, frame).await
     }

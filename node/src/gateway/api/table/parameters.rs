@@ -107,6 +107,10 @@ pub(super) const LOG_DELETION_PARAMS: &[Parameter] = &[
         "`1`, without other parameters, deletes all logs of the namespace.",
     ),
 ];
+const NEXT_PAGE: Parameter = query(
+    "after",
+    "Pagination cursor: `next` from the previous response.",
+);
 pub(super) const DEAD_LETTER_PARAMS: &[Parameter] = &[
     query(
         "since",
@@ -119,10 +123,7 @@ pub(super) const DEAD_LETTER_PARAMS: &[Parameter] = &[
         "limit",
         "Maximum number of dead letters, 1 to 1,000. Default: 100.",
     ),
-    query(
-        "after",
-        "Pagination cursor: `next` from the previous response.",
-    ),
+    NEXT_PAGE,
 ];
 pub(super) const RUN_PARAMS: &[Parameter] = &[
     FUNCTION,
@@ -131,10 +132,7 @@ pub(super) const RUN_PARAMS: &[Parameter] = &[
         "`running`, `sleeping`, `completed`, `failed` or `cancelled`.",
     ),
     query("limit", "Maximum number of runs, 1 to 1,000. Default: 100."),
-    query(
-        "after",
-        "Pagination cursor: `next` from the previous response.",
-    ),
+    NEXT_PAGE,
 ];
 /// Read consistency. Fields in the body take precedence.
 pub(super) const CONSISTENCY_PARAMS: &[Parameter] = &[
@@ -193,10 +191,7 @@ pub(super) const USAGE_PERIOD: Parameter = query(
 pub(super) const USAGE_PARAMS: &[Parameter] = &[
     USAGE_PERIOD,
     query("namespace", "Only namespaces with this name."),
-    query(
-        "after",
-        "Pagination cursor: `next` from the previous response.",
-    ),
+    NEXT_PAGE,
 ];
 pub(super) const BACKUP_KEY: Parameter = header(
     "Orama-Backup-Key",
