@@ -34,20 +34,14 @@ impl<S: Subscriber> Layer<S> for WithoutShutdownRace {
 
 /// Starts logging, and returns the log format. Call once.
 pub fn start(config: &Config) -> anyhow::Result<LogFormat> {
-    let filter =
-        EnvFilter::try_new(format!("{LIBRARY_FILTER},{}", config.settings.log)).map_err(|e| {
-            anyhow::anyhow!(
-                "--log: {:?} is not a tracing filter: {e}",
-                config.settings.log
-            )
-        })?;
-    let format = config.settings.log_format.unwrap_or_else(|| {
-        if std::io::stderr().is_terminal() {
-            LogFormat::Text
-        } else {
-            LogFormat::Json
-        }
-    });
+    let log = &config.settings.log;
+    let filter = EnvFilter::try_new(format!("{LIBRARY_FILTER},{log}"))
+        .map_err(|e| anyhow::anyhow!("--log: {log:?} is not a tracing filter: {e}"))?;
+    let format = match config.settings.log_format {
+        Some(format) => format,
+        None if std::io::stderr().is_terminal() => LogFormat::Text,
+        None => LogFormat::Json,
+    };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr);

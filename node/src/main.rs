@@ -27,15 +27,7 @@ fn main() -> ExitCode {
     boot::reexec::without_library_backtraces();
     orama_cli::main(&NodeStarter {
         run_node: |args| boot::run_node(&args.settings.0),
-        recover: |args| {
-            recover::run(recover::Options {
-                data_dir: args.data_dir,
-                others: args.others,
-                confirmed: args.yes,
-                lost_groups: args.lose,
-                finish: args.finish,
-            })
-        },
+        recover: recover::run,
         run_dev: |args| boot::run_dev(&args.settings.0, args.watch, args.skip_unsupported),
     })
 }

@@ -6,45 +6,30 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use orama_cli::node_settings::NodeRecoverArgs;
 use orama_cluster::recovery::{self, DirectoryReport, GroupReport};
 use orama_proto::{GroupId, Timestamp};
 
-use crate::{boot, config, logging};
+use crate::boot::{self, without_source};
+use crate::{config, logging};
 
 /// The number of namespaces that are listed for each group. The rest are only counted.
 const NAMESPACES_LISTED: usize = 8;
 
-/// The flags of the command.
-pub struct Options {
-    pub data_dir: Option<String>,
-    /// The data directories of other nodes.
-    pub others: Vec<PathBuf>,
-    /// Whether to recover instead of only reporting.
-    pub confirmed: bool,
-    /// The data groups whose loss the operator accepts.
-    pub lost_groups: Vec<String>,
-    /// Whether to resume the cleanup that a recovery paused.
-    pub finish: bool,
-}
-
 /// Runs the command. Returns its output.
-pub fn run(options: Options) -> anyhow::Result<String> {
+pub fn run(args: NodeRecoverArgs) -> anyhow::Result<String> {
     logging::start_quiet();
-    let dir = config::data_dir(options.data_dir, &|name| std::env::var(name).ok())?;
-    if options.finish {
+    let dir = config::data_dir(args.data_dir, &|name| std::env::var(name).ok())?;
+    if args.finish {
         return finish(dir);
     }
-    if options.confirmed {
-        return force_new_cluster(dir, &options.others, &options.lost_groups);
+    if args.yes {
+        return force_new_cluster(dir, &args.others, &args.lose);
     }
-    let dirs = std::iter::once(dir).chain(options.others);
+    let dirs = std::iter::once(dir).chain(args.others);
     let reports: Result<Vec<DirectoryReport>, _> =
         dirs.map(|dir| recovery::inspect(&dir)).collect();
     Ok(compare(&reports.map_err(without_source)?)?)
-}
-
-fn without_source(error: recovery::RecoveryError) -> anyhow::Error {
-    anyhow::anyhow!("{error}")
 }
 
 fn finish(dir: PathBuf) -> anyhow::Result<String> {
@@ -177,12 +162,8 @@ fn describe(
 
 /// The namespaces whose databases are lost with a group.
 fn namespaces(group: &GroupReport) -> String {
-    let names = group
-        .namespaces
-        .iter()
-        .take(NAMESPACES_LISTED)
-        .map(|n| n.as_str());
-    let names: Vec<&str> = names.collect();
+    let listed = group.namespaces.iter().take(NAMESPACES_LISTED);
+    let names: Vec<&str> = listed.map(|n| n.as_str()).collect();
     match group.namespaces.len() {
         0 => ", and it holds no database of a known namespace".into(),
         count if count > NAMESPACES_LISTED => {

@@ -108,19 +108,13 @@ pub(super) async fn prepare(
     )?;
     writeln!(text, "  API key    {key_text}")?;
     let token_file = data.join(ADMIN_TOKEN_FILE);
-    match stored_secret::find(&token_file) {
+    let token_source = match stored_secret::find(&token_file) {
         Ok(Some(stored)) if stored.expose().as_str() == admin_token => {
-            writeln!(
-                text,
-                "  Admin      the admin token is in {}",
-                token_file.display()
-            )?;
+            format!("in {}", token_file.display())
         }
-        _ => writeln!(
-            text,
-            "  Admin      the admin token is the value of ORAMA_ADMIN_TOKEN"
-        )?,
-    }
+        _ => "the value of ORAMA_ADMIN_TOKEN".to_owned(),
+    };
+    writeln!(text, "  Admin      the admin token is {token_source}")?;
     writeln!(text, "  Data       {}", data.display())?;
     writeln!(
         text,
@@ -193,19 +187,12 @@ async fn api_key(
         return Ok(stored);
     }
     let request_id = RequestId::random();
+    let (admin, auth) = (platform.admin(), platform.auth());
     let key = match platform.meta().namespace(namespace) {
-        None => {
-            platform
-                .admin()
-                .create_namespace(&request_id, namespace)
-                .await?
-        }
+        None => admin.create_namespace(&request_id, namespace).await?,
         Some(_) => {
-            platform
-                .auth()
-                .create_key(&request_id, namespace, "orama dev", KeyLimits::NONE)
-                .await?
-                .1
+            let created = auth.create_key(&request_id, namespace, "orama dev", KeyLimits::NONE);
+            created.await?.1
         }
     };
     let key = Secret::new(key);

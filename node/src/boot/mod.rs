@@ -23,6 +23,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::config::{Config, LogFormat, unknown_variables};
 use crate::logging;
+pub use node::without_source;
 
 /// The minimum number of threads for consensus and the mesh. With only one, a long poll would delay heartbeats.
 const CORE_THREADS_MIN: usize = 2;

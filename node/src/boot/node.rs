@@ -62,10 +62,8 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         drain: config.settings.drain_timeout,
     };
     let is_worker = config.settings.worker;
-    let (data_dir, statefulset) = (
-        config.settings.data_dir.clone(),
-        config.settings.statefulset.clone(),
-    );
+    let data_dir = config.settings.data_dir.clone();
+    let statefulset = config.settings.statefulset.clone();
     let running = tokio::select! {
         running = start(config, watched) => running?,
         signal = signals.next() => {
@@ -344,17 +342,13 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
     let development = match config.mode {
         Mode::Node => None,
         Mode::Dev => {
-            let domain = config
-                .settings
-                .base_domain
-                .as_deref()
-                .unwrap_or("localhost");
+            let domain = config.settings.base_domain.as_deref();
             let prepared = dev::prepare(
                 &platform,
                 &dir,
                 &gateway,
                 &sign_in,
-                domain,
+                domain.unwrap_or("localhost"),
                 &admin_token,
                 watched,
             );
@@ -398,7 +392,7 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
 
 /// Keeps only the error's own text. Our errors contain the text of their cause, which would otherwise be
 /// printed twice.
-fn without_source(error: impl std::fmt::Display) -> anyhow::Error {
+pub fn without_source(error: impl std::fmt::Display) -> anyhow::Error {
     anyhow::anyhow!("{error}")
 }
 

@@ -36,11 +36,9 @@ pub fn without_library_backtraces() {
 
 /// Whether the arguments run a node. A false positive costs one `exec`.
 fn is_node(arguments: &[OsString]) -> bool {
-    let words: Vec<&OsString> = arguments.iter().skip(1).collect();
-    words.contains(&&OsString::from("dev"))
-        || words
-            .windows(2)
-            .any(|pair| pair[0] == "node" && pair[1] == "run")
+    let words = arguments.get(1..).unwrap_or_default();
+    let is_node_run = |pair: &[OsString]| pair[0] == "node" && pair[1] == "run";
+    words.contains(&OsString::from("dev")) || words.windows(2).any(is_node_run)
 }
 
 #[cfg(test)]

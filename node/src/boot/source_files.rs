@@ -67,10 +67,8 @@ impl SourceFiles {
     fn file(&self, path: &Path) -> Option<File> {
         let stat = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
         let mtime_and_size = (stat.modified().ok(), stat.len());
-        if let Some(previous) = self
-            .0
-            .get(path)
-            .filter(|previous| previous.mtime_and_size == mtime_and_size)
+        if let Some(previous) = self.0.get(path)
+            && previous.mtime_and_size == mtime_and_size
         {
             return Some(*previous);
         }
@@ -103,11 +101,8 @@ impl SourceFiles {
             before.0.get(*path).is_none_or(|old| !is_same(old, file))
         };
         let deleted = before.0.keys().filter(|path| !self.0.contains_key(*path));
-        self.0
-            .iter()
-            .filter(differs)
-            .map(|(path, _)| path)
-            .chain(deleted)
+        let modified = self.0.iter().filter(differs).map(|(path, _)| path);
+        modified.chain(deleted)
     }
 }
 

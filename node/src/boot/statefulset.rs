@@ -67,10 +67,8 @@ impl StatefulSet {
 
 /// Parses the ordinal at the end of a pod's name.
 pub fn ordinal(statefulset: &str, pod: &str) -> Option<u64> {
-    pod.strip_prefix(statefulset)?
-        .strip_prefix('-')?
-        .parse()
-        .ok()
+    let number = pod.strip_prefix(statefulset)?.strip_prefix('-')?;
+    number.parse().ok()
 }
 
 /// Whether the StatefulSet has fewer replicas now, so that this pod does not come back.
@@ -101,18 +99,14 @@ pub(super) async fn is_only_pod(statefulset: &str, pod: &str) -> bool {
 
 async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
     let file = |name: &str| std::fs::read(Path::new(SERVICE_ACCOUNT_DIR).join(name));
-    let (host, port) = (
-        std::env::var(API_HOST)?,
-        std::env::var("KUBERNETES_SERVICE_PORT")?,
-    );
+    let host = std::env::var(API_HOST)?;
+    let port = std::env::var("KUBERNETES_SERVICE_PORT")?;
     let host = match host.contains(':') {
         true => format!("[{host}]"),
         false => host,
     };
-    let (namespace, token) = (
-        String::from_utf8(file("namespace")?)?,
-        String::from_utf8(file("token")?)?,
-    );
+    let namespace = String::from_utf8(file("namespace")?)?;
+    let token = String::from_utf8(file("token")?)?;
     let url = format!(
         "https://{host}:{port}/apis/apps/v1/namespaces/{}/statefulsets/{statefulset}",
         namespace.trim()

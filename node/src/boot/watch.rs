@@ -120,17 +120,11 @@ impl Watch {
     /// Runs `orama deploy`. Returns its output if it failed.
     async fn deploy(&self) -> std::io::Result<Option<String>> {
         let mut command = Command::new("/proc/self/exe");
-        command
-            .arg0("orama")
-            .arg("deploy")
-            .args(&self.gateway)
-            .args(
-                self.watched
-                    .skip_unsupported
-                    .then_some("--skip-unsupported"),
-            )
-            .arg("--")
-            .arg(&self.watched.dir);
+        command.arg0("orama").arg("deploy").args(&self.gateway);
+        if self.watched.skip_unsupported {
+            command.arg("--skip-unsupported");
+        }
+        command.arg("--").arg(&self.watched.dir);
         // Removes inherited variables that may point the CLI at another cluster.
         for name in ["ORAMA_API_URL", "ORAMA_GATEWAY_URL", "ORAMA_TOKEN_FILE"] {
             command.env_remove(name);

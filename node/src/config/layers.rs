@@ -1,7 +1,7 @@
 //! Finds the value of a setting: in a flag, the environment or the file.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use orama_proto::manifest::nearest;
 use orama_proto::node_settings::{Flags, Mode, SETTINGS, Setting, variable};
@@ -57,30 +57,11 @@ impl<'a> Layers<'a> {
             .config
             .clone()
             .or_else(|| environment("ORAMA_CONFIG").map(PathBuf::from))
-            .filter(|path| !path.as_os_str().is_empty());
-        let file_name = path
-            .as_ref()
-            .map(|path| path.display().to_string())
             .unwrap_or_default();
-        let file = match &path {
-            None => BTreeMap::new(),
-            Some(path) => {
-                let problem = |problem: String| ConfigError::File {
-                    file: file_name.clone(),
-                    problem,
-                };
-                let size = std::fs::metadata(path)
-                    .map_err(|e| problem(e.to_string()))?
-                    .len();
-                if size > FILE_MAX_BYTES {
-                    return Err(problem(format!(
-                        "it has {size} bytes, the limit is {FILE_MAX_BYTES}"
-                    )));
-                }
-                let bytes = std::fs::read(path).map_err(|e| problem(e.to_string()))?;
-                let text = orama_proto::text::decode(&bytes).map_err(|e| problem(e.to_string()))?;
-                parse(&text, &file_name)?
-            }
+        let file_name = path.display().to_string();
+        let file = match file_name.is_empty() {
+            true => BTreeMap::new(),
+            false => read(&path, &file_name)?,
         };
         Ok(Self {
             mode,
@@ -137,13 +118,22 @@ impl<'a> Layers<'a> {
     }
 }
 
-fn parse(text: &str, file: &str) -> Result<BTreeMap<String, String>, ConfigError> {
+fn read(path: &Path, file: &str) -> Result<BTreeMap<String, String>, ConfigError> {
     let problem = |problem: String| ConfigError::File {
         file: file.to_owned(),
         problem,
     };
+    let metadata = std::fs::metadata(path).map_err(|e| problem(e.to_string()))?;
+    let size = metadata.len();
+    if size > FILE_MAX_BYTES {
+        return Err(problem(format!(
+            "it has {size} bytes, the limit is {FILE_MAX_BYTES}"
+        )));
+    }
+    let bytes = std::fs::read(path).map_err(|e| problem(e.to_string()))?;
+    let text = orama_proto::text::decode(&bytes).map_err(|e| problem(e.to_string()))?;
     let mut settings = BTreeMap::new();
-    for (key, value) in yaml::read_mapping(text).map_err(problem)? {
+    for (key, value) in yaml::read_mapping(&text).map_err(problem)? {
         let Some(setting) = Setting::find(&key) else {
             let is_secret = ["master_key", "admin_token", "cluster_secret"].contains(&key.as_str());
             if is_secret {
@@ -162,13 +152,8 @@ fn parse(text: &str, file: &str) -> Result<BTreeMap<String, String>, ConfigError
             Yaml::Nothing => continue,
             Yaml::Text(text) => Some(text),
             Yaml::List(items) if setting.is_list() => {
-                let texts = items.into_iter().map(|item| match item {
-                    Yaml::Text(text) => Some(text),
-                    _ => None,
-                });
-                texts
-                    .collect::<Option<Vec<_>>>()
-                    .map(|texts| texts.join(","))
+                let texts: Option<Vec<&str>> = items.iter().map(Yaml::text).collect();
+                texts.map(|texts| texts.join(","))
             }
             Yaml::List(_) | Yaml::Mapping(_) => None,
         };

@@ -17,10 +17,8 @@ fn read(file: &Path) -> Option<String> {
 pub(super) fn memory() -> Option<u64> {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    [memory_limit(&cgroups, &read), machine_total(&meminfo)]
-        .into_iter()
-        .flatten()
-        .min()
+    let limits = [memory_limit(&cgroups, &read), machine_total(&meminfo)];
+    limits.into_iter().flatten().min()
 }
 
 /// Cores that may be used, which may be a fraction.
@@ -40,10 +38,8 @@ fn memory_limit(cgroups: &str, read: Read<'_>) -> Option<u64> {
         let text = read(&group.join("memory.max")).or_else(version_1)?;
         text.trim().parse().ok()
     };
-    groups(cgroups, "memory")
-        .into_iter()
-        .filter_map(limit)
-        .min()
+    let limits = groups(cgroups, "memory").into_iter().filter_map(limit);
+    limits.min()
 }
 
 /// The lowest quota in cores. A group without one says `max` in version 2, and -1 in version 1.

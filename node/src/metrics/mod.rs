@@ -103,16 +103,10 @@ pub fn start(
 impl State {
     fn handle(&self, request: &HttpRequest) -> HttpResponse {
         if request.headers().contains_key(FUNCTION_HEADER) {
-            return error_response(ApiError::new(
-                ErrorCode::Forbidden,
-                "this port is closed to functions",
-            ));
+            return error_response(ErrorCode::Forbidden, "this port is closed to functions");
         }
         if request.method() != Method::GET && request.method() != Method::HEAD {
-            return error_response(ApiError::new(
-                ErrorCode::MethodNotAllowed,
-                "Method not allowed: use GET",
-            ));
+            return error_response(ErrorCode::MethodNotAllowed, "Method not allowed: use GET");
         }
         match request.path() {
             "/metrics" => self.scrape(),
@@ -120,18 +114,17 @@ impl State {
                 self.probed.notify_one();
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
-            "/quorumz" if self.health.is_cut_off() => error_response(ApiError::new(
+            "/quorumz" if self.health.is_cut_off() => error_response(
                 ErrorCode::ServiceUnavailable,
                 "the node cannot reach a quorum of its cluster",
-            )),
+            ),
             "/readyz" | "/quorumz" if self.health.is_ready() => {
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
-            "/readyz" | "/quorumz" => error_response(ApiError::new(
-                ErrorCode::ServiceUnavailable,
-                self.health.description(),
-            )),
-            _ => error_response(ApiError::not_found("no such endpoint")),
+            "/readyz" | "/quorumz" => {
+                error_response(ErrorCode::ServiceUnavailable, self.health.description())
+            }
+            _ => error_response(ErrorCode::NotFound, "no such endpoint"),
         }
     }
 
@@ -143,18 +136,15 @@ impl State {
                 .body(text),
             Err(error) => {
                 tracing::error!(%error, "the metrics cannot be written");
-                error_response(ApiError::new(
-                    ErrorCode::Internal,
-                    "the metrics cannot be written",
-                ))
+                error_response(ErrorCode::Internal, "the metrics cannot be written")
             }
         }
     }
 }
 
-fn error_response(mut error: ApiError) -> HttpResponse {
-    let status =
-        StatusCode::from_u16(error.code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+fn error_response(code: ErrorCode, message: impl Into<String>) -> HttpResponse {
+    let status = StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut error = ApiError::new(code, message);
     error.request_id = Some(RequestId::random().to_string());
     HttpResponse::build(status).json(ErrorEnvelope::from(error))
 }
