@@ -68,11 +68,8 @@ impl AssetRouting {
 
 impl FromYaml for AssetRouting {
     fn from_yaml(key: &str, value: &Yaml, _: Range) -> Result<Self, ManifestError> {
-        manifest::check_keys(
-            manifest::mapping(key, value)?.keys(),
-            KEYS,
-            &format!("{key}."),
-        )?;
+        let settings = manifest::mapping(key, value)?;
+        manifest::check_keys(settings.keys(), KEYS, &format!("{key}."))?;
         serde_json::from_value(to_json(value))
             .map_err(|error| manifest::invalid(key, format!("is not valid: {error}")))
     }

@@ -48,10 +48,7 @@ impl FromStr for ClientId {
             _ => return Err(ClientIdError),
         };
         // Only the canonical spelling is accepted.
-        match id.to_string() == text {
-            true => Ok(id),
-            false => Err(ClientIdError),
-        }
+        (id.to_string() == text).then_some(id).ok_or(ClientIdError)
     }
 }
 

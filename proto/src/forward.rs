@@ -76,11 +76,8 @@ impl ForwardedInvoke {
         let Some(parent) = self.request_id.parent() else {
             return self.encode_invocation(input);
         };
-        let heads = encode(
-            FORWARD_VERSION_TRACE,
-            &parent,
-            &self.encode_invocation(&[])?,
-        )?;
+        let head = self.encode_invocation(&[])?;
+        let heads = encode(FORWARD_VERSION_TRACE, &parent, &head)?;
         Ok([&heads, input].concat())
     }
 

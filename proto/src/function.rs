@@ -367,17 +367,14 @@ pub struct StartInfo {
 impl From<&FunctionVersion> for FunctionInfo {
     fn from(v: &FunctionVersion) -> Self {
         let origin = v.spec.options.origin.as_ref();
+        let digest = v.wasm_cid.digest();
         Self {
             id: v.function_id.clone(),
             name: v.name.to_string(),
             namespace: v.namespace.to_string(),
             version: v.version,
             wasm_cid: v.wasm_cid.to_string(),
-            wasm_sha256: v
-                .wasm_cid
-                .digest()
-                .map(|byte| format!("{byte:02x}"))
-                .concat(),
+            wasm_sha256: digest.map(|byte| format!("{byte:02x}")).concat(),
             wasm_bytes: v.wasm_bytes,
             memory_limit_mb: v.spec.memory_limit_mb,
             timeout_seconds: v.spec.timeout_seconds,

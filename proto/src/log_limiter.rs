@@ -54,11 +54,10 @@ impl<K: Ord> LogLimiter<K> {
                 *suppressed += 1;
                 None
             }
-            _ => Some(
-                causes
-                    .insert(key, (now, 0))
-                    .map_or(0, |(_, suppressed)| suppressed),
-            ),
+            _ => {
+                let previous = causes.insert(key, (now, 0));
+                Some(previous.map_or(0, |(_, suppressed)| suppressed))
+            }
         }
     }
 }

@@ -255,11 +255,7 @@ fn with_overrides(base: &Mapping, settings: &Mapping) -> Mapping {
     for (key, value) in settings {
         match (merged.get_mut(key), value) {
             (Some(Yaml::Mapping(existing)), Yaml::Mapping(overrides)) => {
-                existing.extend(
-                    overrides
-                        .iter()
-                        .map(|(key, value)| (key.clone(), value.clone())),
-                );
+                existing.extend(overrides.clone());
             }
             _ => {
                 merged.insert(key.clone(), value.clone());
@@ -285,30 +281,24 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
         let map = mapping(&key, entry)?;
         let parent = format!("{key}.");
         check_keys(map.keys(), &["topic", "cron", "timezone"], &parent)?;
+        let invalid_field = |field: &str, problem| invalid(&format!("{key}.{field}"), problem);
         match (
             text_of(map, "topic", &parent)?,
             text_of(map, "cron", &parent)?,
             text_of(map, "timezone", &parent)?,
         ) {
             (Some(topic), None, None) => {
-                let checked = TopicPattern::parse(topic);
-                checked.map_err(|problem| {
-                    invalid(&format!("{key}.topic"), format!("is not valid: {problem}"))
+                TopicPattern::parse(topic).map_err(|problem| {
+                    invalid_field("topic", format!("is not valid: {problem}"))
                 })?;
                 Ok(TriggerSource::Topic(topic.to_owned()))
             }
             (None, Some(cron), None) => Ok(TriggerSource::Schedule(cron.to_owned())),
-            (None, Some(cron), Some(zone)) => {
-                TriggerSource::schedule_in(zone, cron).map_err(|problem| {
-                    invalid(
-                        &format!("{key}.timezone"),
-                        format!("is redundant: {problem}"),
-                    )
-                })
-            }
+            (None, Some(cron), Some(zone)) => TriggerSource::schedule_in(zone, cron)
+                .map_err(|problem| invalid_field("timezone", format!("is redundant: {problem}"))),
             (Some(_), None, Some(_)) => {
                 let problem = "is only for schedules ('cron'), not for 'topic'";
-                Err(invalid(&format!("{key}.timezone"), problem.into()))
+                Err(invalid_field("timezone", problem.into()))
             }
             _ => Err(invalid(&key, "must have either 'topic' or 'cron'".into())),
         }

@@ -153,11 +153,8 @@ fn check_function(text: &str) -> Result<(), String> {
             limits::NAME_MAX_CHARS
         ));
     }
-    let mut chars = text.chars();
-    let has_valid_start = chars
-        .next()
-        .is_some_and(|c| c.is_ascii_alphanumeric() || c == '_');
-    if !has_valid_start || !chars.all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_') {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    if text.starts_with('-') || !text.chars().all(is_allowed) {
         return Err(
             "it must have only letters, digits, hyphens and underscores, and not start with a hyphen"
                 .into(),
@@ -178,12 +175,9 @@ fn check_secret(text: &str) -> Result<(), String> {
             limits::SECRET_NAME_MAX_CHARS
         ));
     }
-    let mut chars = text.chars();
-    let has_valid_start = chars
-        .next()
-        .is_some_and(|c| c.is_ascii_alphabetic() || c == '_');
-    if !has_valid_start || !chars.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'))
-    {
+    let has_valid_start = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
+    if !has_valid_start || !text.chars().all(is_allowed) {
         return Err("it must start with a letter or underscore and contain only letters, digits, '_', '.' or '-'".into());
     }
     Ok(())

@@ -1,6 +1,5 @@
 //! Bodies and parameters of `/v1/usage` and `/v1/admin/usage/{month}`. All calendar arithmetic is in UTC.
 
-use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
@@ -14,7 +13,8 @@ use crate::Timestamp;
 pub const HOUR_MICROS: u64 = 3_600_000_000;
 
 /// A calendar month, counted from January 1970.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{}-{:02}", 1970 + self.0 / 12, self.0 % 12 + 1)]
 pub struct Month(pub u32);
 
 impl Month {
@@ -30,12 +30,8 @@ impl Month {
         let year = 1970 + (self.0 / 12).cast_signed();
         let month = time::Month::January.nth_next((self.0 % 12) as u8);
         let first = Date::from_calendar_date(year, month, 1).unwrap_or(Date::MAX);
-        let start = first
-            .midnight()
-            .assume_utc()
-            .unix_timestamp()
-            .unsigned_abs()
-            / 3600;
+        let midnight = first.midnight().assume_utc();
+        let start = midnight.unix_timestamp().unsigned_abs() / 3600;
         start..start + 24 * u64::from(month.length(year))
     }
 }
@@ -55,12 +51,6 @@ impl FromStr for Month {
             }
             _ => Err("expected a year and a month, such as 2026-12"),
         }
-    }
-}
-
-impl fmt::Display for Month {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{:02}", 1970 + self.0 / 12, self.0 % 12 + 1)
     }
 }
 

@@ -166,20 +166,15 @@ fn network(status: &ClusterStatus) -> impl Iterator<Item = String> {
             _ => Some(format!("the links {names} are {state}")),
         }
     };
-    nodes
-        .chain(links(&status.network.links_down, "down"))
-        .chain(links(
-            &status.network.links_degraded,
-            "flapping or losing packets",
-        ))
+    let down = links(&status.network.links_down, "down");
+    let degraded = links(&status.network.links_degraded, "flapping or losing packets");
+    nodes.chain(down).chain(degraded)
 }
 
 fn mixed_timing(status: &ClusterStatus) -> Option<String> {
     let heartbeats = status.network.raft_heartbeats_ms.iter();
-    let (shortest, longest) = (
-        heartbeats.clone().min_by_key(|it| it.1)?,
-        heartbeats.max_by_key(|it| it.1)?,
-    );
+    let shortest = heartbeats.clone().min_by_key(|it| it.1)?;
+    let longest = heartbeats.max_by_key(|it| it.1)?;
     Some(format!(
         "--raft-heartbeat is {} ms on {}, but {} ms on {}",
         shortest.1, shortest.0, longest.1, longest.0
@@ -222,12 +217,7 @@ fn has_leader(status: &ClusterStatus, group: &ClusterGroup) -> bool {
 
 /// Reports groups without a leader, which accept no writes. `meta` is the most serious case.
 fn leaderless(status: &ClusterStatus) -> Option<String> {
-    let group_names: Vec<&str> = status
-        .groups
-        .iter()
-        .filter(|g| !has_leader(status, g))
-        .map(|g| g.name.as_str())
-        .collect();
+    let group_names = groups_where(status, |g| !has_leader(status, g));
     if group_names.contains(&"meta") {
         let suffix = match group_names.len() - 1 {
             0 => String::new(),
@@ -266,17 +256,18 @@ pub fn groups_losing_quorum_without<'a>(
     node: &ClusterNode,
 ) -> Vec<&'a str> {
     let can_write = |id: &&String| {
-        let found = status
-            .nodes
-            .iter()
-            .find(|n| n.id == **id && n.id != node.id);
-        found.is_some_and(|n| !is_unreachable(status, n) && has_disk_space(n))
+        let found = status.nodes.iter().find(|n| n.id == **id);
+        found.is_some_and(|n| n.id != node.id && !is_unreachable(status, n) && has_disk_space(n))
     };
-    let groups = status.groups.iter().filter(|g| !g.voters.is_empty());
-    groups
-        .filter(|g| 2 * g.voters.iter().filter(can_write).count() <= g.voters.len())
-        .map(|g| g.name.as_str())
-        .collect()
+    groups_where(status, |g| {
+        !g.voters.is_empty() && 2 * g.voters.iter().filter(can_write).count() <= g.voters.len()
+    })
+}
+
+/// Returns the names of the groups that meet `condition`.
+fn groups_where(status: &ClusterStatus, condition: impl Fn(&ClusterGroup) -> bool) -> Vec<&str> {
+    let groups = status.groups.iter().filter(|g| condition(g));
+    groups.map(|g| g.name.as_str()).collect()
 }
 
 fn indispensable(status: &ClusterStatus, node: &ClusterNode) -> Option<String> {
@@ -296,16 +287,10 @@ fn at_risk(status: &ClusterStatus) -> Option<String> {
         let node = status.nodes.iter().find(|n| n.id == **id);
         node.is_some_and(|n| !is_unreachable(status, n))
     };
-    let vulnerable: Vec<&str> = status
-        .groups
-        .iter()
-        .filter(|g| has_leader(status, g) && g.voters.len() > 1)
-        .filter(|g| {
-            let alive = g.voters.iter().filter(alive).count();
-            alive < g.voters.len() && alive <= g.voters.len() / 2 + 1
-        })
-        .map(|g| g.name.as_str())
-        .collect();
+    let vulnerable = groups_where(status, |g| {
+        let (voters, alive) = (g.voters.len(), g.voters.iter().filter(alive).count());
+        has_leader(status, g) && voters > 1 && alive < voters && alive <= voters / 2 + 1
+    });
     match vulnerable.len() {
         0 => None,
         1 => Some(format!("group {} cannot lose another node", vulnerable[0])),
@@ -335,12 +320,9 @@ fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 
 /// The groups that a leaving node still belongs to.
 pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
-    let group_names: Vec<&str> = status
-        .groups
-        .iter()
-        .filter(|g| g.voters.contains(&node.id) || g.learners.contains(&node.id))
-        .map(|g| g.name.as_str())
-        .collect();
+    let group_names = groups_where(status, |g| {
+        g.voters.contains(&node.id) || g.learners.contains(&node.id)
+    });
     let leader_count = status
         .groups
         .iter()

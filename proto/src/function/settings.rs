@@ -5,7 +5,6 @@
 //! all derive from that table.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -320,7 +319,8 @@ impl KnownOptions {
 }
 
 /// The inclusive bounds of a number, and its unit with a leading space.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, derive_more::Display)]
+#[display("between {_0} and {_1}{_2}")]
 pub(crate) struct Range(pub u32, pub u32, pub &'static str);
 
 impl Range {
@@ -346,12 +346,6 @@ impl Range {
             ))),
             None => Ok(()),
         }
-    }
-}
-
-impl fmt::Display for Range {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "between {} and {}{}", self.0, self.1, self.2)
     }
 }
 
